@@ -165,7 +165,7 @@ async fn schedules_of_a_queue_that_is_gone_are_pruned() {
         "{}",
         ran.talk
     );
-    assert!(ran.talk.contains("belonged to other stays: something is on it"), "{}", ran.talk);
+    assert!(ran.talk.contains("belonged to other stays: it has messages or consumers"), "{}", ran.talk);
     assert!(ran.talk.contains("belonged to denied stays") && ran.talk.contains("refused"), "{}", ran.talk);
     let mut left = node.queues().await;
     left.sort_unstable();
