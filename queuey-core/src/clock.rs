@@ -17,8 +17,10 @@ pub(crate) fn passed_ms() -> u64 {
 
 /// The wall clock as a [`SystemTime`]; see [`now_ms`].
 pub(crate) fn now() -> SystemTime {
-    let (std_now, tokio_now) = (Instant::now(), tokio::time::Instant::now().into_std());
+    // The wall clock is read first. Otherwise a thread that is preempted between the other two clocks counts that time
+    // twice, and the result is in the future.
     let wall = SystemTime::now();
+    let (std_now, tokio_now) = (Instant::now(), tokio::time::Instant::now().into_std());
     match tokio_now.checked_duration_since(std_now) {
         Some(skipped) => wall.checked_add(skipped).unwrap_or(wall),
         None => wall.checked_sub(std_now.saturating_duration_since(tokio_now)).unwrap_or(wall),
@@ -60,6 +62,13 @@ mod tests {
         for _ in 0..1_000 {
             let passed = UNIX_EPOCH + Duration::from_millis(passed_ms());
             assert!(passed <= SystemTime::now());
+        }
+    }
+
+    #[test]
+    fn the_clock_is_never_ahead_of_the_wall_clock() {
+        for _ in 0..1_000_000 {
+            assert!(now() <= SystemTime::now());
         }
     }
 
