@@ -387,7 +387,7 @@ mod tests {
             (left.queues, deleted.into_inner())
         };
         let in_use = Error::InUse { queue: "q.delay.01".to_owned() };
-        let (left, deleted) = refuse("something is on it", "q.delay.01", in_use).await;
+        let (left, deleted) = refuse("it has messages or consumers", "q.delay.01", in_use).await;
         assert_eq!((left, deleted), (names(&["q.delay.01", "q.delay.00"]), names(&["q.delay.02", "q.cron"])));
         let denied = Error::AccessRefused { what: "no permission".to_owned() };
         let (left, deleted) = refuse("no permission", "q.cron", denied).await;
