@@ -79,6 +79,7 @@ impl<'a> Envelope<'a> {
         let mut headers = FieldTable::default();
         headers.insert("x-attempt".into(), AMQPValue::LongUInt(self.attempt));
         headers.insert("x-deferrals".into(), AMQPValue::LongUInt(self.deferrals));
+        headers.insert("x-nonce".into(), AMQPValue::LongLongInt(self.job_id.as_u64_pair().1 as i64));
         let properties = persistent()
             .with_message_id(self.job_id.to_string().into())
             .with_type(self.job_type.into())
@@ -167,6 +168,9 @@ mod tests {
         assert_eq!(properties.message_id().as_ref().map(|id| id.as_str()), id.as_str());
         let enqueued = body.remove("enqueued_at_ms").unwrap().as_u64().unwrap();
         assert_eq!(*properties.timestamp(), Some(enqueued / 1_000));
-        (body, properties.with_message_id("".into()).with_timestamp(0))
+        let mut headers = properties.headers().clone().unwrap();
+        assert!(matches!(headers.inner().get("x-nonce"), Some(AMQPValue::LongLongInt(_))));
+        headers.insert("x-nonce".into(), AMQPValue::Void);
+        (body, properties.with_message_id("".into()).with_timestamp(0).with_headers(headers))
     }
 }
