@@ -383,7 +383,7 @@ async fn a_command_leaves_no_warning_in_the_log_of_the_broker() {
     let Some(node) = Node::start().await else { return };
     let yard = Graveyard::dig(node.url(), "quiet", QueueKind::Quorum, 3).await;
     let log = || std::fs::read_to_string(node.folder().join("log/node.log")).unwrap();
-    let before = log().len();
+    let before = node.log().await.len();
     let listed = run(node.url(), &["dead", "ls", &yard.queue]).await;
     assert_eq!((listed.code, listed.data.lines().count()), (0, 4), "{}", listed.talk);
     until("the end of the connections is logged", || log()[before..].contains("closing AMQP connection"))

@@ -74,7 +74,7 @@ mod run {
         backend.close().await.unwrap();
         let admin = Admin::new(node.url());
         assert_eq!((admin.ready(Set::Long.name()).await, admin.ready(Set::Busy.name()).await), (0, 0));
-        let log = std::fs::read_to_string(node.folder().join("log/node.log")).unwrap();
+        let log = node.log().await;
         assert!(!log.contains("unknown delivery tag"), "the late acknowledgement did harm");
     }
 

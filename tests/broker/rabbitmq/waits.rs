@@ -250,7 +250,7 @@ mod timeout {
         let ordinary = ended.iter().rposition(|how| *how == How::Succeeds);
         assert!(ordinary < ended.iter().rposition(|how| *how != How::Succeeds), "{ended:?}");
         assert_eq!(ended.len(), all);
-        let log = std::fs::read_to_string(node.folder().join("log/node.log")).unwrap();
+        let log = node.log().await;
         let timeouts: Vec<_> = log.lines().filter(|line| line.to_lowercase().contains("timed out")).collect();
         assert!(timeouts.is_empty(), "{timeouts:?}");
         assert_eq!((worker.stats().settle_failures, events.lost()), (0, 0));

@@ -219,6 +219,13 @@ impl Node {
         &self.folder
     }
 
+    /// Returns the whole log of the node, with the lines that it had still buffered.
+    pub async fn log(&self) -> String {
+        let flush = "[catch rabbit_logger_std_h:filesync(Id) || Id <- logger:get_handler_ids()].";
+        self.run("ctl", &["eval", flush]).await;
+        fs::read_to_string(self.folder.join("log/node.log")).expect("the node has a log")
+    }
+
     /// Writes down which queues there are, as it does by itself within a second of quiet. One that is killed a moment after it made
     /// a queue may forget it, with the jobs on it, though it confirmed them.
     pub async fn flush(&self) {
