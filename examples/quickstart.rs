@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 use tracing::info;
+use tracing_subscriber::{filter::Targets, prelude::*};
 
 /// Two queues on the broker: `quickstart.mails` and `quickstart.images`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -72,7 +73,10 @@ async fn publish(job: Publish, ctx: JobContext) -> JobResult {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false).init();
+    // The AMQP client lapin repeats the errors of queuey, and may log payloads.
+    let filter: Targets = "info,lapin=off".parse()?;
+    let log = tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false);
+    log.finish().with(filter).init();
     let url = std::env::var("AMQP_URL").unwrap_or_else(|_| "memory://quickstart".to_owned());
     let backend = queuey::connect(&url).await?;
 

@@ -1,14 +1,19 @@
 //! Every example runs to its end and says what its comments promise. On the memory backend, for the output is exact.
 
-use std::{path::PathBuf, process::Command};
+use std::{net::TcpListener, path::PathBuf, process::Command};
 
-/// Runs an example and gives the lines of its standard output.
-fn run(example: &str) -> Vec<String> {
+/// Returns the path of an example's program.
+fn program(example: &str) -> PathBuf {
     let mut path: PathBuf = std::env::current_exe().expect("a test has a path");
     path.pop();
     path.pop();
     path.push("examples");
-    path.push(example);
+    path.join(example)
+}
+
+/// Runs an example and returns the lines of its standard output.
+fn run(example: &str) -> Vec<String> {
+    let path = program(example);
     let output = Command::new(&path)
         .env_remove("AMQP_URL")
         .output()
@@ -33,6 +38,21 @@ fn position(lines: &[String], line: &str) -> usize {
 fn quickstart_adds_up() {
     let lines = run("quickstart");
     assert_eq!(lines.last().unwrap(), "done: enqueued=7 succeeded=5 retried=2 deferred=1 discarded=1 dead=1");
+}
+
+#[test]
+fn quickstart_prints_its_error_without_lines_of_the_client_library() {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("amqp://{}", server.local_addr().unwrap());
+    std::thread::spawn(move || server.incoming().for_each(drop));
+    let output = Command::new(program("quickstart")).env("AMQP_URL", url).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(printed.contains("Error: ") && !printed.contains("ERROR"), "{printed}");
+}
+
+#[test]
+fn the_program_of_the_readme_filters_the_client_library() {
+    assert!(include_str!("../../README.md").contains(r#".with_env_filter("info,lapin=off")"#));
 }
 
 #[test]
