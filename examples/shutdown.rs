@@ -27,7 +27,14 @@ async fn write(job: Report, ctx: JobContext) -> JobResult {
             return Err(JobError::requeue());
         }
         "quick" => tokio::time::sleep(Duration::from_millis(400)).await,
-        _ => std::future::pending().await,
+        // The worker aborts this handler, but can't stop its thread.
+        _ => {
+            let work = tokio::task::spawn_blocking(|| {
+                std::thread::sleep(Duration::from_secs(60));
+                println!("the blocking work ends");
+            });
+            work.await.expect("the work does not panic");
+        }
     }
     println!("{} ends", job.name);
     Ok(())
@@ -62,5 +69,6 @@ async fn main() -> anyhow::Result<()> {
         report.returned,
         report.aborted.len()
     );
-    Ok(())
+    // A return from `main` would wait for the thread of `spawn_blocking`.
+    std::process::exit(0)
 }

@@ -178,6 +178,26 @@ fn shutdown_finishes_returns_and_aborts() {
 }
 
 #[test]
+fn shutdown_ends_the_process_before_its_blocking_work() {
+    assert!(!run("shutdown").contains(&"the blocking work ends".to_owned()));
+}
+
+#[test]
+fn documented_workers_end_their_process() {
+    for text in [
+        include_str!("../../README.md"),
+        include_str!("../../docs/from-lapin.md"),
+        include_str!("../../docs/health.md"),
+        include_str!("../../docs/shutdown.md"),
+        include_str!("../service/src/bin/service-worker.rs"),
+    ] {
+        let (_, rest) = text.split_once("run_until_signal().await?;").unwrap();
+        let (end_of_main, _) = rest.split_once("\n}").unwrap();
+        assert!(end_of_main.contains("std::process::exit(0)"), "{end_of_main}");
+    }
+}
+
+#[test]
 fn handlers_register_themselves_and_share_state() {
     assert_eq!(
         run("handlers"),
