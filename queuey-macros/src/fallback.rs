@@ -51,3 +51,11 @@ pub(crate) fn job(item: &DeriveInput, queue: &TokenStream, rt: &Runtime) -> Opti
         }
     })
 }
+
+/// Returns the stub for an item whose crate can't find the runtime.
+///
+/// The trait can't be named then. An impl of an unresolved trait stops the compiler before it checks the uses of the
+/// item. Recent compilers omit the unresolved path beside a `compile_error!`; older ones report it instead of each use.
+pub(crate) fn without_runtime() -> TokenStream {
+    quote!(impl path_to_queuey::Missing for () {})
+}

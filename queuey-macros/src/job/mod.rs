@@ -10,7 +10,7 @@ mod tests;
 use proc_macro2::TokenStream;
 use syn::DeriveInput;
 
-use crate::{errors::Errors, paths};
+use crate::{errors::Errors, fallback, paths};
 
 use parse::Job;
 
@@ -21,9 +21,7 @@ pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
     job.check(&mut errors);
     match paths::runtime(&job.runtime, "job", &mut errors) {
         Some(rt) if errors.is_empty() => job.expand(&rt),
-        rt => {
-            let errors = errors.to_compile_errors();
-            rt.map_or(errors.clone(), |rt| job.stub(&rt, errors))
-        }
+        Some(rt) => job.stub(&rt, errors.to_compile_errors()),
+        None => TokenStream::from_iter([errors.to_compile_errors(), fallback::without_runtime()]),
     }
 }

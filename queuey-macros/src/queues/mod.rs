@@ -24,7 +24,10 @@ pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
         Some(rt) if errors.is_empty() => set.expand(&rt),
         rt => {
             let errors = errors.to_compile_errors();
-            let stub = rt.and_then(|rt| fallback::queue_set(item, &rt));
+            let stub = match rt {
+                Some(rt) => fallback::queue_set(item, &rt),
+                None => Some(fallback::without_runtime()),
+            };
             quote!(#errors #stub)
         }
     }

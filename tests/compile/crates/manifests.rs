@@ -71,6 +71,13 @@ fn the_key_names_a_library_that_no_manifest_does() {
     let errors = tiny("not-found", one).cargo(&["check", "--quiet"]).errors();
     assert_eq!(errors.len(), 1, "{errors:?}");
     assert!(errors[0].contains("`#[queues(crate = \"path::to::queuey\")]`"), "{errors:?}");
+
+    // Each macro reports the missing key, and the uses of the items add no error.
+    let uses =
+        "fn enqueue(producer: facade::queuey::Producer<Set>, job: SendMail) { producer.enqueue(&job); }";
+    let unnamed = program("facade::queuey", "facade::queuey", "") + uses;
+    let errors = tiny("not-found-in-use", &unnamed).cargo(&["check", "--quiet"]).errors();
+    assert!(errors.len() == 3 && errors.iter().all(|error| error.contains("(crate = ")), "{errors:?}");
 }
 
 #[test]
