@@ -71,6 +71,12 @@ async fn a_message_too_large_by_its_metadata_is_refused() {
     assert!(matches!(r, Err(Error::TooLarge { .. })), "{r:?}");
 }
 
+#[test]
+fn the_error_for_a_large_message_names_base64() {
+    let text = Error::TooLarge { size: 2, limit: 1 }.to_string();
+    assert!(text.contains("`Vec<u8>`") && text.contains("base64"), "{text}");
+}
+
 /// A shutdown that a handler begins: no job starts after it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_job_starts_after_a_shutdown() {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
+mod batches;
 mod build;
 mod cancelling;
 mod crashes;

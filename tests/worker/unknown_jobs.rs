@@ -93,3 +93,16 @@ async fn a_simulated_year_passes_in_a_moment_and_the_worker_is_well() {
     assert!(worker.handle.health().ready, "{:?}", worker.handle.health());
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_worker_wakes_rarely_on_a_paused_clock() {
+    let worker = Running::start(old_release(&Arc::new(MemoryBackend::new()))).await;
+    let day = Duration::from_secs(86_400);
+    tokio::time::sleep(day).await;
+    // The runtime parks each time it advances the clock.
+    let parks = || tokio::runtime::Handle::current().metrics().worker_park_count(0);
+    let before = parks();
+    tokio::time::sleep(day).await;
+    assert!((1..8_640).contains(&(parks() - before)), "{} times in a day", parks() - before);
+    worker.stop().await;
+}
