@@ -12,6 +12,7 @@ use crate::{
     exit::{Exit, Failure},
     fleet::{Of, answered, of_queue},
     output::Output,
+    stats::show_if_blocked,
     time::written,
 };
 
@@ -87,7 +88,10 @@ async fn run_now(
 
 async fn list(queue: &str, access: &Access, output: &Output) -> Result<Exit, Failure> {
     let backend = access.connect().await?;
-    let listing = answered(&backend, backend.schedules(queue)).await?;
+    let listing = match answered(&backend, backend.schedules(queue)).await {
+        Ok(listing) => listing,
+        Err(failure) => return show_if_blocked(&backend, failure, Some(queue), access, output).await,
+    };
     if listing.schedules.is_empty() {
         // A queue that does not exist has none either.
         backend.level(queue).await?;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fmt::Write, io, sync::Arc, time::Duration};
 
 use clap::Args;
-use queuey_core::{Error, control::WorkerReport, operate::Operate};
+use queuey_core::{Backend, Error, control::WorkerReport, operate::Operate};
 use queuey_ops::{Fleet, Management, QueueSeen, Rates, held_for};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
@@ -90,6 +90,29 @@ pub(crate) async fn run(wish: &Stats, access: &Access, output: &Output) -> Resul
             () = &mut ended => return Ok(Exit::Interrupted),
         }
     }
+}
+
+/// Shows the broker's figures instead of an answer of workers, if the broker blocks the publishes of `backend`.
+///
+/// # Errors
+///
+/// `failure` if the broker accepts publishes, or the reason why the figures are missing.
+pub(crate) async fn show_if_blocked(
+    backend: &RabbitMqBackend,
+    failure: Failure,
+    queue: Option<&str>,
+    access: &Access,
+    output: &Output,
+) -> Result<Exit, Failure> {
+    let Some(reason) = backend.health().await.blocked else { return Err(failure) };
+    output.say(&format!(
+        "workers can't answer while the broker blocks publishers ({reason}); showing its figures"
+    ));
+    // The broker has stopped reading from the connection that published the request.
+    let backend = Arc::new(access.connect().await?);
+    let rows = Sources { access, output, backend, fleets: Vec::new() }.rows(queue).await?;
+    output.list(&HEADS, rows)?;
+    Ok(Exit::Partly)
 }
 
 impl Sources<'_> {

@@ -15,6 +15,7 @@ use crate::{
     exit::{Exit, Failure},
     fleet::{self, Of},
     output::Output,
+    stats::show_if_blocked,
     time::short,
 };
 
@@ -54,9 +55,13 @@ pub(crate) async fn list(wish: &Workers, access: &Access, output: &Output) -> Re
         };
         fleet::reports(&mut fleets).await
     };
-    let workers = fleet::answered(&backend, asking).await.map_err(|Failure { exit, why }| {
-        Failure::new(exit, format!("{why}; `queuey stats` shows what the broker knows"))
-    })?;
+    let workers = match fleet::answered(&backend, asking).await {
+        Ok(workers) => workers,
+        Err(Failure { exit, why }) => {
+            let failure = Failure::new(exit, format!("{why}; `queuey stats` shows what the broker knows"));
+            return show_if_blocked(&backend, failure, wish.queue.as_deref(), access, output).await;
+        }
+    };
     for worker in &workers {
         output.row_with(&HEADS, &object(worker), |object| {
             object["oldest"] = worker.oldest_ms.map(|millis| short(Duration::from_millis(millis))).into();

@@ -13,6 +13,7 @@ mod command_line;
 mod counted;
 mod dead_letters;
 mod deleted;
+mod figures;
 mod giving_up;
 mod health;
 mod idle;
