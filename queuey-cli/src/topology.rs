@@ -108,6 +108,8 @@ async fn pruned(dry_run: bool, access: &Access, output: &Output) -> Result<Exit,
     }
     let management = access.management()?;
     let backend = access.connect().await?;
+    // `clean_up` reports a refusal of the API as a general error, which has another exit code.
+    management.queues().await.map_err(|error| Failure::new(Exit::NoAccess, error.to_string()))?;
     let found = clean_up(&backend, &management, true).await?.deleted;
     let (mut gone, mut reasons) = (found.clone(), Vec::new());
     if !dry_run && !found.is_empty() {
