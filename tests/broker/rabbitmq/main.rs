@@ -20,6 +20,7 @@ mod idle;
 mod leases;
 mod levels;
 mod losses;
+mod matrix;
 mod mixed;
 mod older;
 mod operators;
