@@ -220,7 +220,10 @@ impl Envelope {
 
     /// The message body: JSON with the keys in their fixed order.
     pub fn to_bytes(&self) -> Vec<u8> {
-        wire::encode(self)
+        let mut body = Vec::with_capacity(256 + self.payload.get().len());
+        serde_json::to_writer(&mut body, self)
+            .unwrap_or_else(|error| unreachable!("strings, numbers and JSON are always JSON: {error}"));
+        body
     }
 
     /// Reads a message body.

@@ -25,8 +25,6 @@ const MAX_NAME: usize = 255;
 
 mod keys;
 
-use keys::Keys;
-
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
 ///
 /// It can be implemented by hand; then `name()` must be what `config().name` is, and different for each queue.
@@ -75,8 +73,7 @@ pub enum QueueKind {
 /// ```
 ///
 /// In serde form durations are strings (`"30s"`), missing keys have their defaults, and unknown keys are refused.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "Keys", into = "Keys")]
+#[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct QueueConfig {
     /// The name on the broker.

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
 mod keys;
 
 pub use keys::RetryKeys;
@@ -255,19 +253,6 @@ fn scale(duration: Duration, by: f64) -> Duration {
     }
     let nanos = nanos as u128;
     Duration::new((nanos / 1_000_000_000) as u64, (nanos % 1_000_000_000) as u32)
-}
-
-impl Serialize for RetryPolicy {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        RetryKeys::from(self).serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for RetryPolicy {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let keys = RetryKeys::deserialize(deserializer)?;
-        keys.checked().map_err(serde::de::Error::custom)
-    }
 }
 
 #[cfg(test)]

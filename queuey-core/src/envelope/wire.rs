@@ -15,13 +15,6 @@ use serde_json::value::RawValue;
 use super::Envelope;
 use crate::trace_context::TraceContext;
 
-pub(super) fn encode(envelope: &Envelope) -> Vec<u8> {
-    let mut body = Vec::with_capacity(256 + envelope.payload.get().len());
-    serde_json::to_writer(&mut body, envelope)
-        .unwrap_or_else(|error| unreachable!("strings, numbers and JSON are always JSON: {error}"));
-    body
-}
-
 impl Serialize for Envelope {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;

@@ -1,13 +1,13 @@
 //! A queue as configuration spells it.
 
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{QueueConfig, QueueKind};
 use crate::{configured::configured, duration::Spelled, rate::Rate, retry::RetryPolicy};
 
 /// The serde form of a [`QueueConfig`].
 #[derive(Default, Serialize)]
-pub(super) struct Keys {
+struct Keys {
     name: Option<String>,
     prefetch: Option<u16>,
     durable: Option<bool>,
@@ -79,5 +79,17 @@ impl From<QueueConfig> for Keys {
             retry: Some(config.retry),
             drains: config.drains,
         }
+    }
+}
+
+impl Serialize for QueueConfig {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Keys::from(self.clone()).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for QueueConfig {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Keys::deserialize(deserializer)?.try_into().map_err(de::Error::custom)
     }
 }

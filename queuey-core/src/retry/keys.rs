@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{
     Backoff, DEFAULT_ATTEMPTS, DEFAULT_BASE, DEFAULT_FACTOR, DEFAULT_MAX, Jitter, RetryPolicy, SHORTEST_WAIT,
@@ -148,7 +148,7 @@ impl RetryKeys {
     }
 
     /// The policy, unless the attribute would refuse the keys.
-    pub(super) fn checked(self) -> Result<RetryPolicy, String> {
+    fn checked(self) -> Result<RetryPolicy, String> {
         self.check().map(|()| self.policy())
     }
 
@@ -218,5 +218,18 @@ impl From<&RetryPolicy> for RetryKeys {
             Some(age) => keys.give_up_after(some(age)),
             None => keys,
         }
+    }
+}
+
+impl Serialize for RetryPolicy {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        RetryKeys::from(self).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for RetryPolicy {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let keys = RetryKeys::deserialize(deserializer)?;
+        keys.checked().map_err(de::Error::custom)
     }
 }
