@@ -1,17 +1,18 @@
 //! What can go wrong between an application and its broker, and what to do about it.
 
-use std::{fmt, time::Duration};
+use std::{fmt, io, path::PathBuf, time::Duration};
 
 use uuid::Uuid;
 
-use crate::duration::{exact, human};
-
-mod build;
-mod kind;
 mod sources;
+mod details;
+mod format;
+mod kind;
+mod mismatch;
 
-use build::list;
-pub use build::{BuildError, Origin, Place};
+pub use details::{Body, Origin, Place};
+use format::{apart, differing, handler_for, instead, list};
+pub use mismatch::{Difference, mismatch};
 pub use sources::with_sources;
 pub(crate) use sources::{chain, shortened, show, without_values};
 
@@ -247,60 +248,116 @@ impl fmt::Debug for Error {
     }
 }
 
-/// The bytes of a message that is no job. Its `Debug` shows only how many there are, so that no payload gets
-/// into a log.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Body(pub Vec<u8>);
+/// One mistake that keeps a worker from being built.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum BuildError {
+    /// Two handlers for one job name.
+    #[error("job `{job}` has two handlers, {first} and {second}: keep one")]
+    DuplicateHandler {
+        /// The job's name.
+        job: &'static str,
+        /// The first of them.
+        first: Origin,
+        /// The second of them.
+        second: Origin,
+    },
+    /// Two types of job with one name: a payload of the one would be read as the other.
+    #[error(
+        "job name `{job}` stands for two types, `{}` ({}) and `{}` ({}): give one of them another `name`",
+        .first.0, .first.1, .second.0, .second.1
+    )]
+    DuplicateJob {
+        /// The job name.
+        job: &'static str,
+        /// A type of this name, and where it is declared or given its handler.
+        first: (&'static str, Place),
+        /// Another type of this name.
+        second: (&'static str, Place),
+    },
+    /// A handler takes a state that the worker was not given.
+    #[error("handler {handler} takes a `State<{state}>`: give the worker one with `.state(...)`{}", instead(.similar))]
+    MissingState {
+        /// The type of the state.
+        state: &'static str,
+        /// The name of the handler's job.
+        job: &'static str,
+        /// The handler.
+        handler: Origin,
+        /// States of other types that were given and may have been meant.
+        similar: Vec<(&'static str, Place)>,
+    },
+    /// The worker was given two states of one type.
+    #[error(
+        "two states of type `{state}` were given, at {first} and at {second}: wrap one in a type of its own"
+    )]
+    DuplicateState {
+        /// The type of the states.
+        state: &'static str,
+        /// Where the first was given.
+        first: Place,
+        /// Where the second was given.
+        second: Place,
+    },
+    /// A job whose queue this worker consumes has no handler.
+    #[error("job `{job}` ({place}) of queue `{queue}` has no handler: {}", handler_for(.undiscovered.as_ref()))]
+    MissingHandler {
+        /// The job's name.
+        job: &'static str,
+        /// Its queue.
+        queue: &'static str,
+        /// Where the job is declared.
+        place: Place,
+        /// A function with `#[handler]` for it, which this worker was not told to discover.
+        undiscovered: Option<Origin>,
+    },
+    /// The worker was given no queue to consume.
+    #[error("the worker consumes no queue: give `.queues(...)` at least one, or leave it out for all")]
+    NoQueues,
+    /// A retry policy asks for a wait that can't be kept.
+    #[error("the retry policy of {what} can't be kept")]
+    RetryTooLong {
+        /// Whose policy: a queue, a job or a handler.
+        what: String,
+        /// The delay and the longest possible one.
+        source: Box<Error>,
+    },
+    /// A bound on runs or on their number that would let nothing run.
+    #[error("{what} is zero, so nothing could run: leave it out, or make it larger")]
+    NoRoom {
+        /// Which bound, and whose.
+        what: String,
+    },
+    /// A schedule that this worker can't keep.
+    #[error("the schedule of job `{job}` ({place}) can't be kept: {why}")]
+    Schedule {
+        /// The job's name.
+        job: &'static str,
+        /// Where the schedule is written, or given to the worker.
+        place: Place,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// The heartbeat file can't be written, so the platform would restart the worker.
+    #[error("the heartbeat file `{}` can't be written: give a path in a folder that exists and that this user may write to", .path.display())]
+    HeartbeatFile {
+        /// The path that was given to `heartbeat_file`.
+        path: PathBuf,
+        /// The error of the file system.
+        source: io::Error,
+    },
+    /// An override names a job no handler was given for.
+    #[error("`job_retry_override` names job `{job}`, which has no handler in this worker")]
+    UnusedOverride {
+        /// The job's name.
+        job: &'static str,
+    },
+}
 
-impl fmt::Debug for Body {
+impl fmt::Debug for BuildError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
+        show(self, f)
     }
-}
-
-/// An argument of a queue that is not as declared.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Difference {
-    /// Its name.
-    pub argument: String,
-    /// What the queue has, as far as that is known.
-    pub found: Option<String>,
-    /// What was declared.
-    pub wanted: String,
-}
-
-/// The error of a queue that exists with other arguments. Where it is of another kind, the others follow from that, and
-/// are not told.
-pub fn mismatch(queue: &str, differences: &[Difference]) -> Error {
-    let kind = differences.iter().position(|difference| difference.argument == "x-queue-type");
-    let differences = kind.map_or(differences, |kind| &differences[kind..=kind]);
-    let list = |value: fn(&Difference) -> &str| differences.iter().map(value).collect::<Vec<_>>().join(", ");
-    let any_found = differences.iter().any(|difference| difference.found.is_some());
-    Error::QueueMismatch {
-        queue: queue.to_owned(),
-        argument: list(|difference| &difference.argument),
-        found: any_found.then(|| list(|difference| difference.found.as_deref().unwrap_or("another value"))),
-        wanted: list(|difference| &difference.wanted),
-    }
-}
-
-/// What differs, each argument with its values where they can be told apart.
-fn differing(arguments: &str, found: &str, wanted: &str) -> String {
-    let [arguments, found, wanted] =
-        [arguments, found, wanted].map(|list| list.split(", ").collect::<Vec<_>>());
-    if arguments.len() == 1 || found.len() != arguments.len() || wanted.len() != arguments.len() {
-        let [arguments, found, wanted] = [arguments, found, wanted].map(|list| list.join(", "));
-        return format!("another `{arguments}`: wanted {wanted}, found {found}");
-    }
-    let each = arguments.iter().zip(wanted).zip(found);
-    let each =
-        each.map(|((argument, wanted), found)| format!("`{argument}` (wanted {wanted}, found {found})"));
-    format!("other arguments: {}", each.collect::<Vec<_>>().join(", "))
-}
-
-/// A duration as briefly as it can be told from the other.
-fn apart(duration: Duration, other: Duration) -> String {
-    if human(duration) == human(other) { exact(duration) } else { human(duration) }
 }
 
 #[cfg(test)]

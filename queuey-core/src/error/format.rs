@@ -1,0 +1,49 @@
+//! Computed parts of error messages.
+
+use std::{error::Error, time::Duration};
+
+use super::{
+    details::{Origin, Place},
+    sources::with_sources,
+};
+use crate::duration::{exact, human};
+
+/// What differs, each argument with its values where they can be told apart.
+pub(super) fn differing(arguments: &str, found: &str, wanted: &str) -> String {
+    let [arguments, found, wanted] =
+        [arguments, found, wanted].map(|list| list.split(", ").collect::<Vec<_>>());
+    if arguments.len() == 1 || found.len() != arguments.len() || wanted.len() != arguments.len() {
+        let [arguments, found, wanted] = [arguments, found, wanted].map(|list| list.join(", "));
+        return format!("another `{arguments}`: wanted {wanted}, found {found}");
+    }
+    let each = arguments.iter().zip(wanted).zip(found);
+    let each =
+        each.map(|((argument, wanted), found)| format!("`{argument}` (wanted {wanted}, found {found})"));
+    format!("other arguments: {}", each.collect::<Vec<_>>().join(", "))
+}
+
+/// A duration as briefly as it can be told from the other.
+pub(super) fn apart(duration: Duration, other: Duration) -> String {
+    if human(duration) == human(other) { exact(duration) } else { human(duration) }
+}
+
+pub(super) fn instead(similar: &[(&str, Place)]) -> String {
+    let given = similar.iter().map(|(state, place)| {
+        format!(
+            "; the `{state}` given at {place} is another type: give it as the type that the handler takes"
+        )
+    });
+    given.collect()
+}
+
+pub(super) fn handler_for(undiscovered: Option<&Origin>) -> String {
+    match undiscovered {
+        Some(function) => format!("call `.discover_handlers()`, and it will find {function}"),
+        None => "add one with `.handler(...)`, or write one with `#[handler]`".to_owned(),
+    }
+}
+
+/// All of them, a line each.
+pub(super) fn list(errors: &[impl Error + 'static]) -> String {
+    errors.iter().map(|error| format!("\n- {}", with_sources(error))).collect()
+}
