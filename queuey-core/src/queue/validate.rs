@@ -1,0 +1,212 @@
+//! Validation of queue names and configurations, and the reserved name suffixes.
+
+use std::{collections::HashMap, time::Duration};
+
+use super::{QueueConfig, QueueKind};
+use crate::error::{Error, Result};
+
+/// What `x-message-ttl` may be, in this project, at most: 32 bits of milliseconds.
+const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);
+
+/// AMQP 0-9-1 short strings, and so queue names, hold 255 bytes.
+const MAX_NAME: usize = 255;
+
+impl QueueConfig {
+    /// Refuses a set by hand whose jobs would be sent to another queue than the one that is declared.
+    pub(crate) fn check_is_of(&self, queue: &str) -> Result<()> {
+        if self.name == queue {
+            return Ok(());
+        }
+        let why =
+            format!("`name()` of its queue set says `{queue}`, and `config()` this: make them the same");
+        Err(Error::InvalidQueue { name: self.name.clone(), why })
+    }
+
+    /// Checks what can be said of this queue alone.
+    fn check(&self, names: Names<'_>) -> Result<(), String> {
+        check_name(&self.name, names)?;
+        if let Some(old) = &self.drains {
+            if *old == self.name {
+                return Err("it can't take its own place: `drains` names the queue from before".to_owned());
+            }
+            check_name(old, names).map_err(|why| format!("`drains`: {why}"))?;
+        }
+        if self.prefetch == 0 {
+            return Err("a prefetch of 0 would mean no limit; use 1 to 65535".to_owned());
+        }
+        if self.message_ttl.is_some_and(|ttl| ttl.is_zero() || ttl > MAX_MESSAGE_TTL) {
+            return Err("`message_ttl` must be above zero and at most 4294967295 ms (49d 17h 2m)".to_owned());
+        }
+        if self.kind == QueueKind::Quorum {
+            if self.max_priority.is_some() {
+                return Err("a quorum queue takes no `max_priority`; leave it out".to_owned());
+            }
+            if !self.durable {
+                return Err("a quorum queue is always durable; leave out `durable = false`".to_owned());
+            }
+            if self.redelivery_limit.is_none() {
+                return Err("a quorum queue needs a `redelivery_limit` above zero".to_owned());
+            }
+            if self.ack_timeout.is_some_and(|timeout| timeout.is_zero()) {
+                return Err("an `ack_timeout` of zero would let nothing run".to_owned());
+            }
+        } else if self.ack_timeout.is_some() {
+            return Err("`ack_timeout` is for quorum queues only".to_owned());
+        }
+        Ok(())
+    }
+}
+
+fn check_name(name: &str, names: Names<'_>) -> Result<(), String> {
+    if name.trim().is_empty() {
+        return Err("a queue needs a name".to_owned());
+    }
+    if name.chars().any(char::is_control) {
+        return Err("control characters are not allowed in a name (the broker would drop some)".to_owned());
+    }
+    if name.starts_with("amq.") {
+        return Err("names that begin with `amq.` are the broker's own".to_owned());
+    }
+    let longest_suffix = (names.hold.len() + ".4294967295".len()).max(names.dead.len());
+    match MAX_NAME.checked_sub(longest_suffix) {
+        Some(room) if name.len() <= room => Ok(()),
+        room => Err(format!(
+            "the name has {} bytes; {} are the most, so that the names of its hold queues fit into 255",
+            name.len(),
+            room.unwrap_or(0)
+        )),
+    }
+}
+
+/// What is appended to a queue's name for the queue that keeps its schedules.
+pub const SCHEDULES: &str = ".cron";
+
+/// What is appended to a queue's name for the queue whose presence says that it is paused.
+pub const PAUSED: &str = ".paused";
+
+/// What a backend appends to a queue's name for its dead letters and its hold queues.
+#[derive(Debug, Clone, Copy)]
+pub struct Names<'a> {
+    /// `.dead` by default.
+    pub dead: &'a str,
+    /// `.deferred` by default; a hold queue's name goes on with a dot and its milliseconds.
+    pub hold: &'a str,
+}
+
+impl Names<'static> {
+    /// The suffixes of a backend that configures no others.
+    pub const DEFAULT: Names<'static> = Names { dead: ".dead", hold: ".deferred" };
+}
+
+impl Names<'_> {
+    /// Whether `name` is that of a queue that belongs to the queue `owner`: its dead letters, a hold, its schedules, its pause marker.
+    fn derives(self, owner: &str, name: &str) -> bool {
+        let Some(rest) = name.strip_prefix(owner) else { return false };
+        let digits = rest.strip_prefix(self.hold).and_then(|rest| rest.strip_prefix('.'));
+        rest == self.dead
+            || rest == SCHEDULES
+            || rest == PAUSED
+            || digits.is_some_and(|d| !d.is_empty() && d.bytes().all(|b| b.is_ascii_digit()))
+    }
+}
+
+/// Checks queues that are to be declared together: each by itself, and no two in each other's way.
+///
+/// # Errors
+///
+/// [`Error::InvalidQueue`] for the first that can't be declared.
+pub fn check_queues(configs: &[QueueConfig], names: Names<'_>) -> Result<()> {
+    let invalid = |config: &QueueConfig, why| Error::InvalidQueue { name: config.name.clone(), why };
+    let mut seen: HashMap<&str, &QueueConfig> = HashMap::new();
+    for config in configs {
+        config.check(names).map_err(|why| invalid(config, why))?;
+        if seen.insert(&config.name, config).is_some_and(|other| other != config) {
+            return Err(invalid(config, "it is declared twice, with different settings".to_owned()));
+        }
+    }
+    let mut drained: HashMap<&str, &QueueConfig> = HashMap::new();
+    for config in configs {
+        if let Some(owner) =
+            owners(&config.name).find(|o| seen.contains_key(o) && names.derives(o, &config.name))
+        {
+            let why = format!(
+                "the name is taken by what belongs to queue `{owner}` (its dead letters, its schedules, its pause marker or a hold)"
+            );
+            return Err(invalid(config, why));
+        }
+        let Some(old) = &config.drains else { continue };
+        if let Some(owner) = owners(old).find(|o| seen.contains_key(o) && names.derives(o, old)) {
+            let why = format!("`drains`: `{old}` belongs to queue `{owner}`, and is no queue from before");
+            return Err(invalid(config, why));
+        }
+        if let Some(other) = drained.insert(old, config).filter(|other| other.name != config.name) {
+            let why = format!("`drains`: queue `{}` drains `{old}` too", other.name);
+            return Err(invalid(config, why));
+        }
+    }
+    Ok(())
+}
+
+/// Every proper prefix of a name that a suffix could have been appended to.
+fn owners(name: &str) -> impl Iterator<Item = &str> {
+    name.char_indices().skip(1).map(|(end, _)| &name[..end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(configs: &[QueueConfig]) -> String {
+        check_queues(configs, Names::DEFAULT).expect_err("accepted").to_string()
+    }
+
+    #[test]
+    fn what_the_broker_would_refuse_or_garble_is_refused_up_front() {
+        let quorum = || QueueConfig::new("q").kind(QueueKind::Quorum);
+        let hour = Duration::from_secs(3600);
+        for (config, word) in [
+            (QueueConfig::new(" "), "name"),
+            (QueueConfig::new("a\nb"), "control"),
+            (QueueConfig::new("amq.q"), "amq."),
+            (QueueConfig::new("q".repeat(236)), "235 are the most"),
+            (QueueConfig::new("q").prefetch(0), "prefetch"),
+            (QueueConfig::new("q").message_ttl(Duration::ZERO), "message_ttl"),
+            (QueueConfig::new("q").message_ttl(hour * 24 * 50), "message_ttl"),
+            (QueueConfig::new("q").ack_timeout(hour), "ack_timeout"),
+            (quorum().max_priority(5), "max_priority"),
+            (quorum().durable(false), "durable"),
+            (quorum().ack_timeout(Duration::ZERO), "ack_timeout"),
+            (quorum().redelivery_limit(0), "redelivery_limit"),
+        ] {
+            let why = refusal(std::slice::from_ref(&config));
+            assert!(why.contains(word), "{why}");
+        }
+        let fine = [QueueConfig::new("q".repeat(235)), quorum().ack_timeout(hour), QueueConfig::new("amq")];
+        assert!(check_queues(&fine, Names::DEFAULT).is_ok());
+    }
+
+    #[test]
+    fn a_name_that_belongs_to_another_queue_is_refused() {
+        let named = |name: &str| QueueConfig::new(name);
+        for name in ["q.dead", "q.deferred.1000", "q.cron", "q.paused"] {
+            assert!(refusal(&[named(name), named("q")]).contains("belongs to queue `q`"), "{name}");
+        }
+        for name in ["q.deads", "q.deferred.", "q.deferred.1s", "p.dead", "dead"] {
+            assert!(check_queues(&[named("q"), named(name)], Names::DEFAULT).is_ok(), "{name}");
+        }
+        assert!(refusal(&[named("q"), named("q").prefetch(1)]).contains("twice"));
+        assert!(check_queues(&[named("q"), named("q")], Names::DEFAULT).is_ok());
+    }
+
+    #[test]
+    fn only_a_queue_from_before_is_drained_and_by_one_alone() {
+        let draining = |name: &str, old: &str| QueueConfig::new(name).drains(old);
+        for old in ["q.dead", "q.deferred.1000", "q.cron"] {
+            assert!(refusal(&[draining("q", old)]).contains("belongs to queue `q`"), "{old}");
+        }
+        assert!(
+            refusal(&[draining("q", "old"), draining("r", "old")]).contains("queue `q` drains `old` too")
+        );
+        assert!(check_queues(&[draining("q", "old"), draining("r", "older")], Names::DEFAULT).is_ok());
+    }
+}
