@@ -7,7 +7,7 @@ use futures_util::{FutureExt, Stream, StreamExt};
 
 use crate::{
     BoxFuture,
-    control::Joining,
+    control_log::Joining,
     dead_letter::DeadLetterCause,
     envelope::Envelope,
     error::{Error, Result, show},

@@ -9,7 +9,7 @@ use std::{
 use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health},
-    control::Joining,
+    control_log::Joining,
     envelope::Envelope,
     error::Result,
     queue::QueueConfig,

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, mpsc};
 use crate::{
     BoxFuture,
     cancellation::Cancellation,
-    control::{Answers, Entry, Joined, Line, Message},
+    control_log::{Answers, Entry, Joined, Line, Message},
     error::{Error, Result},
 };
 

@@ -14,7 +14,7 @@ use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health},
     cancellation::Cancellation,
-    control::Joining,
+    control_log::Joining,
     envelope::Envelope,
     error::{Error, Result},
     operate::Operate,

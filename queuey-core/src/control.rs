@@ -1,4 +1,8 @@
-//! Somebody who hears a control log, and knows what holds: a worker, or an operator's tool.
+//! What all workers of a queue set are told together: which queues are paused. It is told in a log that everybody reads from its
+//! beginning and nobody takes from, and each message in it is the whole [`ControlState`].
+//!
+//! Workers take part with [`WorkerBuilder::control`](crate::WorkerBuilder::control), operators with the command line `queuey`. Backends
+//! keep the log.
 
 use std::{fmt, time::Duration};
 
@@ -6,10 +10,9 @@ use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-use super::{
-    line::{Answers, Heard, Line},
-    message::{Message, Request},
-    state::{Change, ControlState},
+pub use crate::control_log::{
+    Answers, Change, ControlState, Entry, Heard, Joined, Joining, Line, Message, QueueReport, Request,
+    WorkerReport, control_name, control_names,
 };
 use crate::{
     backend::Backend,

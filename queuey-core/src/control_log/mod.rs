@@ -1,0 +1,9 @@
+//! State and messages of a control log, and the interface that backends implement for it. Public in [`crate::control`].
+
+mod state;
+mod message;
+mod line;
+
+pub use line::{Answers, Entry, Heard, Joined, Joining, Line};
+pub use message::{Message, QueueReport, Request, WorkerReport};
+pub use state::{Change, ControlState, control_name, control_names};
