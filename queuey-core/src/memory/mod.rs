@@ -29,6 +29,7 @@ mod control;
 mod body;
 mod dead;
 mod queue;
+mod schedule_subscription;
 mod history;
 mod delivery;
 mod operate;
@@ -289,7 +290,9 @@ impl Backend for MemoryBackend {
     }
 
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
-        Box::pin(async move { Ok(schedules::take_seat(self.0.known(&queue.name)?, self.0.closed.clone())) })
+        Box::pin(async move {
+            Ok(schedule_subscription::subscribe(self.0.known(&queue.name)?, self.0.closed.clone()))
+        })
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
