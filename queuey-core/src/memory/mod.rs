@@ -29,6 +29,7 @@ mod control;
 mod body;
 mod dead;
 mod queue;
+mod arguments;
 mod schedule_subscription;
 mod history;
 mod delivery;
