@@ -15,7 +15,6 @@ use crate::{
     queue::{QueueConfig, QueueSet},
 };
 
-mod watch;
 mod options;
 mod publisher;
 mod batch;
