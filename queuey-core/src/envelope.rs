@@ -14,8 +14,6 @@ use crate::{
 };
 
 mod wire;
-mod difference;
-mod shape;
 mod round_trip;
 
 use round_trip::Fault;

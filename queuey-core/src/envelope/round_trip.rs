@@ -12,11 +12,13 @@ use std::{
 
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::{
-    difference::{At, difference},
-    shape::{Doubt, new_marks},
-};
 use crate::job::Job;
+
+mod difference;
+mod shape;
+
+use difference::{At, difference};
+use shape::{Doubt, new_marks};
 
 /// Past so many marks, or bytes that were read back, a type is one whose keys are data: nothing is new about its jobs.
 const MAX_MARKS: usize = 4096;

@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer, ser};
 use super::{
     BOOL, Doubt, EMPTY, FILLED, FLOAT, INTEGER, KEY, NULL, PAST_64_BITS, Parts, Place, TEXT, VARIANT, hash,
 };
-use crate::envelope::difference::At;
+use crate::envelope::round_trip::difference::At;
 
 /// What is longer is an array, and its entries are all alike.
 const LONGEST_TUPLE: usize = 16;
