@@ -8,7 +8,7 @@
 
 use std::{future::Future, pin::Pin};
 
-mod configured;
+mod config_keys;
 mod duration;
 mod address;
 mod clock;

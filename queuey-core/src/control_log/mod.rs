@@ -2,8 +2,8 @@
 
 mod state;
 mod message;
-mod line;
+mod transport;
 
-pub use line::{Answers, Entry, Heard, Joined, Joining, Line};
 pub use message::{Message, QueueReport, Request, WorkerReport};
 pub use state::{Change, ControlState, control_name, control_names};
+pub use transport::{Answers, Entry, Heard, Joined, Joining, Line};

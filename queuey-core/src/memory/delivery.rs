@@ -16,8 +16,8 @@ use tokio::time::{Sleep, sleep_until};
 
 use super::{
     body::Body,
+    delay::deferral,
     history::{AckKind, Acked, History},
-    hold::deferral,
     queue::{MemoryQueue, Message, Place},
 };
 use crate::{

@@ -23,11 +23,11 @@ use crate::{
     recurring::{Listing, TakingSeat},
 };
 
-mod hold;
-mod schedules;
+mod delay;
+mod schedule_queue;
 mod control;
 mod body;
-mod dead;
+mod dead_letters;
 mod queue;
 mod arguments;
 mod schedule_subscription;
@@ -37,9 +37,9 @@ mod operate;
 
 pub use history::AckKind;
 
+use delay::deferral;
 use delivery::Consumer;
 use history::History;
-use hold::deferral;
 use queue::{MemoryQueue, Message, check_size};
 
 /// A backend within the process, with the contract of the RabbitMQ backend: priorities, prefetch, delays, TTL,

@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     MemoryBackend, Shared,
-    hold::deferral,
+    delay::deferral,
     queue::{self, MemoryQueue, check_size},
 };
 use crate::{

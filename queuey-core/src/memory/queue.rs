@@ -15,9 +15,9 @@ use tokio::time::Instant;
 
 use super::{
     body::Body,
-    dead::DeadLetters,
-    hold::{Holds, due_after},
-    schedules::Schedules,
+    dead_letters::DeadLetters,
+    delay::{Holds, due_after},
+    schedule_queue::Schedules,
 };
 use crate::{
     envelope::Envelope,

@@ -4,7 +4,7 @@ use std::{sync::Arc, task::Poll, time::Duration};
 
 use futures_util::stream;
 
-use super::{queue::MemoryQueue, schedules::NAME};
+use super::{queue::MemoryQueue, schedule_queue::NAME};
 use crate::{
     BoxFuture,
     cancellation::Cancellation,

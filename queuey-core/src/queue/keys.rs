@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{QueueConfig, QueueKind};
-use crate::{configured::configured, duration::Spelled, rate::Rate, retry::RetryPolicy};
+use crate::{config_keys::configured, duration::Spelled, rate::Rate, retry::RetryPolicy};
 
 /// The serde form of a [`QueueConfig`].
 #[derive(Default, Serialize)]

@@ -6,7 +6,7 @@ mod recurrence;
 mod missed;
 mod firing;
 mod listing;
-mod seat;
+mod subscription;
 mod leader;
 mod schedule;
 mod scheduled;
@@ -16,7 +16,7 @@ pub use listing::Listing;
 pub use missed::Missed;
 pub use schedule::{Schedule, Tick};
 pub use scheduled::{JobSchedule, ScheduleRegistration};
-pub use seat::{Notices, Received, Seat, Seated, TakingSeat};
+pub use subscription::{Notices, Received, Seat, Seated, TakingSeat};
 
 pub(crate) use leader::{Action, Doubt, Leader, Next, Rule};
 pub(crate) use scheduled::Scheduled;

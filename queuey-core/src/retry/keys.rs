@@ -8,7 +8,7 @@ use super::{
     Backoff, DEFAULT_ATTEMPTS, DEFAULT_BASE, DEFAULT_FACTOR, DEFAULT_MAX, Jitter, RetryPolicy, SHORTEST_WAIT,
 };
 use crate::{
-    configured::configured,
+    config_keys::configured,
     duration::{Spelled, exact},
 };
 

@@ -20,14 +20,14 @@ use uuid::Uuid;
 use super::{
     firing::{Firing, Notice, Told},
     listing::Listing,
-    seat::Received,
+    subscription::Received,
 };
 use crate::envelope::Envelope;
 
-mod record;
+mod schedule_state;
 
-pub(crate) use record::Rule;
-use record::{Record, Step};
+pub(crate) use schedule_state::Rule;
+use schedule_state::{Record, Step};
 
 /// How long after its barrier a leader still waits for the last firing of a schedule before it begins it.
 const GRACE: u64 = 2_000;

@@ -38,7 +38,7 @@ macro_rules! configured {
                             let path = format!("{}`{key}`", keys.path());
                             match key.as_str() {
                                 $(stringify!($key) => {
-                                    $crate::configured::read(&mut map, &mut keys.$key, &path)?;
+                                    $crate::config_keys::read(&mut map, &mut keys.$key, &path)?;
                                 })+
                                 _ => {
                                     let all = [$(stringify!($key)),+].join(", ");
