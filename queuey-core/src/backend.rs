@@ -10,7 +10,7 @@ use crate::{
     control_log::Joining,
     dead_letter::DeadLetterCause,
     envelope::Envelope,
-    error::{Error, Result, show},
+    error::{Error, Result, fmt_with_sources},
     queue::QueueConfig,
     recurring::{Listing, TakingSeat},
     settlement::Settlement,
@@ -303,7 +303,7 @@ fn which(delivery: Option<&dyn Delivery>) -> String {
 
 impl fmt::Debug for SettleError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        show(self, f)
+        fmt_with_sources(self, f)
     }
 }
 

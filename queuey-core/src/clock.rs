@@ -39,11 +39,11 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 }
 
 /// Longer than anybody waits, and short enough to reckon with: thirty years.
-const FAR: Duration = Duration::from_secs(30 * 365 * 86_400);
+const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// This much from now. What a user means by `Duration::MAX` is far off, and no later sum of it overflows.
 pub(crate) fn after(duration: Duration) -> tokio::time::Instant {
-    tokio::time::Instant::now() + duration.min(FAR)
+    tokio::time::Instant::now() + duration.min(FAR_FUTURE)
 }
 
 /// Returns `interval`, or a longer one if tokio's clock is paused and has run ahead. Weeks pass there in a moment while

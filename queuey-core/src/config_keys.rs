@@ -7,21 +7,21 @@ use serde::{
 };
 
 /// Reads the value of a key into its place.
-pub(crate) fn read<'de, T, A>(map: &mut A, place: &mut Option<T>, path: &str) -> Result<(), A::Error>
+pub(crate) fn read_value<'de, T, A>(map: &mut A, field: &mut Option<T>, path: &str) -> Result<(), A::Error>
 where
     T: Deserialize<'de>,
     A: MapAccess<'de>,
 {
-    if place.is_some() {
+    if field.is_some() {
         return Err(Error::custom(format_args!("{path}: it is there twice")));
     }
-    *place = map.next_value::<Option<T>>().map_err(|error| Error::custom(format_args!("{path}: {error}")))?;
+    *field = map.next_value::<Option<T>>().map_err(|error| Error::custom(format_args!("{path}: {error}")))?;
     Ok(())
 }
 
-/// Implements `Deserialize` for a struct of options, whose `path()` says where they belong as far as they are read.
-macro_rules! configured {
-    ($keys:ident { $($key:ident),+ $(,)? } $what:literal) => {
+/// Implements `Deserialize` for a struct of options, whose `error_prefix()` says where they belong as far as they are read.
+macro_rules! impl_deserialize_keys {
+    ($keys:ident { $($key:ident),+ $(,)? } $expecting:literal) => {
         impl<'de> serde::Deserialize<'de> for $keys {
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 struct Visitor;
@@ -29,16 +29,16 @@ macro_rules! configured {
                     type Value = $keys;
 
                     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                        f.write_str($what)
+                        f.write_str($expecting)
                     }
 
                     fn visit_map<A: serde::de::MapAccess<'de>>(self, mut map: A) -> Result<$keys, A::Error> {
                         let mut keys = $keys::default();
                         while let Some(key) = map.next_key::<String>()? {
-                            let path = format!("{}`{key}`", keys.path());
+                            let path = format!("{}`{key}`", keys.error_prefix());
                             match key.as_str() {
                                 $(stringify!($key) => {
-                                    $crate::config_keys::read(&mut map, &mut keys.$key, &path)?;
+                                    $crate::config_keys::read_value(&mut map, &mut keys.$key, &path)?;
                                 })+
                                 _ => {
                                     let all = [$(stringify!($key)),+].join(", ");
@@ -55,4 +55,4 @@ macro_rules! configured {
         }
     };
 }
-pub(crate) use configured;
+pub(crate) use impl_deserialize_keys;

@@ -94,7 +94,7 @@ pub(crate) struct Signals {
     /// Asked for what may end it, by those who listen.
     pub(crate) run: Option<Arc<dyn Run>>,
     /// Fired already, in a test.
-    fired: Option<Cancelled>,
+    preset_reason: Option<Cancelled>,
 }
 
 /// A run of a job, and its delivery.
@@ -115,8 +115,8 @@ impl Signals {
     }
 
     async fn cancelled(self) -> Cancelled {
-        let Signals { last_call, run, fired } = self;
-        if let Some(why) = fired {
+        let Signals { last_call, run, preset_reason } = self;
+        if let Some(why) = preset_reason {
             return why;
         }
         let last_call = async {
@@ -257,7 +257,7 @@ impl JobContext {
     /// Makes [`cancelled`](Self::cancelled) of this context resolve at once, for this reason.
     #[must_use]
     pub fn with_cancelled_for(mut self, why: Cancelled) -> Self {
-        self.signals.fired = Some(why);
+        self.signals.preset_reason = Some(why);
         self
     }
 

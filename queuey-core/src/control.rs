@@ -174,7 +174,7 @@ impl Member {
                 if self.state == wanted {
                     return Ok(());
                 }
-                if !self.state.leaves_room(change, &before) {
+                if !self.state.can_reapply(change, &before) {
                     return Err(Error::Overtaken { by: self.state.by.clone() });
                 }
             }

@@ -10,7 +10,7 @@ const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_0
 /// Reads `"500ms"`, `"2 m"`, `"1h 30m"`: integers, each with a unit of `ms s m h d`, or one alone, of seconds. Zero is
 /// refused.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let refused = |why: &str| {
+    let invalid = |why: &str| {
         format!(
             "`{text}` is no duration: {why}; write integers with a unit of ms, s, m, h or d, such as \"1h 30m\""
         )
@@ -18,7 +18,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let mut rest = text.trim();
     let mut total: u64 = 0;
     if rest.is_empty() {
-        return Err(refused("it is empty"));
+        return Err(invalid("it is empty"));
     }
     let is_bare = rest.bytes().all(|byte| byte.is_ascii_digit());
     while !rest.is_empty() {
@@ -26,38 +26,38 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
         let after = after.trim_start();
         let (unit, after) =
             after.split_at(after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len()));
-        let number: u64 = number.parse().map_err(|_| refused("a whole number is missing or too large"))?;
+        let number: u64 = number.parse().map_err(|_| invalid("a whole number is missing or too large"))?;
         let unit = if is_bare { "s" } else { unit };
         let (_, millis) = UNITS
             .iter()
             .find(|(name, _)| *name == unit)
-            .ok_or_else(|| refused("a unit is missing or unknown"))?;
+            .ok_or_else(|| invalid("a unit is missing or unknown"))?;
         total = number
             .checked_mul(*millis)
             .and_then(|part| total.checked_add(part))
-            .ok_or_else(|| refused("it is too long"))?;
+            .ok_or_else(|| invalid("it is too long"))?;
         rest = after.trim_start();
     }
-    if total == 0 { Err(refused("it is zero")) } else { Ok(Duration::from_millis(total)) }
+    if total == 0 { Err(invalid("it is zero")) } else { Ok(Duration::from_millis(total)) }
 }
 
 /// Writes every unit, so that [`parse`] reads the same value back unless it is zero; parts of a millisecond are rounded up.
-pub(crate) fn exact(duration: Duration) -> String {
-    spell(duration, UNITS.len())
+pub(crate) fn format_exact(duration: Duration) -> String {
+    format_units(duration, UNITS.len())
 }
 
 /// Writes the three largest units, for messages: `24d 20h 31m`.
 pub(crate) fn human(duration: Duration) -> String {
-    spell(duration, 3)
+    format_units(duration, 3)
 }
 
-fn spell(duration: Duration, most: usize) -> String {
+fn format_units(duration: Duration, max_units: usize) -> String {
     let mut rest = duration.as_nanos().div_ceil(1_000_000);
     let mut parts = Vec::new();
     for (unit, millis) in UNITS {
         let count = rest / u128::from(millis);
         rest %= u128::from(millis);
-        if count > 0 && parts.len() < most {
+        if count > 0 && parts.len() < max_units {
             parts.push(format!("{count}{unit}"));
         }
     }
@@ -66,36 +66,36 @@ fn spell(duration: Duration, most: usize) -> String {
 
 /// What stands in a configuration: a string as [`parse`] reads it, or a whole number of seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Spelled(pub(crate) Duration);
+pub(crate) struct ConfigDuration(pub(crate) Duration);
 
-impl serde::Serialize for Spelled {
+impl serde::Serialize for ConfigDuration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&exact(self.0))
+        serializer.serialize_str(&format_exact(self.0))
     }
 }
 
-impl<'de> Deserialize<'de> for Spelled {
+impl<'de> Deserialize<'de> for ConfigDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
         impl de::Visitor<'_> for Visitor {
-            type Value = Spelled;
+            type Value = ConfigDuration;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a duration such as \"1h 30m\", or a whole number of seconds above zero")
             }
 
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Spelled, E> {
-                parse(text).map(Spelled).map_err(E::custom)
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<ConfigDuration, E> {
+                parse(text).map(ConfigDuration).map_err(E::custom)
             }
 
-            fn visit_u64<E: de::Error>(self, seconds: u64) -> Result<Spelled, E> {
+            fn visit_u64<E: de::Error>(self, seconds: u64) -> Result<ConfigDuration, E> {
                 match seconds {
                     0 => Err(E::invalid_value(de::Unexpected::Unsigned(0), &self)),
-                    _ => Ok(Spelled(Duration::from_secs(seconds))),
+                    _ => Ok(ConfigDuration(Duration::from_secs(seconds))),
                 }
             }
 
-            fn visit_i64<E: de::Error>(self, seconds: i64) -> Result<Spelled, E> {
+            fn visit_i64<E: de::Error>(self, seconds: i64) -> Result<ConfigDuration, E> {
                 let whole = u64::try_from(seconds)
                     .map_err(|_| E::invalid_value(de::Unexpected::Signed(seconds), &self))?;
                 self.visit_u64(whole)
@@ -156,15 +156,15 @@ mod tests {
         assert_eq!(human(Duration::from_millis(2_147_483_647)), "24d 20h 31m");
         assert_eq!(human(Duration::from_secs(30 * 86_400)), "30d");
         assert_eq!(human(Duration::ZERO), "0s");
-        assert_eq!(exact(Duration::from_micros(1)), "1ms");
-        assert!(!exact(Duration::MAX).is_empty());
+        assert_eq!(format_exact(Duration::from_micros(1)), "1ms");
+        assert!(!format_exact(Duration::MAX).is_empty());
     }
 
     proptest! {
         #[test]
         fn what_is_written_is_read_back(millis in 1..=u64::MAX) {
             let duration = Duration::from_millis(millis);
-            prop_assert_eq!(parse(&exact(duration)), Ok(duration));
+            prop_assert_eq!(parse(&format_exact(duration)), Ok(duration));
         }
 
         #[test]

@@ -234,7 +234,7 @@ impl Envelope {
     }
 
     /// About how many bytes it has as a message, without writing it out.
-    pub(crate) fn rough_size(&self) -> usize {
+    pub(crate) fn estimated_size(&self) -> usize {
         let metadata: usize = self.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
         let unknown: usize = self.unknown.iter().map(|(key, value)| key.len() + value.get().len()).sum();
         let trace = self

@@ -11,10 +11,12 @@ mod kind;
 mod mismatch;
 
 pub use details::{Body, Origin, Place};
-use format::{apart, differing, handler_for, instead, list};
+use format::{
+    bullet_list, describe_differences, format_distinct_from, missing_handler_hint, similar_states_hint,
+};
 pub use mismatch::{Difference, mismatch};
 pub use sources::with_sources;
-pub(crate) use sources::{chain, shortened, show, without_values};
+pub(crate) use sources::{chain, fmt_with_sources, shortened, without_values};
 
 /// An error of any source, as handlers and backends hand it over.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync + 'static>;
@@ -73,7 +75,7 @@ pub enum Error {
     )]
     NoHandler,
     /// A worker could not be built; every mistake is listed.
-    #[error("the worker can't be built:{}", list(.0))]
+    #[error("the worker can't be built:{}", bullet_list(.0))]
     Build(Vec<BuildError>),
     /// The broker refused a message, and does not say why: the queue is full, or its node is down.
     #[error(
@@ -145,7 +147,7 @@ pub enum Error {
     /// A delay that no hold queue can keep.
     #[error(
         "delay of {} is longer than a hold queue can wait ({}); it was refused rather than released early",
-        apart(*.delay, *.max), apart(*.max, *.delay)
+        format_distinct_from(*.delay, *.max), format_distinct_from(*.max, *.delay)
     )]
     DelayTooLong {
         /// The delay that was asked for.
@@ -172,7 +174,7 @@ pub enum Error {
     /// The queue exists with other arguments.
     #[error(
         "queue `{queue}` exists with {}; change the declaration back, or give the queue a new name and set `drains` to the old one, so that workers run the jobs of both",
-        differing(.argument, .found.as_deref().unwrap_or("another value"), .wanted)
+        describe_differences(.argument, .found.as_deref().unwrap_or("another value"), .wanted)
     )]
     QueueMismatch {
         /// The queue.
@@ -243,7 +245,7 @@ impl fmt::Debug for Error {
                 write!(f, "{self}\ncaused by: {}", without_values(&source.to_string()))
             }
             Error::Malformed { .. } => f.write_str(&without_values(&self.to_string())),
-            _ => show(self, f),
+            _ => fmt_with_sources(self, f),
         }
     }
 }
@@ -276,7 +278,7 @@ pub enum BuildError {
         second: (&'static str, Place),
     },
     /// A handler takes a state that the worker was not given.
-    #[error("handler {handler} takes a `State<{state}>`: give the worker one with `.state(...)`{}", instead(.similar))]
+    #[error("handler {handler} takes a `State<{state}>`: give the worker one with `.state(...)`{}", similar_states_hint(.similar))]
     MissingState {
         /// The type of the state.
         state: &'static str,
@@ -300,7 +302,7 @@ pub enum BuildError {
         second: Place,
     },
     /// A job whose queue this worker consumes has no handler.
-    #[error("job `{job}` ({place}) of queue `{queue}` has no handler: {}", handler_for(.undiscovered.as_ref()))]
+    #[error("job `{job}` ({place}) of queue `{queue}` has no handler: {}", missing_handler_hint(.undiscovered.as_ref()))]
     MissingHandler {
         /// The job's name.
         job: &'static str,
@@ -356,7 +358,7 @@ pub enum BuildError {
 
 impl fmt::Debug for BuildError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        show(self, f)
+        fmt_with_sources(self, f)
     }
 }
 

@@ -74,9 +74,9 @@ impl<T: Clone + Send + Sync + 'static> HandlerArg for State<T> {
 
 /// The values that handlers share, by their types.
 #[derive(Default)]
-pub struct States(HashMap<TypeId, Given>);
+pub struct States(HashMap<TypeId, StateEntry>);
 
-struct Given {
+struct StateEntry {
     value: Box<dyn Any + Send + Sync>,
     type_name: &'static str,
     place: Place,
@@ -89,7 +89,7 @@ impl States {
         value: T,
         place: Place,
     ) -> Result<(), BuildError> {
-        let given = Given { value: Box::new(value), type_name: type_name::<T>(), place };
+        let given = StateEntry { value: Box::new(value), type_name: type_name::<T>(), place };
         match self.0.insert(TypeId::of::<T>(), given) {
             None => Ok(()),
             Some(first) => {

@@ -171,8 +171,8 @@ impl<J, F> FnHandler<J, F> {
 
     /// Bounds how many of these jobs run at once in this process.
     #[must_use]
-    pub fn concurrency(self, most: usize) -> Self {
-        Self { concurrency: Some(most), ..self }
+    pub fn concurrency(self, limit: usize) -> Self {
+        Self { concurrency: Some(limit), ..self }
     }
 }
 

@@ -4,7 +4,7 @@ use std::{error::Error as StdError, fmt, time::Duration};
 
 use crate::{
     duration::human,
-    error::{BoxError, chain, show, with_sources},
+    error::{BoxError, chain, fmt_with_sources, with_sources},
 };
 
 /// What a handler answers.
@@ -61,7 +61,7 @@ pub enum JobErrorKind {
 impl JobError {
     /// Failed; the retry policy decides.
     pub fn retryable(error: impl Into<BoxError>) -> Self {
-        Self::failed(JobErrorKind::Retryable, error)
+        Self::with_source(JobErrorKind::Retryable, error)
     }
 
     /// Failed; the retry policy decides.
@@ -71,12 +71,12 @@ impl JobError {
 
     /// Failed; an attempt is spent, but the next one comes after `delay` instead of the policy's wait.
     pub fn retry_after(delay: Duration, error: impl Into<BoxError>) -> Self {
-        Self::failed(JobErrorKind::RetryAfter(delay), error)
+        Self::with_source(JobErrorKind::RetryAfter(delay), error)
     }
 
     /// Failed for good: a dead letter at once.
     pub fn fatal(error: impl Into<BoxError>) -> Self {
-        Self::failed(JobErrorKind::Fatal, error)
+        Self::with_source(JobErrorKind::Fatal, error)
     }
 
     /// Failed for good: a dead letter at once.
@@ -92,7 +92,7 @@ impl JobError {
 
     /// [`deferred`](Self::deferred), with a message for the log.
     pub fn deferred_msg(delay: Duration, message: impl Into<String>) -> Self {
-        Self::failed(JobErrorKind::Deferred(delay), message.into())
+        Self::with_source(JobErrorKind::Deferred(delay), message.into())
     }
 
     /// Not yet, and neither the others: whom the job asks has had enough, and says so, as with HTTP 429.
@@ -115,12 +115,12 @@ impl JobError {
     /// assert!(check(429, 30).is_err());
     /// ```
     pub fn rate_limited(delay: Duration, why: impl Into<String>) -> Self {
-        Self::failed(JobErrorKind::RateLimited(delay), why.into())
+        Self::with_source(JobErrorKind::RateLimited(delay), why.into())
     }
 
     /// Not worth keeping: acknowledged, logged and counted, without a dead letter.
     pub fn discard_msg(message: impl Into<String>) -> Self {
-        Self::failed(JobErrorKind::Discard, message.into())
+        Self::with_source(JobErrorKind::Discard, message.into())
     }
 
     /// Handed back at once, to any worker: no attempt is spent, and no counter changes. The job waits its turn behind what
@@ -145,7 +145,7 @@ impl JobError {
         Self::retryable(TimedOut { limit, gave_up: true })
     }
 
-    fn failed(kind: JobErrorKind, error: impl Into<BoxError>) -> Self {
+    fn with_source(kind: JobErrorKind, error: impl Into<BoxError>) -> Self {
         JobError { kind, source: Some(error.into()) }
     }
 
@@ -197,7 +197,7 @@ impl JobError {
     }
 
     /// What becomes of the job, in words, where that is not for the policy to say.
-    fn label(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind() {
             JobErrorKind::Retryable => return Ok(()),
             JobErrorKind::RetryAfter(delay) => write!(f, "retry after {}", human(delay))?,
@@ -235,7 +235,7 @@ impl<E: HandlerError> From<E> for JobError {
 
 impl fmt::Display for JobError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.label(f)?;
+        self.fmt_kind(f)?;
         f.write_str(&self.reason())
     }
 }
@@ -243,8 +243,8 @@ impl fmt::Display for JobError {
 impl fmt::Debug for JobError {
     /// Reads like `Display`, with the sources one a line: it is what `unwrap()` prints in a test.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.label(f)?;
-        self.source().map_or(Ok(()), |source| show(source, f))
+        self.fmt_kind(f)?;
+        self.source().map_or(Ok(()), |source| fmt_with_sources(source, f))
     }
 }
 
@@ -287,7 +287,7 @@ impl fmt::Display for Fatal {
 
 impl fmt::Debug for Fatal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        show(self, f)
+        fmt_with_sources(self, f)
     }
 }
 

@@ -43,34 +43,34 @@ where
 pub(crate) type Layers = Arc<[Arc<dyn ErasedLayer>]>;
 
 /// What stands at the end of the way: the handler.
-pub(crate) type End = Box<dyn FnOnce(JobContext) -> BoxFuture<'static, JobResult> + Send>;
+pub(crate) type HandlerCall = Box<dyn FnOnce(JobContext) -> BoxFuture<'static, JobResult> + Send>;
 
 /// The rest of the way: the layers further in, and the handler.
 #[must_use = "the job does not run unless `run` is called"]
 pub struct Next {
     layers: Layers,
     /// The layer that comes next.
-    at: usize,
-    end: End,
+    index: usize,
+    handler: HandlerCall,
 }
 
 impl Next {
-    pub(crate) fn new(layers: Layers, end: End) -> Self {
-        Next { layers, at: 0, end }
+    pub(crate) fn new(layers: Layers, handler: HandlerCall) -> Self {
+        Next { layers, index: 0, handler }
     }
 
     /// Runs what is further in. What a layer changed in the context, they see.
     pub fn run(self, ctx: JobContext) -> BoxFuture<'static, JobResult> {
-        match self.layers.get(self.at) {
-            Some(layer) => layer.clone().call_boxed(ctx, Next { at: self.at + 1, ..self }),
-            None => (self.end)(ctx),
+        match self.layers.get(self.index) {
+            Some(layer) => layer.clone().call_boxed(ctx, Next { index: self.index + 1, ..self }),
+            None => (self.handler)(ctx),
         }
     }
 }
 
 impl fmt::Debug for Next {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Next").field("layers_left", &(self.layers.len() - self.at)).finish_non_exhaustive()
+        f.debug_struct("Next").field("layers_left", &(self.layers.len() - self.index)).finish_non_exhaustive()
     }
 }
 

@@ -22,7 +22,7 @@ mod batch;
 pub use batch::Batch;
 pub use options::EnqueueOptions;
 
-use options::Resolved;
+use options::PublishMode;
 use publisher::Publisher;
 
 /// Enqueues the jobs of a queue set. Cheap to clone.
@@ -104,7 +104,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Adds an observer of all that this producer enqueues, and its clones from now on. Default: none.
     #[must_use]
     pub fn with_observer(mut self, observer: impl Observer) -> Self {
-        self.publisher.observe(Q::all().iter().map(QueueSet::name), observer);
+        self.publisher.add_observer(Q::all().iter().map(QueueSet::name), observer);
         self
     }
 
@@ -114,7 +114,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     pub fn with_propagator(self, propagator: impl Propagator) -> Self {
         let propagator = Arc::new(propagator);
         let mut observed = self.with_observer(propagator.clone());
-        observed.publisher.propagate(propagator);
+        observed.publisher.set_propagator(propagator);
         observed
     }
 
@@ -128,7 +128,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.publisher.publish(Envelope::new(job), Resolved::Now)
+        self.publisher.publish(Envelope::new(job), PublishMode::Now)
     }
 
     /// Holds a job for `delay`; it then joins the back of its queue. Zero is now.

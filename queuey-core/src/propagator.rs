@@ -46,23 +46,23 @@ pub struct Starting<'a> {
 
 /// The propagator of a worker or a producer, if it has one. Where there is none, asking it costs a look.
 #[derive(Clone, Default)]
-pub(crate) struct Propagation(Option<Guarded>);
+pub(crate) struct Propagation(Option<GuardedPropagator>);
 
 #[derive(Clone)]
-struct Guarded {
+struct GuardedPropagator {
     propagator: Arc<dyn Propagator>,
     has_panicked: Arc<AtomicBool>,
 }
 
 impl Propagation {
     pub(crate) fn new(propagator: Arc<dyn Propagator>) -> Self {
-        Propagation(Some(Guarded { propagator, has_panicked: Arc::default() }))
+        Propagation(Some(GuardedPropagator { propagator, has_panicked: Arc::default() }))
     }
 
     /// Puts the context on the jobs that are enqueued, and gives the span for it.
     pub(crate) fn enqueue(&self, jobs: &mut [Envelope]) -> Span {
         let Some(guarded) = self.0.as_ref().filter(|_| !jobs.is_empty()) else { return Span::none() };
-        let Some((span, context)) = guarded.ask(|propagator| propagator.enqueue(jobs)) else {
+        let Some((span, context)) = guarded.catch_panic(|propagator| propagator.enqueue(jobs)) else {
             return Span::none();
         };
         for job in jobs {
@@ -73,17 +73,17 @@ impl Propagation {
 
     /// The span of a delivery that starts; `None` where the worker opens its own.
     pub(crate) fn process<'a>(&self, starting: impl FnOnce() -> Starting<'a>) -> Option<Span> {
-        self.0.as_ref()?.ask(|propagator| propagator.process(&starting()))
+        self.0.as_ref()?.catch_panic(|propagator| propagator.process(&starting()))
     }
 }
 
-impl Guarded {
-    fn ask<T>(&self, question: impl FnOnce(&dyn Propagator) -> T) -> Option<T> {
-        let answer = std::panic::catch_unwind(AssertUnwindSafe(|| question(&*self.propagator)));
-        if answer.is_err() && !self.has_panicked.swap(true, Relaxed) {
+impl GuardedPropagator {
+    fn catch_panic<T>(&self, call: impl FnOnce(&dyn Propagator) -> T) -> Option<T> {
+        let result = std::panic::catch_unwind(AssertUnwindSafe(|| call(&*self.propagator)));
+        if result.is_err() && !self.has_panicked.swap(true, Relaxed) {
             error!("a propagator panicked: gone on without it; this is said once");
         }
-        answer.ok()
+        result.ok()
     }
 }
 

@@ -18,16 +18,16 @@ impl<Q: QueueSet> QueueSets for Q {
     }
 }
 
-macro_rules! tuples {
+macro_rules! impl_for_tuples {
     ($first:ident $($rest:ident)*) => {
         impl<$first: QueueSet, $($rest: QueueSet),*> QueueSets for ($first, $($rest,)*) {
             fn configs() -> Vec<QueueConfig> {
                 [<$first as QueueSets>::configs(), $(<$rest as QueueSets>::configs()),*].concat()
             }
         }
-        tuples!($($rest)*);
+        impl_for_tuples!($($rest)*);
     };
     () => {};
 }
 
-tuples!(A B C D E F G H);
+impl_for_tuples!(A B C D E F G H);

@@ -29,12 +29,12 @@ impl Rate {
     }
 
     /// How many go at once: those of a tenth of a second.
-    pub fn batch(self, most: usize) -> usize {
+    pub fn batch(self, max: usize) -> usize {
         let tenth = f64::from(self.count.get()) / self.seconds as f64 / 10.0;
-        (tenth as usize).clamp(1, most)
+        (tenth as usize).clamp(1, max)
     }
 
-    fn time_of(self, count: usize) -> Duration {
+    fn duration_of(self, count: usize) -> Duration {
         Duration::from_secs(self.seconds).mul_f64(count as f64 / f64::from(self.count.get()))
     }
 }
@@ -43,11 +43,11 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is no rate; write `50/s`, `100/m` or `10/h`");
-        let (count, unit) = text.split_once('/').ok_or_else(wrong)?;
+        let invalid = || format!("`{text}` is no rate; write `50/s`, `100/m` or `10/h`");
+        let (count, unit) = text.split_once('/').ok_or_else(invalid)?;
         let unit = if unit.trim() == "min" { "m" } else { unit.trim() };
-        let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-        Ok(Rate { count: count.trim().parse().map_err(|_| wrong())?, seconds })
+        let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(invalid)?;
+        Ok(Rate { count: count.trim().parse().map_err(|_| invalid())?, seconds })
     }
 }
 
@@ -75,30 +75,30 @@ impl<'de> Deserialize<'de> for Rate {
 pub struct Pace {
     rate: Rate,
     /// How much earlier than its time one may go, so that timers need not be exact.
-    slack: Duration,
+    burst_tolerance: Duration,
     /// When all that went has had its time.
-    free: Instant,
+    busy_until: Instant,
 }
 
 impl Pace {
     /// Each at its time.
     pub fn exact(rate: Rate, now: Instant) -> Self {
-        Pace { rate, slack: Duration::ZERO, free: now }
+        Pace { rate, burst_tolerance: Duration::ZERO, busy_until: now }
     }
 
     /// Those of a tenth of a second together, for whoever counts each by itself.
     pub fn in_batches(rate: Rate, now: Instant) -> Self {
-        Pace { rate, slack: rate.time_of(rate.batch(usize::MAX) - 1), free: now }
+        Pace { rate, burst_tolerance: rate.duration_of(rate.batch(usize::MAX) - 1), busy_until: now }
     }
 
     /// When the next may go; it may be over.
     pub fn next(&self) -> Instant {
-        self.free.checked_sub(self.slack).unwrap_or(self.free)
+        self.busy_until.checked_sub(self.burst_tolerance).unwrap_or(self.busy_until)
     }
 
     /// So many go now.
     pub fn went(&mut self, count: usize, now: Instant) {
-        self.free = self.free.max(now) + self.rate.time_of(count);
+        self.busy_until = self.busy_until.max(now) + self.rate.duration_of(count);
     }
 }
 
@@ -116,7 +116,7 @@ mod tests {
             ("10/h", 1, 3_600_000, "10/h"),
         ] {
             let rate: Rate = text.parse().unwrap();
-            assert_eq!((rate.batch(256), rate.time_of(10).as_millis()), (batch, of_ten), "{text}");
+            assert_eq!((rate.batch(256), rate.duration_of(10).as_millis()), (batch, of_ten), "{text}");
             assert_eq!(rate.to_string(), written);
         }
         for text in ["", "50", "0/s", "-1/s", "1/d", "x/s"] {
@@ -141,8 +141,8 @@ mod tests {
             }
             let burst = rate.batch(usize::MAX);
             for (number, from) in starts.iter().enumerate() {
-                let most = now.duration_since(*from).as_secs_f64() * f64::from(count) + burst as f64 + 0.001;
-                prop_assert!((starts.len() - number) as f64 <= most, "{} since {from:?}, {most}", starts.len() - number);
+                let max = now.duration_since(*from).as_secs_f64() * f64::from(count) + burst as f64 + 0.001;
+                prop_assert!((starts.len() - number) as f64 <= max, "{} since {from:?}, {max}", starts.len() - number);
             }
         }
     }

@@ -7,15 +7,15 @@ mod keys;
 pub use keys::RetryKeys;
 
 const DEFAULT_ATTEMPTS: u32 = 3;
-const DEFAULT_BASE: Duration = Duration::from_secs(1);
+const DEFAULT_BASE_DELAY: Duration = Duration::from_secs(1);
 const DEFAULT_FACTOR: f64 = 2.0;
-const DEFAULT_MAX: Duration = Duration::from_secs(5 * 60);
+const DEFAULT_MAX_DELAY: Duration = Duration::from_secs(5 * 60);
 
 /// No wait is zero before jitter (but for [`Backoff::None`]), or a failing job would spin.
-const SHORTEST_WAIT: Duration = Duration::from_nanos(1);
+const MIN_DELAY: Duration = Duration::from_nanos(1);
 
 /// The most waits that [`RetryPolicy::schedule`] lists.
-const SCHEDULE_LIMIT: u32 = 1_000;
+const MAX_LISTED_DELAYS: u32 = 1_000;
 
 /// How often a job is run, and how long it waits after a failed attempt.
 ///
@@ -68,29 +68,29 @@ pub enum Backoff {
 impl Backoff {
     /// Exponential with its defaults: 1 s, doubled each time, up to 5 min.
     pub fn exponential() -> Self {
-        Backoff::Exponential { base: DEFAULT_BASE, factor: DEFAULT_FACTOR, max: DEFAULT_MAX }
+        Backoff::Exponential { base: DEFAULT_BASE_DELAY, factor: DEFAULT_FACTOR, max: DEFAULT_MAX_DELAY }
     }
 
     /// The wait after the `k`-th failure, counted from 1, before jitter.
-    fn wait(&self, k: u32) -> Duration {
+    fn delay_after(&self, k: u32) -> Duration {
         match self {
             Backoff::None => Duration::ZERO,
-            Backoff::Fixed(delay) => (*delay).max(SHORTEST_WAIT),
+            Backoff::Fixed(delay) => (*delay).max(MIN_DELAY),
             Backoff::Exponential { base, factor, max } => {
                 let factor = if *factor > 0.0 { *factor } else { 1.0 };
-                scale(*base, factor.powf(f64::from(k.saturating_sub(1)))).min(*max).max(SHORTEST_WAIT)
+                scale(*base, factor.powf(f64::from(k.saturating_sub(1)))).min(*max).max(MIN_DELAY)
             }
             Backoff::Steps(steps) => {
                 let index = (k.saturating_sub(1) as usize).min(steps.len().saturating_sub(1));
-                steps.get(index).copied().unwrap_or(DEFAULT_BASE).max(SHORTEST_WAIT)
+                steps.get(index).copied().unwrap_or(DEFAULT_BASE_DELAY).max(MIN_DELAY)
             }
         }
     }
 
     /// What a wait is cut to once it is jittered.
-    fn cap(&self) -> Duration {
+    fn max_delay(&self) -> Duration {
         match self {
-            Backoff::Exponential { max, .. } => (*max).max(SHORTEST_WAIT),
+            Backoff::Exponential { max, .. } => (*max).max(MIN_DELAY),
             _ => Duration::MAX,
         }
     }
@@ -119,7 +119,7 @@ impl Jitter {
             Jitter::Full => scale(wait, random).min(wait),
             Jitter::Proportional(fraction) => {
                 let fraction = if fraction.is_nan() { 0.0 } else { fraction.clamp(0.0, 1.0) };
-                scale(wait, 1.0 + fraction * (2.0 * random - 1.0)).max(SHORTEST_WAIT.min(wait))
+                scale(wait, 1.0 + fraction * (2.0 * random - 1.0)).max(MIN_DELAY.min(wait))
             }
         }
     }
@@ -200,14 +200,14 @@ impl RetryPolicy {
         if failed_attempt >= self.max_attempts || self.is_too_old(age) {
             return RetryDecision::GiveUp;
         }
-        let wait = self.backoff.wait(failed_attempt);
-        RetryDecision::Retry { delay: self.jitter.apply(wait, random).min(self.backoff.cap()) }
+        let wait = self.backoff.delay_after(failed_attempt);
+        RetryDecision::Retry { delay: self.jitter.apply(wait, random).min(self.backoff.max_delay()) }
     }
 
     /// The waits without jitter, one less than there are attempts; at most the first 1,000.
     pub fn schedule(&self) -> Vec<Duration> {
-        let waits = self.max_attempts.saturating_sub(1).min(SCHEDULE_LIMIT);
-        (1..=waits).map(|k| self.backoff.wait(k)).collect()
+        let waits = self.max_attempts.saturating_sub(1).min(MAX_LISTED_DELAYS);
+        (1..=waits).map(|k| self.backoff.delay_after(k)).collect()
     }
 
     pub(crate) fn is_too_old(&self, age: Duration) -> bool {
@@ -220,13 +220,17 @@ impl RetryPolicy {
         let retries = self.max_attempts.saturating_sub(1);
         let longest = match &self.backoff {
             _ if retries == 0 => return Duration::ZERO,
-            Backoff::Steps(steps) => {
-                steps.iter().take(retries as usize).copied().max().unwrap_or(DEFAULT_BASE).max(SHORTEST_WAIT)
-            }
-            other => other.wait(1).max(other.wait(retries)),
+            Backoff::Steps(steps) => steps
+                .iter()
+                .take(retries as usize)
+                .copied()
+                .max()
+                .unwrap_or(DEFAULT_BASE_DELAY)
+                .max(MIN_DELAY),
+            other => other.delay_after(1).max(other.delay_after(retries)),
         };
         match self.jitter {
-            Jitter::Proportional(_) => self.jitter.apply(longest, 1.0).min(self.backoff.cap()),
+            Jitter::Proportional(_) => self.jitter.apply(longest, 1.0).min(self.backoff.max_delay()),
             Jitter::None | Jitter::Full => longest,
         }
     }

@@ -3,13 +3,13 @@
 use std::{borrow::Cow, sync::Arc};
 
 /// The bytes of a `traceparent` of version 00, and of the part that every later version has.
-const PARENT: usize = 55;
+const TRACEPARENT_BYTES: usize = 55;
 
 /// What a later version, or a `tracestate`, may have at most: both become headers of a message.
-const LONGEST: usize = 512;
+const MAX_HEADER_BYTES: usize = 512;
 
 /// Minimum size of an entry that is removed first from a `tracestate` that is too long, in bytes.
-const LONG_ENTRY: usize = 129;
+const LONG_ENTRY_BYTES: usize = 129;
 
 /// The place in a trace that a job was enqueued at: `traceparent` and `tracestate` of [W3C Trace Context][w3c].
 ///
@@ -41,8 +41,9 @@ impl TraceContext {
     /// A `tracestate` that is empty or not printable is ignored. One that is longer than 512 bytes loses whole entries
     /// from its end: first those over 128 bytes, then others.
     pub fn new(traceparent: &str, tracestate: Option<&str>) -> Option<Self> {
-        let state = tracestate.map(shortened).filter(|state| !state.is_empty() && is_header(state));
-        is_parent(traceparent)
+        let state =
+            tracestate.map(truncate_tracestate).filter(|state| !state.is_empty() && is_valid_header(state));
+        is_valid_traceparent(traceparent)
             .then(|| TraceContext { parent: traceparent.into(), state: state.map(Arc::from) })
     }
 
@@ -68,19 +69,19 @@ impl TraceContext {
 
     /// Its flags; the lowest bit says that the trace is sampled.
     pub fn flags(&self) -> u8 {
-        u8::from_str_radix(&self.parent[53..PARENT], 16).unwrap_or(0)
+        u8::from_str_radix(&self.parent[53..TRACEPARENT_BYTES], 16).unwrap_or(0)
     }
 }
 
 /// Removes whole entries from `state` until it fits into a header, in the order that W3C Trace Context recommends.
-fn shortened(state: &str) -> Cow<'_, str> {
-    if state.len() <= LONGEST {
+fn truncate_tracestate(state: &str) -> Cow<'_, str> {
+    if state.len() <= MAX_HEADER_BYTES {
         return state.into();
     }
     let (mut entries, mut length) = (state.split(',').collect::<Vec<_>>(), state.len());
-    for removable in [LONG_ENTRY, 0] {
+    for removable in [LONG_ENTRY_BYTES, 0] {
         for at in (0..entries.len()).rev() {
-            if length > LONGEST && entries[at].len() >= removable {
+            if length > MAX_HEADER_BYTES && entries[at].len() >= removable {
                 length = length.saturating_sub(entries.remove(at).len() + 1);
             }
         }
@@ -89,31 +90,32 @@ fn shortened(state: &str) -> Cow<'_, str> {
 }
 
 /// `00-<trace, 32 digits>-<span, 16 digits>-<flags, 2 digits>`, with neither id zero; a later version may go on after a dash.
-fn is_parent(text: &str) -> bool {
-    let Some((parent, rest)) = text.split_at_checked(PARENT) else { return false };
+fn is_valid_traceparent(text: &str) -> bool {
+    let Some((parent, rest)) = text.split_at_checked(TRACEPARENT_BYTES) else { return false };
     let mut parts = parent.split('-');
-    let mut digits = |count| parts.next().filter(|part| part.len() == count && part.bytes().all(is_digit));
+    let mut digits =
+        |count| parts.next().filter(|part| part.len() == count && part.bytes().all(is_lower_hex));
     let (Some(version), Some(trace), Some(span), Some(_flags)) =
         (digits(2), digits(32), digits(16), digits(2))
     else {
         return false;
     };
     let is_set = |id: &str| id.bytes().any(|digit| digit != b'0');
-    let ends_well = match version {
+    let has_valid_suffix = match version {
         "00" => rest.is_empty(),
         "ff" => false,
-        _ => rest.is_empty() || (rest.starts_with('-') && is_header(text)),
+        _ => rest.is_empty() || (rest.starts_with('-') && is_valid_header(text)),
     };
-    is_set(trace) && is_set(span) && ends_well
+    is_set(trace) && is_set(span) && has_valid_suffix
 }
 
-fn is_digit(byte: u8) -> bool {
+fn is_lower_hex(byte: u8) -> bool {
     matches!(byte, b'0'..=b'9' | b'a'..=b'f')
 }
 
 /// Whether a text can be a header as it is.
-fn is_header(text: &str) -> bool {
-    text.len() <= LONGEST && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+fn is_valid_header(text: &str) -> bool {
+    text.len() <= MAX_HEADER_BYTES && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
 }
 
 #[cfg(test)]
@@ -200,7 +202,7 @@ mod tests {
         fn no_text_panics_and_whatever_is_taken_can_be_a_header(text in "(00|01)?-?[0-9a-f]{0,40}-?\\PC{0,40}", state: String) {
             if let Some(context) = TraceContext::new(&text, Some(&state)) {
                 let mut texts = [context.traceparent(), context.tracestate().unwrap_or_default()].into_iter();
-                prop_assert!(texts.all(is_header));
+                prop_assert!(texts.all(is_valid_header));
             }
         }
     }

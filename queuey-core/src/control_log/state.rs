@@ -92,7 +92,7 @@ impl ControlState {
     }
 
     /// Whether a change that was made of `before` is as good now: nobody has touched its queues.
-    pub(crate) fn leaves_room(&self, change: &Change, before: &Self) -> bool {
+    pub(crate) fn can_reapply(&self, change: &Change, before: &Self) -> bool {
         change.queues().iter().all(|queue| self.paused.get(queue) == before.paused.get(queue))
     }
 

@@ -6,10 +6,10 @@ use super::{
     details::{Origin, Place},
     sources::with_sources,
 };
-use crate::duration::{exact, human};
+use crate::duration::{format_exact, human};
 
 /// What differs, each argument with its values where they can be told apart.
-pub(super) fn differing(arguments: &str, found: &str, wanted: &str) -> String {
+pub(super) fn describe_differences(arguments: &str, found: &str, wanted: &str) -> String {
     let [arguments, found, wanted] =
         [arguments, found, wanted].map(|list| list.split(", ").collect::<Vec<_>>());
     if arguments.len() == 1 || found.len() != arguments.len() || wanted.len() != arguments.len() {
@@ -23,11 +23,11 @@ pub(super) fn differing(arguments: &str, found: &str, wanted: &str) -> String {
 }
 
 /// A duration as briefly as it can be told from the other.
-pub(super) fn apart(duration: Duration, other: Duration) -> String {
-    if human(duration) == human(other) { exact(duration) } else { human(duration) }
+pub(super) fn format_distinct_from(duration: Duration, other: Duration) -> String {
+    if human(duration) == human(other) { format_exact(duration) } else { human(duration) }
 }
 
-pub(super) fn instead(similar: &[(&str, Place)]) -> String {
+pub(super) fn similar_states_hint(similar: &[(&str, Place)]) -> String {
     let given = similar.iter().map(|(state, place)| {
         format!(
             "; the `{state}` given at {place} is another type: give it as the type that the handler takes"
@@ -36,7 +36,7 @@ pub(super) fn instead(similar: &[(&str, Place)]) -> String {
     given.collect()
 }
 
-pub(super) fn handler_for(undiscovered: Option<&Origin>) -> String {
+pub(super) fn missing_handler_hint(undiscovered: Option<&Origin>) -> String {
     match undiscovered {
         Some(function) => format!("call `.discover_handlers()`, and it will find {function}"),
         None => "add one with `.handler(...)`, or write one with `#[handler]`".to_owned(),
@@ -44,6 +44,6 @@ pub(super) fn handler_for(undiscovered: Option<&Origin>) -> String {
 }
 
 /// All of them, a line each.
-pub(super) fn list(errors: &[impl Error + 'static]) -> String {
+pub(super) fn bullet_list(errors: &[impl Error + 'static]) -> String {
     errors.iter().map(|error| format!("\n- {}", with_sources(error))).collect()
 }

@@ -3,46 +3,46 @@
 use std::{borrow::Cow, error::Error, fmt};
 
 /// The most errors of a chain that are looked at, in case a chain never ends.
-const MAX_CHAIN: usize = 128;
+const MAX_CHAIN_LEN: usize = 128;
 
 /// An error and its sources, outermost first.
 pub(crate) fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&error| error.source()).take(MAX_CHAIN)
+    std::iter::successors(Some(error), |&error| error.source()).take(MAX_CHAIN_LEN)
 }
 
 /// The texts of an error and its sources on one line, each once.
 pub fn with_sources(error: &(dyn Error + 'static)) -> String {
-    texts(error).join(": ")
+    unique_messages(error).join(": ")
 }
 
 /// Maximum size of a text in a log line, in bytes. Container platforms cut lines at 16 KiB, and escaping can double the
 /// size of a text.
-const MAX_LOGGED: usize = 4 * 1024;
+const MAX_LOGGED_BYTES: usize = 4 * 1024;
 
-/// Cuts a text for the log to [`MAX_LOGGED`] bytes, and appends its original size.
+/// Cuts a text for the log to [`MAX_LOGGED_BYTES`] bytes, and appends its original size.
 pub(crate) fn shortened(text: &str) -> Cow<'_, str> {
-    if text.len() <= MAX_LOGGED {
+    if text.len() <= MAX_LOGGED_BYTES {
         return Cow::Borrowed(text);
     }
-    let end = (0..=MAX_LOGGED).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    let end = (0..=MAX_LOGGED_BYTES).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
     Cow::Owned(format!("{}… (cut for the log from {} bytes)", &text[..end], text.len()))
 }
 
 /// What the `Debug` of an error shows: sentences, for that is what `main` and `unwrap()` print.
-pub(crate) fn show(error: &(dyn Error + 'static), f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    f.write_str(&texts(error).join("\ncaused by: "))
+pub(crate) fn fmt_with_sources(error: &(dyn Error + 'static), f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str(&unique_messages(error).join("\ncaused by: "))
 }
 
-fn texts(error: &(dyn Error + 'static)) -> Vec<String> {
+fn unique_messages(error: &(dyn Error + 'static)) -> Vec<String> {
     let mut texts: Vec<String> = Vec::new();
     for error in chain(error) {
         let text = error.to_string();
         // An error may tell of its source in its own text.
-        let told = |earlier: &String| {
+        let already_contains = |earlier: &String| {
             *earlier == text
                 || earlier.strip_suffix(text.as_str()).is_some_and(|before| before.ends_with(": "))
         };
-        if !texts.iter().any(told) {
+        if !texts.iter().any(already_contains) {
             texts.push(text);
         }
     }
@@ -74,9 +74,12 @@ mod tests {
     #[test]
     fn a_long_text_is_cut_for_the_log_between_two_characters() {
         assert_eq!(shortened("short"), "short");
-        let long = "é".repeat(MAX_LOGGED);
+        let long = "é".repeat(MAX_LOGGED_BYTES);
         let cut = shortened(&long);
-        assert!(cut.len() < MAX_LOGGED + 50 && cut.ends_with("… (cut for the log from 8192 bytes)"), "{cut}");
+        assert!(
+            cut.len() < MAX_LOGGED_BYTES + 50 && cut.ends_with("… (cut for the log from 8192 bytes)"),
+            "{cut}"
+        );
         assert!(shortened(&format!("a{long}")).starts_with("aé"));
     }
 

@@ -51,7 +51,7 @@ pub(super) struct Acked {
 
 impl Acked {
     fn size(&self) -> usize {
-        self.envelope.rough_size() + OVERHEAD
+        self.envelope.estimated_size() + OVERHEAD
     }
 }
 

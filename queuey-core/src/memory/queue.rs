@@ -322,7 +322,7 @@ impl State {
 
 fn check(envelope: &Envelope) -> Result<()> {
     // What is far below the limit is not worth writing out.
-    match envelope.rough_size() {
+    match envelope.estimated_size() {
         size if size < MAX_MESSAGE / 8 => Ok(()),
         _ => check_size(envelope.to_bytes().len()),
     }

@@ -16,10 +16,10 @@ use super::{Observation, Observer, Scope};
 
 /// Observers in the order in which they were added. Where there are none, telling them costs a look.
 #[derive(Clone, Default)]
-pub struct Observers(Option<Arc<[Guarded]>>);
+pub struct Observers(Option<Arc<[GuardedObserver]>>);
 
 #[derive(Clone)]
-struct Guarded {
+struct GuardedObserver {
     observer: Arc<dyn Observer>,
     has_panicked: Arc<AtomicBool>,
 }
@@ -28,13 +28,13 @@ impl Observers {
     /// The same with one more.
     #[must_use]
     pub fn with(&self, observer: impl Observer) -> Self {
-        let added = Guarded { observer: Arc::new(observer), has_panicked: Arc::default() };
+        let added = GuardedObserver { observer: Arc::new(observer), has_panicked: Arc::default() };
         Observers(Some(self.all().iter().cloned().chain([added]).collect()))
     }
 
     /// These, and then those.
-    pub(crate) fn and(&self, others: &Self) -> Self {
-        let all: Arc<[Guarded]> = self.all().iter().chain(others.all()).cloned().collect();
+    pub(crate) fn concat(&self, others: &Self) -> Self {
+        let all: Arc<[GuardedObserver]> = self.all().iter().chain(others.all()).cloned().collect();
         Observers((!all.is_empty()).then_some(all))
     }
 
@@ -45,9 +45,9 @@ impl Observers {
 
     /// Tells all of them.
     pub fn tell(&self, observation: &Observation<'_>) {
-        for Guarded { observer, has_panicked } in self.all() {
-            let told = std::panic::catch_unwind(AssertUnwindSafe(|| observer.observe(observation)));
-            if told.is_err() && !has_panicked.swap(true, Relaxed) {
+        for GuardedObserver { observer, has_panicked } in self.all() {
+            let result = std::panic::catch_unwind(AssertUnwindSafe(|| observer.observe(observation)));
+            if result.is_err() && !has_panicked.swap(true, Relaxed) {
                 error!("an observer panicked: gone on without it; this is said once");
             }
         }
@@ -57,7 +57,7 @@ impl Observers {
     #[must_use]
     pub(crate) fn within(&self, scope: Scope<'_>) -> Self {
         let narrowed = self.all().iter().map(|guarded| match guarded.observer.within(scope) {
-            Some(observer) => Guarded { observer, has_panicked: guarded.has_panicked.clone() },
+            Some(observer) => GuardedObserver { observer, has_panicked: guarded.has_panicked.clone() },
             None => guarded.clone(),
         });
         Observers(self.0.is_some().then(|| narrowed.collect()))
@@ -68,7 +68,7 @@ impl Observers {
         self.0.as_ref().map(|_| Instant::now())
     }
 
-    fn all(&self) -> &[Guarded] {
+    fn all(&self) -> &[GuardedObserver] {
         self.0.as_deref().unwrap_or_default()
     }
 }

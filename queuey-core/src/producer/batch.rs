@@ -11,7 +11,7 @@ use crate::{
     error::Result,
     job::{Job, SameSet},
     producer::{
-        options::{EnqueueOptions, Resolved},
+        options::{EnqueueOptions, PublishMode},
         publisher::Publisher,
     },
 };
@@ -21,7 +21,7 @@ use crate::{
 #[must_use = "a batch is enqueued by `enqueue()`"]
 pub struct Batch<Q> {
     publisher: Publisher,
-    jobs: Vec<(Result<Envelope>, Resolved)>,
+    jobs: Vec<(Result<Envelope>, PublishMode)>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -52,21 +52,21 @@ impl<Q: 'static> Batch<Q> {
     /// Enqueues all jobs, and resolves when the broker has confirmed or rejected each of them. The results have the
     /// order of the jobs. A job that fails doesn't affect the others.
     pub fn enqueue(self) -> BoxFuture<'static, Vec<Result<Uuid>>> {
-        let (mut places, mut now, mut later) = (Vec::new(), Vec::new(), Vec::new());
-        for (place, (envelope, when)) in self.jobs.into_iter().enumerate() {
-            if let Resolved::Now = when {
-                places.push(place);
+        let (mut indices, mut now, mut later) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, (envelope, mode)) in self.jobs.into_iter().enumerate() {
+            if let PublishMode::Now = mode {
+                indices.push(index);
                 now.push(envelope);
             } else {
-                let publishing = self.publisher.publish(envelope, when);
-                later.push(async move { (place, publishing.await) });
+                let publishing = self.publisher.publish(envelope, mode);
+                later.push(async move { (index, publishing.await) });
             }
         }
         let now = self.publisher.publish_many(now);
         Box::pin(async move {
             let (now, later) = join(now, join_all(later)).await;
-            let mut results: Vec<_> = places.into_iter().zip(now).chain(later).collect();
-            results.sort_by_key(|(place, _)| *place);
+            let mut results: Vec<_> = indices.into_iter().zip(now).chain(later).collect();
+            results.sort_by_key(|(index, _)| *index);
             results.into_iter().map(|(_, result)| result).collect()
         })
     }

@@ -17,7 +17,7 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 #[must_use = "options do nothing until they are given to `enqueue_with`"]
 pub struct EnqueueOptions {
-    when: When,
+    when: RequestedTime,
     priority: Option<u8>,
     correlation_id: Option<String>,
     metadata: Vec<(String, String)>,
@@ -25,7 +25,7 @@ pub struct EnqueueOptions {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-enum When {
+enum RequestedTime {
     #[default]
     Now,
     After(Duration),
@@ -33,9 +33,9 @@ enum When {
     At(SystemTime),
 }
 
-/// [`When`] with a point in time converted to a delay from now.
+/// [`RequestedTime`] with a point in time converted to a delay from now.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Resolved {
+pub(super) enum PublishMode {
     Now,
     After(Duration),
     Deferred(Duration),
@@ -49,17 +49,17 @@ impl EnqueueOptions {
 
     /// Delays the job, then adds it to the back of its queue. A zero delay enqueues the job at once.
     pub fn after(delay: Duration) -> Self {
-        EnqueueOptions { when: When::After(delay), ..Self::default() }
+        EnqueueOptions { when: RequestedTime::After(delay), ..Self::default() }
     }
 
     /// Delays the job, then adds it to its queue ahead of the backlog.
     pub fn deferred(delay: Duration) -> Self {
-        EnqueueOptions { when: When::Deferred(delay), ..Self::default() }
+        EnqueueOptions { when: RequestedTime::Deferred(delay), ..Self::default() }
     }
 
     /// Delays the job until `time`, then adds it to the back of its queue. A time in the past enqueues the job at once.
     pub fn at(time: SystemTime) -> Self {
-        EnqueueOptions { when: When::At(time), ..Self::default() }
+        EnqueueOptions { when: RequestedTime::At(time), ..Self::default() }
     }
 
     /// Sets the priority of the first run, at most the queue's `max_priority`. Retries have priority 0. A queue without
@@ -87,12 +87,12 @@ impl EnqueueOptions {
     }
 
     /// Returns the job as an envelope with these options, and the delay to publish it with.
-    pub(super) fn apply<J: Job>(self, job: &J) -> (Result<Envelope>, Resolved) {
+    pub(super) fn apply<J: Job>(self, job: &J) -> (Result<Envelope>, PublishMode) {
         let when = self.when.resolve();
         (self.envelope(job, when), when)
     }
 
-    fn envelope<J: Job>(self, job: &J, when: Resolved) -> Result<Envelope> {
+    fn envelope<J: Job>(self, job: &J, when: PublishMode) -> Result<Envelope> {
         let mut envelope = Envelope::new(job)?;
         envelope.priority = self.priority_for::<J>(when)?;
         envelope.due_at_ms = when.due_at_ms();
@@ -102,11 +102,11 @@ impl EnqueueOptions {
         Ok(envelope)
     }
 
-    fn priority_for<J: Job>(&self, when: Resolved) -> Result<u8> {
+    fn priority_for<J: Job>(&self, when: PublishMode) -> Result<u8> {
         let refused = |why| Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
         match (self.priority, when) {
-            (None, Resolved::Deferred(_)) => Ok(J::QUEUE.config().deferral_priority()),
-            (Some(_), Resolved::Deferred(_)) => {
+            (None, PublishMode::Deferred(_)) => Ok(J::QUEUE.config().deferral_priority()),
+            (Some(_), PublishMode::Deferred(_)) => {
                 refused("a deferral comes back at the queue's top priority and takes no other".to_owned())
             }
             (None, _) => Ok(0),
@@ -129,35 +129,37 @@ impl EnqueueOptions {
     }
 }
 
-impl When {
+impl RequestedTime {
     /// Converts a point in time to a delay from now.
-    fn resolve(self) -> Resolved {
+    fn resolve(self) -> PublishMode {
         match self {
-            When::Deferred(delay) => Resolved::Deferred(delay),
-            When::Now => Resolved::Now,
-            When::After(delay) => Resolved::after(delay),
-            When::At(time) => Resolved::after(time.duration_since(clock::now()).unwrap_or(Duration::ZERO)),
+            RequestedTime::Deferred(delay) => PublishMode::Deferred(delay),
+            RequestedTime::Now => PublishMode::Now,
+            RequestedTime::After(delay) => PublishMode::after(delay),
+            RequestedTime::At(time) => {
+                PublishMode::after(time.duration_since(clock::now()).unwrap_or(Duration::ZERO))
+            }
         }
     }
 }
 
-impl Resolved {
+impl PublishMode {
     fn after(delay: Duration) -> Self {
-        if delay.is_zero() { Resolved::Now } else { Resolved::After(delay) }
+        if delay.is_zero() { PublishMode::Now } else { PublishMode::After(delay) }
     }
 
     pub(super) fn operation(self) -> Operation {
         match self {
-            Resolved::Now => Operation::Enqueue,
-            Resolved::After(_) => Operation::Schedule,
-            Resolved::Deferred(_) => Operation::Defer,
+            PublishMode::Now => Operation::Enqueue,
+            PublishMode::After(_) => Operation::Schedule,
+            PublishMode::Deferred(_) => Operation::Defer,
         }
     }
 
     fn due_at_ms(self) -> Option<u64> {
         match self {
-            Resolved::Now => None,
-            Resolved::After(delay) | Resolved::Deferred(delay) => {
+            PublishMode::Now => None,
+            PublishMode::After(delay) | PublishMode::Deferred(delay) => {
                 clock::now().checked_add(delay).map(clock::millis_since_epoch)
             }
         }

@@ -13,47 +13,51 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result},
     observe::{Observation, Observer, Observers, Operation, Scope},
-    producer::options::Resolved,
+    producer::options::PublishMode,
     propagator::{Propagation, Propagator},
 };
 
 #[derive(Clone)]
 pub(super) struct Publisher {
     backend: Arc<dyn Backend>,
-    watch: Watch,
+    observers: PublishObservers,
     propagation: Propagation,
 }
 
 impl Publisher {
     pub(super) fn new(backend: Arc<dyn Backend>) -> Self {
-        Publisher { backend, watch: Watch::default(), propagation: Propagation::default() }
+        Publisher { backend, observers: PublishObservers::default(), propagation: Propagation::default() }
     }
 
-    pub(super) fn observe(&mut self, queues: impl Iterator<Item = &'static str>, observer: impl Observer) {
-        self.watch = self.watch.with(queues, observer);
+    pub(super) fn add_observer(
+        &mut self,
+        queues: impl Iterator<Item = &'static str>,
+        observer: impl Observer,
+    ) {
+        self.observers = self.observers.with(queues, observer);
     }
 
-    pub(super) fn propagate(&mut self, propagator: Arc<impl Propagator>) {
+    pub(super) fn set_propagator(&mut self, propagator: Arc<impl Propagator>) {
         self.propagation = Propagation::new(propagator);
     }
 
     pub(super) fn publish(
         &self,
         envelope: Result<Envelope>,
-        when: Resolved,
+        mode: PublishMode,
     ) -> BoxFuture<'static, Result<Uuid>> {
         let (backend, propagation) = (self.backend.clone(), self.propagation.clone());
-        let watched = self.watch.begin(when.operation());
+        let timer = self.observers.start_timer(mode.operation());
         Box::pin(async move {
             let mut envelope = envelope?;
             let span = propagation.enqueue(slice::from_mut(&mut envelope));
             let publishing = async {
-                let published = match when {
-                    Resolved::Now => backend.publish(&envelope, None).await,
-                    Resolved::After(delay) => backend.publish(&envelope, Some(delay)).await,
-                    Resolved::Deferred(delay) => backend.defer(&envelope, delay).await,
+                let published = match mode {
+                    PublishMode::Now => backend.publish(&envelope, None).await,
+                    PublishMode::After(delay) => backend.publish(&envelope, Some(delay)).await,
+                    PublishMode::Deferred(delay) => backend.defer(&envelope, delay).await,
                 };
-                watched.ended(&envelope.queue, &published);
+                timer.record(&envelope.queue, &published);
                 published.map(|()| envelope.job_id)
             };
             publishing.instrument(span).await
@@ -70,13 +74,13 @@ impl Publisher {
             }));
         }
         let (backend, propagation) = (self.backend.clone(), self.propagation.clone());
-        let watched = self.watch.begin(Operation::Enqueue);
+        let timer = self.observers.start_timer(Operation::Enqueue);
         Box::pin(async move {
             let span = propagation.enqueue(&mut envelopes);
             let publishing = async {
                 let published = backend.publish_many(&envelopes).await;
                 for (envelope, result) in envelopes.iter().zip(&published) {
-                    watched.ended(&envelope.queue, result);
+                    timer.record(&envelope.queue, result);
                 }
                 published
             };
@@ -95,26 +99,26 @@ impl Publisher {
 
 /// Who hears of what a producer enqueues, for each queue of its set.
 #[derive(Clone, Default)]
-struct Watch(Option<Arc<[(&'static str, Observers)]>>);
+struct PublishObservers(Option<Arc<[(&'static str, Observers)]>>);
 
 /// Publishes that are under way.
-struct Watched {
-    watch: Watch,
+struct PublishTimer {
+    observers: PublishObservers,
     operation: Operation,
-    since: Option<Instant>,
+    started_at: Option<Instant>,
 }
 
-impl Watch {
+impl PublishObservers {
     fn with(&self, queues: impl Iterator<Item = &'static str>, observer: impl Observer) -> Self {
         let observer = Arc::new(observer);
-        let heard = |queue| {
-            let one = Observers::default().with(observer.clone()).within(Scope::Queue(queue));
-            (queue, self.of(queue).map_or(one.clone(), |before| before.and(&one)))
+        let add_to_queue = |queue| {
+            let added = Observers::default().with(observer.clone()).within(Scope::Queue(queue));
+            (queue, self.for_queue(queue).map_or(added.clone(), |before| before.concat(&added)))
         };
-        Watch(Some(queues.map(heard).collect()))
+        PublishObservers(Some(queues.map(add_to_queue).collect()))
     }
 
-    fn of(&self, queue: &str) -> Option<&Observers> {
+    fn for_queue(&self, queue: &str) -> Option<&Observers> {
         self.0
             .iter()
             .flat_map(|all| all.iter())
@@ -122,16 +126,22 @@ impl Watch {
             .map(|(_, observers)| observers)
     }
 
-    fn begin(&self, operation: Operation) -> Watched {
-        Watched { watch: self.clone(), operation, since: self.0.as_ref().map(|_| Instant::now()) }
+    fn start_timer(&self, operation: Operation) -> PublishTimer {
+        PublishTimer {
+            observers: self.clone(),
+            operation,
+            started_at: self.0.as_ref().map(|_| Instant::now()),
+        }
     }
 }
 
-impl Watched {
+impl PublishTimer {
     /// Tells what came of one of them.
-    fn ended(&self, queue: &str, result: &Result<()>) {
-        let (Some(since), Some(observers)) = (self.since, self.watch.of(queue)) else { return };
-        let (operation, took, error) = (self.operation, since.elapsed(), result.as_ref().err());
+    fn record(&self, queue: &str, result: &Result<()>) {
+        let (Some(started_at), Some(observers)) = (self.started_at, self.observers.for_queue(queue)) else {
+            return;
+        };
+        let (operation, took, error) = (self.operation, started_at.elapsed(), result.as_ref().err());
         observers.tell(&Observation::Published { queue, operation, took, error });
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{QueueConfig, QueueKind};
-use crate::{config_keys::configured, duration::Spelled, rate::Rate, retry::RetryPolicy};
+use crate::{config_keys::impl_deserialize_keys, duration::ConfigDuration, rate::Rate, retry::RetryPolicy};
 
 /// The serde form of a [`QueueConfig`].
 #[derive(Default, Serialize)]
@@ -12,13 +12,13 @@ struct Keys {
     prefetch: Option<u16>,
     durable: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    message_ttl: Option<Spelled>,
+    message_ttl: Option<ConfigDuration>,
     max_priority: Option<u8>,
     kind: Option<QueueKind>,
     redelivery_limit: Option<u32>,
     dead_letter_expired: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    ack_timeout: Option<Spelled>,
+    ack_timeout: Option<ConfigDuration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     max_deferrals: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -28,13 +28,13 @@ struct Keys {
     drains: Option<String>,
 }
 
-configured!(Keys {
+impl_deserialize_keys!(Keys {
     name, prefetch, durable, message_ttl, max_priority, kind, redelivery_limit, dead_letter_expired, ack_timeout,
     max_deferrals, rate, retry, drains,
 } "the keys of a queue");
 
 impl Keys {
-    fn path(&self) -> String {
+    fn error_prefix(&self) -> String {
         self.name.as_ref().map(|name| format!("queue `{name}`: ")).unwrap_or_default()
     }
 }
@@ -68,12 +68,12 @@ impl From<QueueConfig> for Keys {
             name: Some(config.name),
             prefetch: Some(config.prefetch),
             durable: Some(config.durable),
-            message_ttl: config.message_ttl.map(Spelled),
+            message_ttl: config.message_ttl.map(ConfigDuration),
             max_priority: Some(config.max_priority.unwrap_or(0)),
             kind: Some(config.kind),
             redelivery_limit: Some(config.redelivery_limit.unwrap_or(0)),
             dead_letter_expired: Some(config.dead_letter_expired),
-            ack_timeout: config.ack_timeout.map(Spelled),
+            ack_timeout: config.ack_timeout.map(ConfigDuration),
             max_deferrals: config.max_deferrals,
             rate: config.rate,
             retry: Some(config.retry),

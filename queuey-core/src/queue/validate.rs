@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// AMQP 0-9-1 short strings, and so queue names, hold 255 bytes.
-const MAX_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 impl QueueConfig {
     /// Refuses a set by hand whose jobs would be sent to another queue than the one that is declared.
@@ -23,13 +23,13 @@ impl QueueConfig {
     }
 
     /// Checks what can be said of this queue alone.
-    fn check(&self, names: Names<'_>) -> Result<(), String> {
-        check_name(&self.name, names)?;
+    fn validate(&self, suffixes: Names<'_>) -> Result<(), String> {
+        validate_name(&self.name, suffixes)?;
         if let Some(old) = &self.drains {
             if *old == self.name {
                 return Err("it can't take its own place: `drains` names the queue from before".to_owned());
             }
-            check_name(old, names).map_err(|why| format!("`drains`: {why}"))?;
+            validate_name(old, suffixes).map_err(|why| format!("`drains`: {why}"))?;
         }
         if self.prefetch == 0 {
             return Err("a prefetch of 0 would mean no limit; use 1 to 65535".to_owned());
@@ -57,7 +57,7 @@ impl QueueConfig {
     }
 }
 
-fn check_name(name: &str, names: Names<'_>) -> Result<(), String> {
+fn validate_name(name: &str, suffixes: Names<'_>) -> Result<(), String> {
     if name.trim().is_empty() {
         return Err("a queue needs a name".to_owned());
     }
@@ -67,13 +67,13 @@ fn check_name(name: &str, names: Names<'_>) -> Result<(), String> {
     if name.starts_with("amq.") {
         return Err("names that begin with `amq.` are the broker's own".to_owned());
     }
-    let longest_suffix = (names.hold.len() + ".4294967295".len()).max(names.dead.len());
-    match MAX_NAME.checked_sub(longest_suffix) {
-        Some(room) if name.len() <= room => Ok(()),
-        room => Err(format!(
+    let longest_suffix = (suffixes.hold.len() + ".4294967295".len()).max(suffixes.dead.len());
+    match MAX_NAME_BYTES.checked_sub(longest_suffix) {
+        Some(max_bytes) if name.len() <= max_bytes => Ok(()),
+        max_bytes => Err(format!(
             "the name has {} bytes; {} are the most, so that the names of its hold queues fit into 255",
             name.len(),
-            room.unwrap_or(0)
+            max_bytes.unwrap_or(0)
         )),
     }
 }
@@ -100,7 +100,7 @@ impl Names<'static> {
 
 impl Names<'_> {
     /// Whether `name` is that of a queue that belongs to the queue `owner`: its dead letters, a hold, its schedules, its pause marker.
-    fn derives(self, owner: &str, name: &str) -> bool {
+    fn is_derived_name(self, owner: &str, name: &str) -> bool {
         let Some(rest) = name.strip_prefix(owner) else { return false };
         let digits = rest.strip_prefix(self.hold).and_then(|rest| rest.strip_prefix('.'));
         rest == self.dead
@@ -115,19 +115,19 @@ impl Names<'_> {
 /// # Errors
 ///
 /// [`Error::InvalidQueue`] for the first that can't be declared.
-pub fn check_queues(configs: &[QueueConfig], names: Names<'_>) -> Result<()> {
+pub fn check_queues(configs: &[QueueConfig], suffixes: Names<'_>) -> Result<()> {
     let invalid = |config: &QueueConfig, why| Error::InvalidQueue { name: config.name.clone(), why };
     let mut seen: HashMap<&str, &QueueConfig> = HashMap::new();
     for config in configs {
-        config.check(names).map_err(|why| invalid(config, why))?;
+        config.validate(suffixes).map_err(|why| invalid(config, why))?;
         if seen.insert(&config.name, config).is_some_and(|other| other != config) {
             return Err(invalid(config, "it is declared twice, with different settings".to_owned()));
         }
     }
     let mut drained: HashMap<&str, &QueueConfig> = HashMap::new();
     for config in configs {
-        if let Some(owner) =
-            owners(&config.name).find(|o| seen.contains_key(o) && names.derives(o, &config.name))
+        if let Some(owner) = possible_owners(&config.name)
+            .find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, &config.name))
         {
             let why = format!(
                 "the name is taken by what belongs to queue `{owner}` (its dead letters, its schedules, its pause marker or a hold)"
@@ -135,7 +135,9 @@ pub fn check_queues(configs: &[QueueConfig], names: Names<'_>) -> Result<()> {
             return Err(invalid(config, why));
         }
         let Some(old) = &config.drains else { continue };
-        if let Some(owner) = owners(old).find(|o| seen.contains_key(o) && names.derives(o, old)) {
+        if let Some(owner) =
+            possible_owners(old).find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, old))
+        {
             let why = format!("`drains`: `{old}` belongs to queue `{owner}`, and is no queue from before");
             return Err(invalid(config, why));
         }
@@ -148,7 +150,7 @@ pub fn check_queues(configs: &[QueueConfig], names: Names<'_>) -> Result<()> {
 }
 
 /// Every proper prefix of a name that a suffix could have been appended to.
-fn owners(name: &str) -> impl Iterator<Item = &str> {
+fn possible_owners(name: &str) -> impl Iterator<Item = &str> {
     name.char_indices().skip(1).map(|(end, _)| &name[..end])
 }
 

@@ -10,7 +10,7 @@ use jiff::{
 };
 use queuey_cron::Cron;
 
-use crate::duration::{exact, parse};
+use crate::duration::{format_exact, parse};
 
 /// Maximum difference between the times of a scheduled run in two versions of the time zone data, in milliseconds.
 const MAX_ZONE_DIFFERENCE: u64 = 3 * 3_600_000;
@@ -51,7 +51,7 @@ impl Recurrence {
     /// The rule in words, by which two workers know that they mean the same.
     pub(crate) fn text(&self) -> String {
         match self {
-            Recurrence::Every(ms) => format!("every {}", exact(Duration::from_millis(*ms))),
+            Recurrence::Every(ms) => format!("every {}", format_exact(Duration::from_millis(*ms))),
             Recurrence::Cron { text, .. } => text.clone(),
         }
     }

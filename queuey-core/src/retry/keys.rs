@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{
-    Backoff, DEFAULT_ATTEMPTS, DEFAULT_BASE, DEFAULT_FACTOR, DEFAULT_MAX, Jitter, RetryPolicy, SHORTEST_WAIT,
+    Backoff, DEFAULT_ATTEMPTS, DEFAULT_BASE_DELAY, DEFAULT_FACTOR, DEFAULT_MAX_DELAY, Jitter, MIN_DELAY,
+    RetryPolicy,
 };
 use crate::{
-    config_keys::configured,
-    duration::{Spelled, exact},
+    config_keys::impl_deserialize_keys,
+    duration::{ConfigDuration, format_exact},
 };
 
 /// The keys of `retry(...)`, in an attribute or a configuration, before defaults are filled in.
@@ -20,22 +21,22 @@ pub struct RetryKeys {
     #[serde(skip_serializing_if = "Option::is_none")]
     backoff: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    delay: Option<Spelled>,
+    delay: Option<ConfigDuration>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    base: Option<Spelled>,
+    base: Option<ConfigDuration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     factor: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    max: Option<Spelled>,
+    max: Option<ConfigDuration>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    delays: Option<Vec<Spelled>>,
+    delays: Option<Vec<ConfigDuration>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     jitter: Option<JitterKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    give_up_after: Option<Spelled>,
+    give_up_after: Option<ConfigDuration>,
 }
 
-configured!(RetryKeys {
+impl_deserialize_keys!(RetryKeys {
     max_attempts, backoff, delay, base, factor, max, delays, jitter, give_up_after,
 } "the keys of a retry policy");
 
@@ -84,11 +85,11 @@ impl RetryKeys {
     }
 
     pub fn delay(self, delay: Duration) -> Self {
-        Self { delay: Some(Spelled(delay)), ..self }
+        Self { delay: Some(ConfigDuration(delay)), ..self }
     }
 
     pub fn base(self, base: Duration) -> Self {
-        Self { base: Some(Spelled(base)), ..self }
+        Self { base: Some(ConfigDuration(base)), ..self }
     }
 
     pub fn factor(self, factor: f64) -> Self {
@@ -96,11 +97,11 @@ impl RetryKeys {
     }
 
     pub fn max(self, max: Duration) -> Self {
-        Self { max: Some(Spelled(max)), ..self }
+        Self { max: Some(ConfigDuration(max)), ..self }
     }
 
     pub fn delays(self, delays: &[Duration]) -> Self {
-        Self { delays: Some(delays.iter().copied().map(Spelled).collect()), ..self }
+        Self { delays: Some(delays.iter().copied().map(ConfigDuration).collect()), ..self }
     }
 
     pub fn jitter(self, full: bool) -> Self {
@@ -112,22 +113,22 @@ impl RetryKeys {
     }
 
     pub fn give_up_after(self, age: Duration) -> Self {
-        Self { give_up_after: Some(Spelled(age)), ..self }
+        Self { give_up_after: Some(ConfigDuration(age)), ..self }
     }
 
     /// Fills in the defaults.
     pub fn policy(self) -> RetryPolicy {
-        let base = self.base.map_or(DEFAULT_BASE, |key| key.0);
+        let base = self.base.map_or(DEFAULT_BASE_DELAY, |key| key.0);
         let backoff = match self.backoff.as_deref() {
             Some("none") => Backoff::None,
-            Some("fixed") => Backoff::Fixed(self.delay.map_or(DEFAULT_BASE, |key| key.0)),
+            Some("fixed") => Backoff::Fixed(self.delay.map_or(DEFAULT_BASE_DELAY, |key| key.0)),
             Some("steps") => {
                 Backoff::Steps(self.delays.unwrap_or_default().into_iter().map(|step| step.0).collect())
             }
             _ => Backoff::Exponential {
                 base,
                 factor: self.factor.unwrap_or(DEFAULT_FACTOR),
-                max: self.max.map_or(DEFAULT_MAX.max(base), |key| key.0),
+                max: self.max.map_or(DEFAULT_MAX_DELAY.max(base), |key| key.0),
             },
         };
         let policy = RetryPolicy::new(self.max_attempts.unwrap_or(DEFAULT_ATTEMPTS), backoff);
@@ -143,30 +144,30 @@ impl RetryKeys {
     }
 
     /// Whose policy it is, is for those to say who read it.
-    fn path(&self) -> &'static str {
+    fn error_prefix(&self) -> &'static str {
         ""
     }
 
     /// The policy, unless the attribute would refuse the keys.
-    fn checked(self) -> Result<RetryPolicy, String> {
-        self.check().map(|()| self.policy())
+    fn try_into_policy(self) -> Result<RetryPolicy, String> {
+        self.validate().map(|()| self.policy())
     }
 
     /// What the attribute would refuse. Durations are above zero already: that is how they are read.
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let kind = self.backoff.as_deref().unwrap_or("exponential");
-        let foreign = |key: &str, given: bool, of: &str| match given && kind != of {
+        let require_backoff = |key: &str, given: bool, of: &str| match given && kind != of {
             true => Err(format!("`{key}` belongs to backoff \"{of}\", not to \"{kind}\"")),
             false => Ok(()),
         };
         if !["none", "fixed", "exponential", "steps"].contains(&kind) {
             return Err(format!("backoff \"{kind}\" is unknown: use none, fixed, exponential or steps"));
         }
-        foreign("delay", self.delay.is_some(), "fixed")?;
-        foreign("base", self.base.is_some(), "exponential")?;
-        foreign("factor", self.factor.is_some(), "exponential")?;
-        foreign("max", self.max.is_some(), "exponential")?;
-        foreign("delays", self.delays.is_some(), "steps")?;
+        require_backoff("delay", self.delay.is_some(), "fixed")?;
+        require_backoff("base", self.base.is_some(), "exponential")?;
+        require_backoff("factor", self.factor.is_some(), "exponential")?;
+        require_backoff("max", self.max.is_some(), "exponential")?;
+        require_backoff("delays", self.delays.is_some(), "steps")?;
         if kind == "fixed" && self.delay.is_none() {
             return Err("backoff \"fixed\" needs a `delay`".to_owned());
         }
@@ -179,9 +180,9 @@ impl RetryKeys {
         if self.factor.is_some_and(|factor| !(factor.is_finite() && factor > 0.0)) {
             return Err("`factor` must be a number above zero".to_owned());
         }
-        let base = self.base.map_or(DEFAULT_BASE, |key| key.0);
+        let base = self.base.map_or(DEFAULT_BASE_DELAY, |key| key.0);
         if self.max.is_some_and(|max| base > max.0) {
-            return Err(format!("`base` ({}) is longer than `max`", exact(base)));
+            return Err(format!("`base` ({}) is longer than `max`", format_exact(base)));
         }
         match self.jitter {
             Some(JitterKey::Fraction(fraction)) if !(0.0..=1.0).contains(&fraction) => {
@@ -195,17 +196,19 @@ impl RetryKeys {
 impl From<&RetryPolicy> for RetryKeys {
     fn from(policy: &RetryPolicy) -> Self {
         // What holds when it runs, for keys have no zero.
-        let some = |delay: Duration| delay.max(SHORTEST_WAIT);
+        let non_zero = |delay: Duration| delay.max(MIN_DELAY);
         let keys = RetryKeys::new().max_attempts(policy.max_attempts.max(1));
         let keys = match &policy.backoff {
             Backoff::None => keys.backoff("none"),
-            Backoff::Fixed(delay) => keys.backoff("fixed").delay(some(*delay)),
+            Backoff::Fixed(delay) => keys.backoff("fixed").delay(non_zero(*delay)),
             Backoff::Exponential { base, factor, max } => {
-                keys.backoff("exponential").base(some(*base.min(max))).factor(*factor).max(some(*max))
+                keys.backoff("exponential").base(non_zero(*base.min(max))).factor(*factor).max(non_zero(*max))
             }
-            Backoff::Steps(delays) if delays.is_empty() => keys.backoff("steps").delays(&[DEFAULT_BASE]),
+            Backoff::Steps(delays) if delays.is_empty() => {
+                keys.backoff("steps").delays(&[DEFAULT_BASE_DELAY])
+            }
             Backoff::Steps(delays) => {
-                keys.backoff("steps").delays(&delays.iter().copied().map(some).collect::<Vec<_>>())
+                keys.backoff("steps").delays(&delays.iter().copied().map(non_zero).collect::<Vec<_>>())
             }
         };
         let fraction_of = |fraction: f64| if fraction.is_nan() { 0.0 } else { fraction.clamp(0.0, 1.0) };
@@ -215,7 +218,7 @@ impl From<&RetryPolicy> for RetryKeys {
             Jitter::Proportional(fraction) => keys.jitter_fraction(fraction_of(fraction)),
         };
         match policy.give_up_after {
-            Some(age) => keys.give_up_after(some(age)),
+            Some(age) => keys.give_up_after(non_zero(age)),
             None => keys,
         }
     }
@@ -230,6 +233,6 @@ impl Serialize for RetryPolicy {
 impl<'de> Deserialize<'de> for RetryPolicy {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let keys = RetryKeys::deserialize(deserializer)?;
-        keys.checked().map_err(de::Error::custom)
+        keys.try_into_policy().map_err(de::Error::custom)
     }
 }

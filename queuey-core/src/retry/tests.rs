@@ -75,7 +75,7 @@ proptest! {
         if let (Some(wait), Some(jittered)) = (delay(&plain, attempt, random), delay(&spread, attempt, random)) {
             prop_assert!(wait > Duration::ZERO);
             if let Backoff::Exponential { max, .. } = backoff {
-                let max = max.max(SHORTEST_WAIT);
+                let max = max.max(MIN_DELAY);
                 prop_assert!(wait <= max && jittered <= max);
             }
             match jitter {
@@ -93,7 +93,7 @@ proptest! {
         base in any_duration(), factor in 1.0..1e300_f64, max in any_duration(), attempt in any_attempt(),
     ) {
         let backoff = Backoff::Exponential { base, factor, max };
-        let (now, next) = (backoff.wait(attempt), backoff.wait(attempt.saturating_add(1)));
+        let (now, next) = (backoff.delay_after(attempt), backoff.delay_after(attempt.saturating_add(1)));
         prop_assert!(now <= next);
         if now == max { prop_assert_eq!(next, max); }
     }
@@ -128,11 +128,11 @@ fn waits_far_out_are_the_cap() {
         for (factor, max) in [(1.5, secs(1)), (2.0, DAY * 24), (10.0, DAY * 24), (1e300, DAY * 24)] {
             let backoff = Backoff::Exponential { base, factor, max };
             for k in [200, 1_000, 100_000, u32::MAX] {
-                assert_eq!(backoff.wait(k), max, "{backoff:?} {k}");
+                assert_eq!(backoff.delay_after(k), max, "{backoff:?} {k}");
             }
         }
         let constant = Backoff::Exponential { base, factor: 1.0, max: DAY };
-        assert_eq!(constant.wait(u32::MAX), base);
+        assert_eq!(constant.delay_after(u32::MAX), base);
     }
 }
 
