@@ -16,10 +16,10 @@ use crate::{
 mod wire;
 mod round_trip;
 
-use round_trip::Fault;
+use round_trip::RoundTripError;
 
 /// The most bytes a correlation id may have: it travels as an AMQP 0-9-1 short string.
-const MAX_CORRELATION_ID: usize = 255;
+const MAX_CORRELATION_ID_BYTES: usize = 255;
 
 /// A job as it travels: its payload, untouched, and the counters around it.
 ///
@@ -103,9 +103,11 @@ impl Envelope {
     /// [`Error::Serde`] when the job can't be written as JSON, or is known not to come back from it as it went: the first
     /// of each type, and each that shows something new, is read by its own type and written again.
     pub fn new<J: Job>(job: &J) -> Result<Self> {
-        let refused = |Fault { why, source }| Error::Serde { job_type: J::NAME.to_owned(), why, source };
-        let payload = serde_json::value::to_raw_value(job)
-            .map_err(|error| refused(Fault { why: "it can't be written".to_owned(), source: Some(error) }))?;
+        let refused =
+            |RoundTripError { why, source }| Error::Serde { job_type: J::NAME.to_owned(), why, source };
+        let payload = serde_json::value::to_raw_value(job).map_err(|error| {
+            refused(RoundTripError { why: "it can't be written".to_owned(), source: Some(error) })
+        })?;
         round_trip::check(job, &payload).map_err(refused)?;
         Ok(Self::raw(J::NAME, J::QUEUE.name(), payload))
     }
@@ -258,8 +260,8 @@ impl Envelope {
             "it has no job name, so no worker could find its handler".to_owned()
         } else if self.queue.is_empty() {
             "it names no queue".to_owned()
-        } else if id_bytes > MAX_CORRELATION_ID {
-            format!("the correlation id has {id_bytes} bytes; {MAX_CORRELATION_ID} are the most")
+        } else if id_bytes > MAX_CORRELATION_ID_BYTES {
+            format!("the correlation id has {id_bytes} bytes; {MAX_CORRELATION_ID_BYTES} are the most")
         } else {
             return Ok(());
         };

@@ -17,105 +17,111 @@ use crate::job::Job;
 mod difference;
 mod shape;
 
-use difference::{At, difference};
-use shape::{Doubt, new_marks};
+use difference::{JsonPath, first_difference};
+use shape::{ShapeError, new_fingerprints};
 
 /// Past so many marks, or bytes that were read back, a type is one whose keys are data: nothing is new about its jobs.
-const MAX_MARKS: usize = 4096;
-const MAX_READ: usize = 64 * 1024 * 1024;
+const MAX_FINGERPRINTS: usize = 4096;
+const MAX_VERIFIED_BYTES: usize = 64 * 1024 * 1024;
 
 /// What is known of each type of job. No code of a user runs while it is locked.
-static KNOWN: LazyLock<RwLock<HashMap<TypeId, Arc<Known>>>> = LazyLock::new(RwLock::default);
+static VERIFIED_SHAPES: LazyLock<RwLock<HashMap<TypeId, Arc<VerifiedShapes>>>> =
+    LazyLock::new(RwLock::default);
 
 /// What jobs of a type have shown that came back as they went.
 #[derive(Clone, Default)]
-struct Known {
+struct VerifiedShapes {
     /// Sorted.
-    marks: Vec<u64>,
+    fingerprints: Vec<u64>,
     /// How many bytes were read back to learn them.
-    read: usize,
+    verified_bytes: usize,
 }
 
-impl Known {
+impl VerifiedShapes {
     fn of<J: Job>() -> Arc<Self> {
-        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+        let known = VERIFIED_SHAPES.read().unwrap_or_else(PoisonError::into_inner);
         known.get(&TypeId::of::<J>()).cloned().unwrap_or_default()
     }
 
-    fn learn<J: Job>(new: &[u64], read: usize) {
-        let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    fn record<J: Job>(new: &[u64], verified_bytes: usize) {
+        let mut known = VERIFIED_SHAPES.write().unwrap_or_else(PoisonError::into_inner);
         let known = Arc::make_mut(known.entry(TypeId::of::<J>()).or_default());
-        known.read = known.read.saturating_add(read);
-        for mark in new {
-            match known.marks.binary_search(mark) {
-                Err(place) if known.marks.len() < MAX_MARKS => known.marks.insert(place, *mark),
+        known.verified_bytes = known.verified_bytes.saturating_add(verified_bytes);
+        for fingerprint in new {
+            match known.fingerprints.binary_search(fingerprint) {
+                Err(index) if known.fingerprints.len() < MAX_FINGERPRINTS => {
+                    known.fingerprints.insert(index, *fingerprint);
+                }
                 _ => {}
             }
         }
     }
 
     fn is_full(&self) -> bool {
-        self.marks.len() >= MAX_MARKS || self.read >= MAX_READ
+        self.fingerprints.len() >= MAX_FINGERPRINTS || self.verified_bytes >= MAX_VERIFIED_BYTES
     }
 }
 
 /// Why a job does not come back as it went.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct RoundTripError {
     pub(super) why: String,
     pub(super) source: Option<serde_json::Error>,
 }
 
 /// Makes sure that the job comes back as it went, unless that is known of one like it.
-pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), Fault> {
-    let known = Known::of::<J>();
+pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripError> {
+    let known = VerifiedShapes::of::<J>();
     // Its own code may take for certain what holds while it writes JSON only.
-    let looked = catch_unwind(AssertUnwindSafe(|| new_marks(job, &known.marks)));
-    let new = match looked.unwrap_or(Err(Doubt::Unclear)) {
+    let scanned = catch_unwind(AssertUnwindSafe(|| new_fingerprints(job, &known.fingerprints)));
+    let new = match scanned.unwrap_or(Err(ShapeError::Inconclusive)) {
         Ok(new) if new.is_empty() || known.is_full() => return Ok(()),
         new => new,
     };
     // Else it would be copied to learn more.
     drop(known);
     // It panics in every worker as well, and there it costs an attempt each time.
-    catch_unwind(AssertUnwindSafe(|| comes_back(job, text, new.as_ref().err()))).unwrap_or_else(|_| {
-        Err(Fault { why: "its own type panics when it reads back what it wrote".to_owned(), source: None })
+    catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err()))).unwrap_or_else(|_| {
+        Err(RoundTripError {
+            why: "its own type panics when it reads back what it wrote".to_owned(),
+            source: None,
+        })
     })?;
     if let Ok(new) = new {
-        Known::learn::<J>(&new, text.get().len());
+        VerifiedShapes::record::<J>(&new, text.get().len());
     }
     Ok(())
 }
 
-fn comes_back<J: Job>(job: &J, text: &RawValue, doubt: Option<&Doubt>) -> Result<(), Fault> {
-    let back: J = serde_json::from_str(text.get()).map_err(|error| unreadable(text.get(), error))?;
-    if let Some(Doubt::NotFinite(at)) = doubt
-        && !matches!(new_marks(&back, &[]), Err(Doubt::NotFinite(_)))
+fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) -> Result<(), RoundTripError> {
+    let decoded: J = serde_json::from_str(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
+    if let Some(ShapeError::NotFinite(path)) = shape_error
+        && !matches!(new_fingerprints(&decoded, &[]), Err(ShapeError::NotFinite(_)))
     {
-        return Err(changed(at, "a float that is NaN or infinite is written as `null`"));
+        return Err(changed_error(path, "a float that is NaN or infinite is written as `null`"));
     }
-    let again = to_raw_value(&back).ok();
-    match again.and_then(|again| difference(text.get(), again.get())) {
+    let reencoded = to_raw_value(&decoded).ok();
+    match reencoded.and_then(|reencoded| first_difference(text.get(), reencoded.get())) {
         // A text that is another one each time, with the time of writing in it, says nothing about the reading.
-        Some(at) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => Err(changed(
-            &at,
+        Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => Err(changed_error(
+            &path,
             "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
         )),
         _ => Ok(()),
     }
 }
 
-fn changed(at: &At, advice: &str) -> Fault {
-    Fault { why: format!("{at} comes back as something else; {advice}"), source: None }
+fn changed_error(path: &JsonPath, advice: &str) -> RoundTripError {
+    RoundTripError { why: format!("{path} comes back as something else; {advice}"), source: None }
 }
 
-fn unreadable(text: &str, error: serde_json::Error) -> Fault {
+fn unreadable_error(text: &str, error: serde_json::Error) -> RoundTripError {
     let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     let offset = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
     let message = error.to_string();
     let advice = ADVICE.iter().find(|(part, _)| message.contains(part)).map_or("", |(_, advice)| advice);
-    Fault {
-        why: format!("its own type can't read {} back{advice}", At::offset(text, offset)),
+    RoundTripError {
+        why: format!("its own type can't read {} back{advice}", JsonPath::at_offset(text, offset)),
         source: Some(error),
     }
 }

@@ -68,7 +68,7 @@ impl<'de> Deserialize<'de> for Envelope {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Envelope, A::Error> {
-                let mut fields = Fields::default();
+                let mut fields = PartialEnvelope::default();
                 while let Some(key) = map.next_key::<Key>()? {
                     fields.read(key, &mut map)?;
                 }
@@ -81,7 +81,7 @@ impl<'de> Deserialize<'de> for Envelope {
 
 /// What has been read of an envelope so far.
 #[derive(Default)]
-struct Fields {
+struct PartialEnvelope {
     job_id: Option<uuid::Uuid>,
     job_type: Option<String>,
     queue: Option<String>,
@@ -101,25 +101,25 @@ struct Fields {
     unknown: Vec<(String, Box<RawValue>)>,
 }
 
-impl Fields {
+impl PartialEnvelope {
     fn read<'de, A: MapAccess<'de>>(&mut self, key: Key, map: &mut A) -> Result<(), A::Error> {
         match key {
-            Key::JobId => once(&mut self.job_id, "job_id", map),
-            Key::JobType => once(&mut self.job_type, "job_type", map),
-            Key::Queue => once(&mut self.queue, "queue", map),
-            Key::Attempt => once(&mut self.attempt, "attempt", map),
-            Key::EnqueuedAt => once(&mut self.enqueued_at_ms, "enqueued_at_ms", map),
-            Key::Deferrals => once(&mut self.deferrals, "deferrals", map),
-            Key::Priority => once(&mut self.priority, "priority", map),
-            Key::CorrelationId => once(&mut self.correlation_id, "correlation_id", map),
-            Key::Redeliveries => once(&mut self.redeliveries, "redeliveries", map),
-            Key::DueAt => once(&mut self.due_at_ms, "due_at_ms", map),
-            Key::Replays => once(&mut self.replays, "replays", map),
-            Key::UnhandledSince => once(&mut self.unhandled_since_ms, "unhandled_since_ms", map),
-            Key::Metadata => once(&mut self.metadata, "metadata", map),
-            Key::TraceParent => once(&mut self.traceparent, "traceparent", map),
-            Key::TraceState => once(&mut self.tracestate, "tracestate", map),
-            Key::Payload => once(&mut self.payload, "payload", map),
+            Key::JobId => read_once(&mut self.job_id, "job_id", map),
+            Key::JobType => read_once(&mut self.job_type, "job_type", map),
+            Key::Queue => read_once(&mut self.queue, "queue", map),
+            Key::Attempt => read_once(&mut self.attempt, "attempt", map),
+            Key::EnqueuedAt => read_once(&mut self.enqueued_at_ms, "enqueued_at_ms", map),
+            Key::Deferrals => read_once(&mut self.deferrals, "deferrals", map),
+            Key::Priority => read_once(&mut self.priority, "priority", map),
+            Key::CorrelationId => read_once(&mut self.correlation_id, "correlation_id", map),
+            Key::Redeliveries => read_once(&mut self.redeliveries, "redeliveries", map),
+            Key::DueAt => read_once(&mut self.due_at_ms, "due_at_ms", map),
+            Key::Replays => read_once(&mut self.replays, "replays", map),
+            Key::UnhandledSince => read_once(&mut self.unhandled_since_ms, "unhandled_since_ms", map),
+            Key::Metadata => read_once(&mut self.metadata, "metadata", map),
+            Key::TraceParent => read_once(&mut self.traceparent, "traceparent", map),
+            Key::TraceState => read_once(&mut self.tracestate, "tracestate", map),
+            Key::Payload => read_once(&mut self.payload, "payload", map),
             Key::Unknown(key) => {
                 self.unknown.push((key, map.next_value()?));
                 Ok(())
@@ -129,8 +129,8 @@ impl Fields {
 
     fn finish<E: de::Error>(self) -> Result<Envelope, E> {
         let mut seen = HashSet::new();
-        if let Some((twice, _)) = self.unknown.iter().find(|(key, _)| !seen.insert(key.as_str())) {
-            return Err(E::custom(format_args!("duplicate field `{twice}`")));
+        if let Some((duplicate, _)) = self.unknown.iter().find(|(key, _)| !seen.insert(key.as_str())) {
+            return Err(E::custom(format_args!("duplicate field `{duplicate}`")));
         }
         let attempt = self.attempt.ok_or_else(|| E::missing_field("attempt"))?;
         if attempt == 0 {
@@ -150,7 +150,7 @@ impl Fields {
             replays: self.replays.unwrap_or(0),
             unhandled_since_ms: self.unhandled_since_ms,
             metadata: self.metadata.unwrap_or_default().0,
-            trace: trace(self.traceparent.as_deref(), self.tracestate.as_deref()),
+            trace: parse_trace(self.traceparent.as_deref(), self.tracestate.as_deref()),
             payload: self.payload.ok_or_else(|| E::missing_field("payload"))?,
             unknown: self.unknown,
         })
@@ -158,12 +158,12 @@ impl Fields {
 }
 
 /// What others write there must not cost a job: whatever is no trace is left out.
-fn trace(traceparent: Option<&RawValue>, tracestate: Option<&RawValue>) -> Option<TraceContext> {
+fn parse_trace(traceparent: Option<&RawValue>, tracestate: Option<&RawValue>) -> Option<TraceContext> {
     let text = |field: &RawValue| serde_json::from_str::<String>(field.get()).ok();
     TraceContext::new(&text(traceparent?)?, tracestate.and_then(text).as_deref())
 }
 
-fn once<'de, T: Deserialize<'de>, A: MapAccess<'de>>(
+fn read_once<'de, T: Deserialize<'de>, A: MapAccess<'de>>(
     slot: &mut Option<T>,
     name: &'static str,
     map: &mut A,

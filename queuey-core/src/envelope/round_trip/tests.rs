@@ -225,7 +225,7 @@ fn what_a_type_tidies_is_as_good_in_a_set_as_alone() {
         };
         let job = Calls { calls: (0..20).map(call).collect() };
         // Whatever is known of the type.
-        let found = comes_back(&job, &to_raw_value(&job).unwrap(), None);
+        let found = verify(&job, &to_raw_value(&job).unwrap(), None);
         assert!(found.is_ok(), "{found:?}");
     }
 }
@@ -359,17 +359,17 @@ fn a_type_whose_fields_have_any_name_is_read_back_so_often_and_no_more() {
     jobs! {
         struct Open { counted: Counted<1>, #[serde(flatten)] fields: HashMap<String, u8> }
     }
-    for name in 0..3 * MAX_MARKS {
+    for name in 0..3 * MAX_FINGERPRINTS {
         accepted(&Open { counted: Counted, fields: [(name.to_string(), 1)].into() });
     }
-    assert!(READS[1].load(SeqCst) <= MAX_MARKS);
-    assert_eq!(Known::of::<Open>().marks.len(), MAX_MARKS);
+    assert!(READS[1].load(SeqCst) <= MAX_FINGERPRINTS);
+    assert_eq!(VerifiedShapes::of::<Open>().fingerprints.len(), MAX_FINGERPRINTS);
     // A large one ends it sooner. A float that is lost is found all the same.
     jobs! {
         struct Large { counted: Counted<2>, float: Option<f64> }
     }
     accepted(&Large { counted: Counted, float: None });
-    Known::learn::<Large>(&[], MAX_READ);
+    VerifiedShapes::record::<Large>(&[], MAX_VERIFIED_BYTES);
     accepted(&Large { counted: Counted, float: Some(1.0) });
     assert_eq!(READS[2].load(SeqCst), 1);
     refused(&Large { counted: Counted, float: Some(f64::NAN) }, &["`float`"]);

@@ -5,39 +5,40 @@ use std::fmt::Display;
 use serde::{Serialize, Serializer, ser};
 
 use super::{
-    BOOL, Doubt, EMPTY, FILLED, FLOAT, INTEGER, KEY, NULL, PAST_64_BITS, Parts, Place, TEXT, VARIANT, hash,
+    BOOL, CompoundSerializer, EMPTY, FLOAT, INTEGER, NON_EMPTY, NON_STRING_KEY, NULL, STRING, ShapeError,
+    ShapeSerializer, VARIANT, WIDE_INTEGER, hash,
 };
-use crate::envelope::round_trip::difference::At;
+use crate::envelope::round_trip::difference::JsonPath;
 
 /// What is longer is an array, and its entries are all alike.
-const LONGEST_TUPLE: usize = 16;
+const MAX_TUPLE_LEN: usize = 16;
 
-impl ser::Error for Doubt {
+impl ser::Error for ShapeError {
     fn custom<T: Display>(_: T) -> Self {
-        Doubt::Unclear
+        ShapeError::Inconclusive
     }
 }
 
-macro_rules! kinds {
+macro_rules! serialize_primitives {
     ($($method:ident($type:ty) $kind:expr;)+) => {
-        $(fn $method(self, _: $type) -> Result<u64, Doubt> {
+        $(fn $method(self, _: $type) -> Result<u64, ShapeError> {
             Ok($kind)
         })+
     };
 }
 
-impl<'a, 'k> Serializer for Place<'a, 'k> {
+impl<'a, 'k> Serializer for ShapeSerializer<'a, 'k> {
     type Ok = u64;
-    type Error = Doubt;
-    type SerializeSeq = Parts<'a, 'k>;
-    type SerializeTuple = Parts<'a, 'k>;
-    type SerializeTupleStruct = Parts<'a, 'k>;
-    type SerializeTupleVariant = Parts<'a, 'k>;
-    type SerializeMap = Parts<'a, 'k>;
-    type SerializeStruct = Parts<'a, 'k>;
-    type SerializeStructVariant = Parts<'a, 'k>;
+    type Error = ShapeError;
+    type SerializeSeq = CompoundSerializer<'a, 'k>;
+    type SerializeTuple = CompoundSerializer<'a, 'k>;
+    type SerializeTupleStruct = CompoundSerializer<'a, 'k>;
+    type SerializeTupleVariant = CompoundSerializer<'a, 'k>;
+    type SerializeMap = CompoundSerializer<'a, 'k>;
+    type SerializeStruct = CompoundSerializer<'a, 'k>;
+    type SerializeStructVariant = CompoundSerializer<'a, 'k>;
 
-    kinds! {
+    serialize_primitives! {
         serialize_bool(bool) BOOL;
         serialize_i8(i8) INTEGER;
         serialize_i16(i16) INTEGER;
@@ -47,52 +48,52 @@ impl<'a, 'k> Serializer for Place<'a, 'k> {
         serialize_u16(u16) INTEGER;
         serialize_u32(u32) INTEGER;
         serialize_u64(u64) INTEGER;
-        serialize_char(char) TEXT;
+        serialize_char(char) STRING;
         serialize_unit_struct(&'static str) NULL;
     }
 
-    fn serialize_i128(self, value: i128) -> Result<u64, Doubt> {
-        Ok(if i64::try_from(value).is_ok() { INTEGER } else { PAST_64_BITS })
+    fn serialize_i128(self, value: i128) -> Result<u64, ShapeError> {
+        Ok(if i64::try_from(value).is_ok() { INTEGER } else { WIDE_INTEGER })
     }
 
-    fn serialize_u128(self, value: u128) -> Result<u64, Doubt> {
-        Ok(if u64::try_from(value).is_ok() { INTEGER } else { PAST_64_BITS })
+    fn serialize_u128(self, value: u128) -> Result<u64, ShapeError> {
+        Ok(if u64::try_from(value).is_ok() { INTEGER } else { WIDE_INTEGER })
     }
 
-    fn serialize_f32(self, value: f32) -> Result<u64, Doubt> {
+    fn serialize_f32(self, value: f32) -> Result<u64, ShapeError> {
         self.serialize_f64(value.into())
     }
 
-    fn serialize_f64(self, value: f64) -> Result<u64, Doubt> {
-        if value.is_finite() { Ok(FLOAT) } else { Err(Doubt::NotFinite(At::default())) }
+    fn serialize_f64(self, value: f64) -> Result<u64, ShapeError> {
+        if value.is_finite() { Ok(FLOAT) } else { Err(ShapeError::NotFinite(JsonPath::default())) }
     }
 
-    fn serialize_str(self, text: &str) -> Result<u64, Doubt> {
-        Ok(if self.is_key { hash(text) } else { TEXT })
+    fn serialize_str(self, text: &str) -> Result<u64, ShapeError> {
+        Ok(if self.is_key { hash(text) } else { STRING })
     }
 
-    fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<u64, Doubt> {
+    fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<u64, ShapeError> {
         // Only a key is worth writing out.
-        Ok(if self.is_key { hash(&value.to_string()) } else { TEXT })
+        Ok(if self.is_key { hash(&value.to_string()) } else { STRING })
     }
 
-    fn serialize_bytes(self, bytes: &[u8]) -> Result<u64, Doubt> {
-        Ok(if bytes.is_empty() { EMPTY } else { FILLED })
+    fn serialize_bytes(self, bytes: &[u8]) -> Result<u64, ShapeError> {
+        Ok(if bytes.is_empty() { EMPTY } else { NON_EMPTY })
     }
 
-    fn serialize_none(self) -> Result<u64, Doubt> {
+    fn serialize_none(self) -> Result<u64, ShapeError> {
         Ok(NULL)
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Doubt> {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, ShapeError> {
         value.serialize(self)
     }
 
-    fn serialize_unit(self) -> Result<u64, Doubt> {
+    fn serialize_unit(self) -> Result<u64, ShapeError> {
         Ok(NULL)
     }
 
-    fn serialize_unit_variant(self, _: &'static str, index: u32, _: &'static str) -> Result<u64, Doubt> {
+    fn serialize_unit_variant(self, _: &'static str, index: u32, _: &'static str) -> Result<u64, ShapeError> {
         Ok(VARIANT | u64::from(index))
     }
 
@@ -100,7 +101,7 @@ impl<'a, 'k> Serializer for Place<'a, 'k> {
         self,
         _: &'static str,
         value: &T,
-    ) -> Result<u64, Doubt> {
+    ) -> Result<u64, ShapeError> {
         value.serialize(self)
     }
 
@@ -110,22 +111,26 @@ impl<'a, 'k> Serializer for Place<'a, 'k> {
         index: u32,
         variant: &'static str,
         value: &T,
-    ) -> Result<u64, Doubt> {
-        let looked = self.variant(index, variant).look(0, value);
-        looked.map_err(|doubt| doubt.within(|at| at.in_field(variant)))?;
+    ) -> Result<u64, ShapeError> {
+        let visited = self.variant(index, variant).visit_child(0, value);
+        visited.map_err(|shape_error| shape_error.map_path(|path| path.prepend_field(variant)))?;
         Ok(VARIANT | u64::from(index))
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a, 'k>, Doubt> {
-        self.parts(false)
+    fn serialize_seq(self, _: Option<usize>) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.compound(false)
     }
 
-    fn serialize_tuple(self, length: usize) -> Result<Parts<'a, 'k>, Doubt> {
-        self.parts(length <= LONGEST_TUPLE)
+    fn serialize_tuple(self, length: usize) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.compound(length <= MAX_TUPLE_LEN)
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Parts<'a, 'k>, Doubt> {
-        self.parts(true)
+    fn serialize_tuple_struct(
+        self,
+        _: &'static str,
+        _: usize,
+    ) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.compound(true)
     }
 
     fn serialize_tuple_variant(
@@ -134,17 +139,17 @@ impl<'a, 'k> Serializer for Place<'a, 'k> {
         index: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Parts<'a, 'k>, Doubt> {
-        self.variant(index, variant).parts(true)
+    ) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.variant(index, variant).compound(true)
     }
 
     /// Without a length these are the fields of a struct with `flatten`; a map knows how many entries it has.
-    fn serialize_map(self, length: Option<usize>) -> Result<Parts<'a, 'k>, Doubt> {
-        self.parts(length.is_none())
+    fn serialize_map(self, length: Option<usize>) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.compound(length.is_none())
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'a, 'k>, Doubt> {
-        self.parts(true)
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.compound(true)
     }
 
     fn serialize_struct_variant(
@@ -153,85 +158,87 @@ impl<'a, 'k> Serializer for Place<'a, 'k> {
         index: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Parts<'a, 'k>, Doubt> {
-        self.variant(index, variant).parts(true)
+    ) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
+        self.variant(index, variant).compound(true)
     }
 }
 
-impl ser::SerializeMap for Parts<'_, '_> {
+impl ser::SerializeMap for CompoundSerializer<'_, '_> {
     type Ok = u64;
-    type Error = Doubt;
+    type Error = ShapeError;
 
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Doubt> {
-        let is_key = self.have_names;
-        let Place { marks, hash, depth, .. } = &mut self.place;
-        let kind = key.serialize(Place { marks, hash: *hash, depth: *depth, is_key, variant: "" })?;
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), ShapeError> {
+        let is_key = self.has_fields;
+        let ShapeSerializer { fingerprints, hash, depth, .. } = &mut self.serializer;
+        let kind =
+            key.serialize(ShapeSerializer { fingerprints, hash: *hash, depth: *depth, is_key, variant: "" })?;
         if is_key {
-            self.step = kind;
-        } else if kind != TEXT {
-            marks.note(*hash, KEY | kind);
+            self.segment = kind;
+        } else if kind != STRING {
+            fingerprints.record(*hash, NON_STRING_KEY | kind);
         }
         Ok(())
     }
 
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Doubt> {
-        self.part(self.step, value)
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), ShapeError> {
+        self.visit_element(self.segment, value)
     }
 
     fn serialize_entry<K: Serialize + ?Sized, V: Serialize + ?Sized>(
         &mut self,
         key: &K,
         value: &V,
-    ) -> Result<(), Doubt> {
+    ) -> Result<(), ShapeError> {
         self.serialize_key(key)?;
         let name = || serde_json::to_string(key).unwrap_or_default();
-        self.serialize_value(value).map_err(|doubt| doubt.within(|at| at.in_field(name().trim_matches('"'))))
+        self.serialize_value(value)
+            .map_err(|shape_error| shape_error.map_path(|path| path.prepend_field(name().trim_matches('"'))))
     }
 
-    fn end(self) -> Result<u64, Doubt> {
-        Ok(self.kind())
+    fn end(self) -> Result<u64, ShapeError> {
+        Ok(self.finish())
     }
 }
 
-macro_rules! lists {
+macro_rules! impl_sequences {
     ($($trait:ident::$method:ident)+) => {
-        $(impl ser::$trait for Parts<'_, '_> {
+        $(impl ser::$trait for CompoundSerializer<'_, '_> {
             type Ok = u64;
-            type Error = Doubt;
+            type Error = ShapeError;
 
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Doubt> {
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), ShapeError> {
                 self.item(value)
             }
 
-            fn end(self) -> Result<u64, Doubt> {
-                Ok(self.kind())
+            fn end(self) -> Result<u64, ShapeError> {
+                Ok(self.finish())
             }
         })+
     };
 }
 
-lists! {
+impl_sequences! {
     SerializeSeq::serialize_element
     SerializeTuple::serialize_element
     SerializeTupleStruct::serialize_field
     SerializeTupleVariant::serialize_field
 }
 
-macro_rules! structs {
+macro_rules! impl_structs {
     ($($trait:ident)+) => {
-        $(impl ser::$trait for Parts<'_, '_> {
+        $(impl ser::$trait for CompoundSerializer<'_, '_> {
             type Ok = u64;
-            type Error = Doubt;
+            type Error = ShapeError;
 
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Doubt> {
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), ShapeError> {
                 self.field(name, value)
             }
 
-            fn end(self) -> Result<u64, Doubt> {
-                Ok(self.kind())
+            fn end(self) -> Result<u64, ShapeError> {
+                Ok(self.finish())
             }
         })+
     };
 }
 
-structs! { SerializeStruct SerializeStructVariant }
+impl_structs! { SerializeStruct SerializeStructVariant }
