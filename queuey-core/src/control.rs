@@ -21,26 +21,26 @@ use crate::{
 };
 
 /// How long it may take to read a log, or to hear of what was told.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After so much silence a log is taken for read that takes no barrier.
-const SILENCE: Duration = Duration::from_secs(5);
+const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How far a log was read.
-enum Read {
-    ToTheEnd,
-    ToSilence,
+enum CatchUpOutcome {
+    ReachedBarrier,
+    IdleTimeout,
     Failed(Error),
 }
 
 /// A member of those who hear a control log.
 pub struct Member {
     name: String,
-    line: Box<dyn Line>,
-    heard: Heard,
+    publisher: Box<dyn Line>,
+    entries: Heard,
     state: ControlState,
     /// Who was to shut down while this one was not there, or before: whoever it is about may have missed it.
-    drained: Vec<String>,
+    pending_drains: Vec<String>,
 }
 
 /// What a member hears.
@@ -64,13 +64,14 @@ impl Member {
     ///
     /// What [`Backend::join_control`] gives; a broker that does not answer.
     pub async fn join(backend: &(impl Backend + ?Sized), name: &str, known: ControlState) -> Result<Self> {
-        let (line, heard) = backend.join_control(name).await?;
-        let mut member = Member { name: name.to_owned(), line, heard, state: known, drained: Vec::new() };
-        match timeout(PATIENCE, member.read()).await {
-            Ok(Read::ToTheEnd) => {}
+        let (publisher, entries) = backend.join_control(name).await?;
+        let mut member =
+            Member { name: name.to_owned(), publisher, entries, state: known, pending_drains: Vec::new() };
+        match timeout(CONTROL_LOG_TIMEOUT, member.catch_up()).await {
+            Ok(CatchUpOutcome::ReachedBarrier) => {}
             // It can't be told now that this one is here.
-            Ok(Read::ToSilence) => return Ok(member),
-            Ok(Read::Failed(error)) => return Err(error),
+            Ok(CatchUpOutcome::IdleTimeout) => return Ok(member),
+            Ok(CatchUpOutcome::Failed(error)) => return Err(error),
             Err(_) => {
                 return Err(Error::backend(format!("the control log `{name}` could not be read in time")));
             }
@@ -78,36 +79,37 @@ impl Member {
         // A barrier has no state. However many are told, what holds stays among the last messages, which are all that is kept. That nothing
         // is paused is told as well: who begins a deleted log anew must not count from zero, for nobody would hear him.
         if member.state.rev > 0 {
-            member.line.tell(&Message::of(member.state.clone())).await?;
+            member.publisher.tell(&Message::of(member.state.clone())).await?;
         }
         Ok(member)
     }
 
     /// Reads all that is in the log: up to a barrier, which is told first. A broker in an alarm takes none, and gives what it has.
-    async fn read(&mut self) -> Read {
+    async fn catch_up(&mut self) -> CatchUpOutcome {
         let barrier = Message::barrier(Uuid::now_v7().to_string());
-        let (mut telling, mut is_told, mut has_heard) = (self.line.tell(&barrier), false, false);
+        let (mut publishing, mut is_confirmed, mut has_received) =
+            (self.publisher.tell(&barrier), false, false);
         loop {
-            let heard = tokio::select! {
-                told = &mut telling, if !is_told => match told {
+            let entry = tokio::select! {
+                published = &mut publishing, if !is_confirmed => match published {
                     Ok(()) => {
-                        is_told = true;
+                        is_confirmed = true;
                         continue;
                     }
-                    Err(error) => return Read::Failed(error),
+                    Err(error) => return CatchUpOutcome::Failed(error),
                 },
-                heard = self.heard.next() => heard,
-                () = sleep(SILENCE), if !is_told && has_heard => return Read::ToSilence,
+                entry = self.entries.next() => entry,
+                () = sleep(READ_IDLE_TIMEOUT), if !is_confirmed && has_received => return CatchUpOutcome::IdleTimeout,
             };
-            let Some(heard) = heard else { return Read::Failed(lost(&self.name)) };
-            has_heard = true;
-            let Some(message) = heard.message else { continue };
+            let Some(entry) = entry else { return CatchUpOutcome::Failed(log_lost_error(&self.name)) };
+            has_received = true;
+            let Some(message) = entry.message else { continue };
             if message.request.as_ref() == barrier.request.as_ref() {
-                return Read::ToTheEnd;
+                return CatchUpOutcome::ReachedBarrier;
             }
             message.state.map(|state| self.state.hear(state));
             if let Some(Request::Drain(id)) = message.request {
-                self.drained.push(id);
+                self.pending_drains.push(id);
             }
         }
     }
@@ -128,12 +130,12 @@ impl Member {
     ///
     /// Nothing is missed.
     pub async fn next(&mut self) -> Option<Event> {
-        if let Some(id) = self.drained.pop() {
+        if let Some(id) = self.pending_drains.pop() {
             return Some(Event::Asked(Request::Drain(id), None));
         }
         loop {
-            let told = self.heard.next().await?;
-            let Some(Message { state, request }) = told.message else { continue };
+            let entry = self.entries.next().await?;
+            let Some(Message { state, request }) = entry.message else { continue };
             let before = self.state.clone();
             if state.is_some_and(|state| self.state.hear(state)) {
                 // Who asks has only seen what was told before.
@@ -141,7 +143,7 @@ impl Member {
             }
             match request {
                 None | Some(Request::Barrier(_) | Request::Unknown) => {}
-                Some(request) => return Some(Event::Asked(request, told.reply_to)),
+                Some(request) => return Some(Event::Asked(request, entry.reply_to)),
             }
         }
     }
@@ -152,7 +154,7 @@ impl Member {
     ///
     /// Where it could not be told.
     pub async fn tell(&mut self, change: &Change, by: &str) -> Result<()> {
-        self.line.tell(&Message::of(self.state.changed(change, by, clock::now_ms()))).await
+        self.publisher.tell(&Message::of(self.state.changed(change, by, clock::now_ms()))).await
     }
 
     /// Changes what holds for all. What others change of other queues at the same time holds as well.
@@ -165,10 +167,10 @@ impl Member {
             loop {
                 let before = self.state.clone();
                 let wanted = before.changed(change, by, clock::now_ms());
-                self.line.tell(&Message::of(wanted.clone())).await?;
+                self.publisher.tell(&Message::of(wanted.clone())).await?;
                 while self.state.rev < wanted.rev {
                     if self.next().await.is_none() {
-                        return Err(lost(&self.name));
+                        return Err(log_lost_error(&self.name));
                     }
                 }
                 if self.state == wanted {
@@ -179,7 +181,7 @@ impl Member {
                 }
             }
         };
-        match timeout(PATIENCE, changing).await {
+        match timeout(CONTROL_LOG_TIMEOUT, changing).await {
             Ok(changed) => changed,
             Err(_) => Err(Error::backend("the broker has taken the change, and does not give it back")),
         }
@@ -191,7 +193,7 @@ impl Member {
     ///
     /// Where it could not be told.
     pub async fn request(&mut self, request: Request) -> Result<()> {
-        self.line.tell(&Message::of(self.state.clone()).with(request)).await
+        self.publisher.tell(&Message::of(self.state.clone()).with(request)).await
     }
 
     /// Asks all for a report.
@@ -209,16 +211,16 @@ impl Member {
     ///
     /// A connection error.
     pub async fn ask_for(&mut self, request: Request) -> Result<Answers> {
-        self.line.ask(&Message::of(self.state.clone()).with(request)).await
+        self.publisher.ask(&Message::of(self.state.clone()).with(request)).await
     }
 
     /// Answers who has asked.
     pub async fn answer(&mut self, reply_to: &str, answer: &[u8]) {
-        self.line.answer(reply_to, answer).await;
+        self.publisher.answer(reply_to, answer).await;
     }
 }
 
-fn lost(name: &str) -> Error {
+fn log_lost_error(name: &str) -> Error {
     Error::backend(format!("the control log `{name}` was lost: it was deleted, or the connection broke"))
 }
 

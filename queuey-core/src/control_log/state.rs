@@ -8,13 +8,13 @@ use serde_json::{Map, Value};
 use crate::pause::Pause;
 
 /// What comes behind the part that the names of a set have in common.
-const CONTROL: &str = "control";
+const LOG_SUFFIX: &str = "control";
 
 /// That part, where they have none.
-const COMMON: &str = "queuey";
+const DEFAULT_PREFIX: &str = "queuey";
 
 /// The version that is written. Fields are only ever added.
-const VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 /// The queues that are paused for all workers.
 ///
@@ -39,7 +39,13 @@ pub struct ControlState {
 
 impl Default for ControlState {
     fn default() -> Self {
-        ControlState { v: VERSION, rev: 0, paused: BTreeMap::new(), by: String::new(), rest: Map::new() }
+        ControlState {
+            v: FORMAT_VERSION,
+            rev: 0,
+            paused: BTreeMap::new(),
+            by: String::new(),
+            rest: Map::new(),
+        }
     }
 }
 
@@ -69,12 +75,12 @@ impl ControlState {
     }
 
     /// Takes in a state that was told. Whether it holds from now on.
-    pub fn hear(&mut self, told: ControlState) -> bool {
-        let holds = told.rev > self.rev;
-        if holds {
-            *self = told;
+    pub fn hear(&mut self, received: ControlState) -> bool {
+        let is_newer = received.rev > self.rev;
+        if is_newer {
+            *self = received;
         }
-        holds
+        is_newer
     }
 
     /// The next state, in which `by` has changed this. What is over is not carried along.
@@ -122,7 +128,7 @@ pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
             common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
         }
     }
-    format!("{}.{CONTROL}", if common.is_empty() { COMMON } else { common })
+    format!("{}.{LOG_SUFFIX}", if common.is_empty() { DEFAULT_PREFIX } else { common })
 }
 
 /// What the control log may be called of a set that a queue belongs to, the likeliest first.
@@ -133,8 +139,8 @@ pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
 /// assert_eq!(control_names("a.b.c"), ["a.b.control", "a.control", "queuey.control"]);
 /// ```
 pub fn control_names(queue: &str) -> Vec<String> {
-    let prefixes = queue.rmatch_indices('.').map(|(end, _)| &queue[..end]).chain([COMMON]);
-    prefixes.map(|prefix| format!("{prefix}.{CONTROL}")).collect()
+    let prefixes = queue.rmatch_indices('.').map(|(end, _)| &queue[..end]).chain([DEFAULT_PREFIX]);
+    prefixes.map(|prefix| format!("{prefix}.{LOG_SUFFIX}")).collect()
 }
 
 #[cfg(test)]
@@ -189,14 +195,14 @@ mod tests {
             for (change, tool, is_behind) in steps {
                 let (state, heard) = &mut tools[tool];
                 let known = log.len().saturating_sub(usize::from(is_behind));
-                for told in log.iter().take(known).skip(*heard) {
-                    state.hear(told.clone());
+                for received in log.iter().take(known).skip(*heard) {
+                    state.hear(received.clone());
                 }
                 *heard = known.max(*heard);
                 log.push(state.changed(&change, "", 0));
             }
             let read = |from: usize, state: ControlState| {
-                log.iter().skip(from).fold(state, |mut state, told| { state.hear(told.clone()); state })
+                log.iter().skip(from).fold(state, |mut state, received| { state.hear(received.clone()); state })
             };
             let all = read(0, ControlState::default());
             for (state, heard) in tools {

@@ -10,7 +10,7 @@ pub(crate) use probe::Onset;
 pub(crate) use rules::{End, Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, judge};
 
 /// The check that an alarm of the broker is told by.
-const ALARM: &str = "alarm";
+const ALARM_CHECK: &str = "alarm";
 
 /// How a worker stands, or a process that only enqueues: what [`WorkerHandle::health`](crate::WorkerHandle::health) and
 /// [`BackendProbe::health`] tell.
@@ -71,7 +71,8 @@ impl fmt::Display for CheckState {
 impl WorkerHealth {
     /// The same for a service that does little but enqueue: one that can't, for the broker takes no messages, is not ready.
     pub fn unready_when_blocked(mut self) -> Self {
-        let is_blocked = |check: &&mut Check| check.name == ALARM && check.state == CheckState::Degraded;
+        let is_blocked =
+            |check: &&mut Check| check.name == ALARM_CHECK && check.state == CheckState::Degraded;
         if let Some(alarm) = self.checks.iter_mut().find(is_blocked) {
             alarm.state = CheckState::Failed;
             self.ready = false;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{
     WorkerHealth,
-    rules::{Connection, Facts, judge},
+    rules::{ConnectionStatus, Facts, judge},
 };
 use crate::{
     backend::{Backend, Health, WeakBackend},
@@ -37,16 +37,16 @@ use crate::{
 /// ```
 pub struct BackendProbe {
     backend: WeakBackend,
-    memory: Mutex<Memory>,
+    state: Mutex<ProbeState>,
 }
 
 /// Since when it is as it is.
 #[derive(Default)]
-struct Memory {
+struct ProbeState {
     blocked: Onset,
     reconnecting: Onset,
     /// Which outage that is: the one before may have ended between two looks.
-    outage: Option<SystemTime>,
+    outage_start: Option<SystemTime>,
     given_up: Onset,
     closed: Onset,
 }
@@ -56,8 +56,8 @@ struct Memory {
 pub(crate) struct Onset(Option<Instant>);
 
 /// What a look at a backend gave.
-pub(crate) struct Look {
-    pub(crate) connection: Connection,
+pub(crate) struct BackendSnapshot {
+    pub(crate) connection: ConnectionStatus,
     pub(crate) blocked: Option<(Duration, String)>,
     /// All it said, where it did.
     pub(crate) health: Option<Health>,
@@ -66,7 +66,7 @@ pub(crate) struct Look {
 impl BackendProbe {
     /// Probes this backend.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
-        BackendProbe { backend: WeakBackend::of(backend), memory: Mutex::default() }
+        BackendProbe { backend: WeakBackend::of(backend), state: Mutex::default() }
     }
 
     /// Returns the backend, or `None` if it was dropped.
@@ -76,43 +76,45 @@ impl BackendProbe {
 
     /// How it stands, answered from memory. Where the backend needs longer to say, a check says that.
     pub fn health(&self) -> WorkerHealth {
-        let Look { connection, blocked, .. } = self.look(Instant::now());
+        let BackendSnapshot { connection, blocked, .. } = self.look(Instant::now());
         judge(&Facts { worker: None, connection, blocked }, clock::now())
     }
 
-    pub(crate) fn look(&self, now: Instant) -> Look {
+    pub(crate) fn look(&self, now: Instant) -> BackendSnapshot {
         let health = match self.upgrade().map(|backend| backend.health().now_or_never()) {
             Some(Some(health)) => health,
             // The backend can't report its health without waiting.
-            Some(None) => return Look { connection: Connection::Unknown, blocked: None, health: None },
+            Some(None) => {
+                return BackendSnapshot { connection: ConnectionStatus::Unknown, blocked: None, health: None };
+            }
             // A backend that was dropped is closed.
             None => Health::default(),
         };
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let blocked = memory.blocked.of(health.blocked.clone(), now);
-        Look { connection: memory.connection(&health, now), blocked, health: Some(health) }
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let blocked = state.blocked.of(health.blocked.clone(), now);
+        BackendSnapshot { connection: state.connection(&health, now), blocked, health: Some(health) }
     }
 }
 
-impl Memory {
-    fn connection(&mut self, health: &Health, now: Instant) -> Connection {
-        let outage = health.reconnecting.as_ref().map(|reconnecting| reconnecting.since);
-        if std::mem::replace(&mut self.outage, outage) != outage {
+impl ProbeState {
+    fn connection(&mut self, health: &Health, now: Instant) -> ConnectionStatus {
+        let outage_start = health.reconnecting.as_ref().map(|reconnecting| reconnecting.since);
+        if std::mem::replace(&mut self.outage_start, outage_start) != outage_start {
             self.reconnecting = Onset::default();
         }
         let given_up = self.given_up.of(health.given_up.clone(), now);
         let reconnecting = self.reconnecting.of(health.reconnecting.clone(), now);
         let closed = self.closed.of((!health.connected).then_some(()), now);
         match (given_up, reconnecting, closed) {
-            (Some((since, why)), ..) => Connection::GivenUp(since, why),
-            (None, Some((seen, reconnecting)), _) => Connection::Reconnecting {
+            (Some((since, why)), ..) => ConnectionStatus::GivenUp(since, why),
+            (None, Some((seen, reconnecting)), _) => ConnectionStatus::Reconnecting {
                 // The wall clock may have been set back meanwhile.
                 since: clock::now().duration_since(reconnecting.since).unwrap_or_default().max(seen),
                 attempts: reconnecting.attempts,
                 reason: reconnecting.reason,
             },
-            (None, None, Some((since, ()))) => Connection::Closed(since),
-            (None, None, None) => Connection::Up,
+            (None, None, Some((since, ()))) => ConnectionStatus::Closed(since),
+            (None, None, None) => ConnectionStatus::Up,
         }
     }
 }

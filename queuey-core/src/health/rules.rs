@@ -2,40 +2,40 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::{ALARM, Check, CheckState, WorkerHealth};
+use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
 use crate::duration::human;
 
 /// How long the dispatcher may not come round. It does so every few seconds, whatever there is to do.
-const LONGEST_ROUND: Duration = Duration::from_secs(30);
+const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
 
 /// How much longer than its limit a drain may take. What it does past the limit takes less than a second.
 const DRAIN_GRACE: Duration = Duration::from_secs(10);
 
 /// How long a connection may be away before others should do the work.
-const SHORT_OUTAGE: Duration = Duration::from_secs(5);
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a queue may be without a consumer: one that was deleted is made anew meanwhile.
-const SHORT_GAP: Duration = Duration::from_secs(30);
+const NO_CONSUMER_GRACE: Duration = Duration::from_secs(30);
 
 /// How long a panic that the worker has got over is told of.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const PANIC_REPORT_WINDOW: Duration = Duration::from_secs(600);
 
 /// Below so many runs, most of which failed, nothing is said of it.
-const FEW: u64 = 3;
+const MIN_REPORTED_FAILURES: u64 = 3;
 
 /// What is known.
 #[derive(Debug, Clone)]
 pub(crate) struct Facts {
     /// `None` in a process that only enqueues.
     pub(crate) worker: Option<WorkerFacts>,
-    pub(crate) connection: Connection,
+    pub(crate) connection: ConnectionStatus,
     /// Why the broker takes no messages.
     pub(crate) blocked: Option<(Duration, String)>,
 }
 
 /// How a connection stands.
 #[derive(Debug, Clone)]
-pub(crate) enum Connection {
+pub(crate) enum ConnectionStatus {
     /// The backend does not tell at once.
     Unknown,
     Up,
@@ -114,9 +114,9 @@ pub(crate) struct Recent {
 
 /// What a check means for the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Weight {
-    Fine,
-    Noted,
+enum Severity {
+    Ok,
+    Degraded,
     NotReady,
     NotLive,
 }
@@ -124,7 +124,7 @@ enum Weight {
 /// A check before it has a place in time.
 struct Finding {
     name: String,
-    weight: Weight,
+    severity: Severity,
     since: Option<Duration>,
     detail: String,
 }
@@ -133,132 +133,143 @@ struct Finding {
 pub(crate) fn judge(facts: &Facts, now: SystemTime) -> WorkerHealth {
     let mut findings = Vec::new();
     if let Some(WorkerFacts { phase, panicked, .. }) = &facts.worker {
-        findings.extend([worker(*phase, *panicked), dispatcher(*phase)]);
+        findings.extend([check_worker(*phase, *panicked), check_dispatcher(*phase)]);
     }
-    findings.extend([connection(&facts.connection), alarm(facts.blocked.as_ref())]);
-    if let Some(WorkerFacts { slots: of_jobs, queues, .. }) = &facts.worker {
-        findings.push(slots(*of_jobs));
-        findings.extend(queues.iter().map(queue));
+    findings.extend([check_connection(&facts.connection), check_alarm(facts.blocked.as_ref())]);
+    if let Some(WorkerFacts { slots: usage, queues, .. }) = &facts.worker {
+        findings.push(check_slots(*usage));
+        findings.extend(queues.iter().map(check_queue));
     }
-    let heaviest = findings.iter().map(|finding| finding.weight).max().unwrap_or(Weight::Fine);
+    let worst = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Ok);
     WorkerHealth {
-        live: heaviest < Weight::NotLive,
-        ready: heaviest < Weight::NotReady,
-        checks: findings.into_iter().map(|finding| finding.told(now)).collect(),
+        live: worst < Severity::NotLive,
+        ready: worst < Severity::NotReady,
+        checks: findings.into_iter().map(|finding| finding.into_check(now)).collect(),
     }
 }
 
-fn worker(phase: Phase, panicked: Option<Duration>) -> Finding {
-    let found = |weight, since, detail: &str| Finding::of("worker", weight, since, detail);
+fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
+    let finding = |severity, since, detail: &str| Finding::new("worker", severity, since, detail);
     match phase {
-        Phase::Starting(since) => found(Weight::NotReady, since, "it does not consume yet"),
+        Phase::Starting(since) => finding(Severity::NotReady, since, "it does not consume yet"),
         Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => {
-            found(Weight::NotLive, since, &format!("it should have shut down within {}", human(limit)))
+            finding(Severity::NotLive, since, &format!("it should have shut down within {}", human(limit)))
         }
-        Phase::Draining(since, _) => found(Weight::NotReady, since, "it shuts down"),
-        Phase::Ended(since, End::Over) => found(Weight::NotLive, since, "it has ended"),
-        Phase::Ended(since, End::Panicked) => found(Weight::NotLive, since, "it panicked"),
-        Phase::Ended(since, End::Dropped) => found(Weight::NotLive, since, "its future was dropped"),
-        Phase::Working { stops: true, .. } => found(Weight::NotReady, Duration::ZERO, "it shuts down"),
-        Phase::Working { .. } => match panicked.filter(|since| *since < REMEMBERED) {
-            Some(since) => found(
-                Weight::Noted,
+        Phase::Draining(since, _) => finding(Severity::NotReady, since, "it shuts down"),
+        Phase::Ended(since, End::Over) => finding(Severity::NotLive, since, "it has ended"),
+        Phase::Ended(since, End::Panicked) => finding(Severity::NotLive, since, "it panicked"),
+        Phase::Ended(since, End::Dropped) => finding(Severity::NotLive, since, "its future was dropped"),
+        Phase::Working { stops: true, .. } => finding(Severity::NotReady, Duration::ZERO, "it shuts down"),
+        Phase::Working { .. } => match panicked.filter(|since| *since < PANIC_REPORT_WINDOW) {
+            Some(since) => finding(
+                Severity::Degraded,
                 since,
                 "a task of it panicked: the job went back to its queue, and the others go on",
             ),
-            None => Finding::fine("worker"),
+            None => Finding::ok("worker"),
         },
     }
 }
 
-fn dispatcher(phase: Phase) -> Finding {
+fn check_dispatcher(phase: Phase) -> Finding {
     match phase {
-        Phase::Working { came_round, .. } if came_round >= LONGEST_ROUND => Finding::of(
+        Phase::Working { came_round, .. } if came_round >= MAX_HEARTBEAT_AGE => Finding::new(
             "dispatcher",
-            Weight::NotLive,
+            Severity::NotLive,
             came_round,
             "it does not come round: something blocks its thread",
         ),
-        _ => Finding::fine("dispatcher"),
+        _ => Finding::ok("dispatcher"),
     }
 }
 
-fn connection(connection: &Connection) -> Finding {
-    let found = |weight, since, detail: &str| Finding::of("connection", weight, since, detail);
+fn check_connection(connection: &ConnectionStatus) -> Finding {
+    let finding = |severity, since, detail: &str| Finding::new("connection", severity, since, detail);
     match connection {
-        Connection::Up => Finding::fine("connection"),
-        Connection::Unknown => Finding {
+        ConnectionStatus::Up => Finding::ok("connection"),
+        ConnectionStatus::Unknown => Finding {
             since: None,
-            ..found(Weight::Noted, Duration::ZERO, "not known: the backend does not tell at once")
+            ..finding(Severity::Degraded, Duration::ZERO, "not known: the backend does not tell at once")
         },
-        Connection::Reconnecting { since, attempts, reason } => {
-            let weight = if *since < SHORT_OUTAGE { Weight::Noted } else { Weight::NotReady };
+        ConnectionStatus::Reconnecting { since, attempts, reason } => {
+            let severity = if *since < RECONNECT_GRACE { Severity::Degraded } else { Severity::NotReady };
             let detail = match attempts {
                 // The connection may be open, to a broker that does not answer.
                 0 => reason.clone(),
                 _ => format!("reconnecting, dialled {attempts} times: {reason}"),
             };
-            found(weight, *since, &detail)
+            finding(severity, *since, &detail)
         }
-        Connection::GivenUp(since, why) => found(Weight::NotLive, *since, &format!("given up: {why}")),
-        Connection::Closed(since) => found(Weight::NotReady, *since, "the backend is closed"),
+        ConnectionStatus::GivenUp(since, why) => {
+            finding(Severity::NotLive, *since, &format!("given up: {why}"))
+        }
+        ConnectionStatus::Closed(since) => finding(Severity::NotReady, *since, "the backend is closed"),
     }
 }
 
-fn alarm(blocked: Option<&(Duration, String)>) -> Finding {
+fn check_alarm(blocked: Option<&(Duration, String)>) -> Finding {
     match blocked {
-        Some((since, why)) => {
-            Finding::of(ALARM, Weight::Noted, *since, &format!("the broker takes no messages: {why}"))
-        }
-        None => Finding::fine(ALARM),
+        Some((since, why)) => Finding::new(
+            ALARM_CHECK,
+            Severity::Degraded,
+            *since,
+            &format!("the broker takes no messages: {why}"),
+        ),
+        None => Finding::ok(ALARM_CHECK),
     }
 }
 
-fn slots(Slots { all, taken }: Slots) -> Finding {
+fn check_slots(Slots { all, taken }: Slots) -> Finding {
     match taken {
-        Some(since) => Finding::of("slots", Weight::Noted, since, &format!("all {all} are taken")),
-        None => Finding::fine("slots"),
+        Some(since) => Finding::new("slots", Severity::Degraded, since, &format!("all {all} are taken")),
+        None => Finding::ok("slots"),
     }
 }
 
-fn queue(facts: &QueueFacts) -> Finding {
+fn check_queue(facts: &QueueFacts) -> Finding {
     let name = format!("queue {}", facts.name);
-    let unwell = |since: Duration| if since < SHORT_GAP { Weight::Noted } else { Weight::NotReady };
+    let severity_after =
+        |since: Duration| if since < NO_CONSUMER_GRACE { Severity::Degraded } else { Severity::NotReady };
     match facts {
-        QueueFacts { paused: Some(paused), .. } => Finding { detail: paused.clone(), ..Finding::fine(&name) },
+        QueueFacts { paused: Some(paused), .. } => Finding { detail: paused.clone(), ..Finding::ok(&name) },
         QueueFacts { suspended: Some((since, why)), unconsumed, .. } => {
             // The broker may have refused it some time after it was lost.
             let since = since.max(unconsumed.as_ref().unwrap_or(since));
-            Finding::of(&name, unwell(*since), *since, &format!("it can't be consumed: {why}"))
+            Finding::new(&name, severity_after(*since), *since, &format!("it can't be consumed: {why}"))
         }
         QueueFacts { unconsumed: Some(since), .. } => {
-            Finding::of(&name, unwell(*since), *since, "it has no consumer")
+            Finding::new(&name, severity_after(*since), *since, "it has no consumer")
         }
-        QueueFacts { held_up: Some((since, why)), .. } => {
-            Finding::of(&name, Weight::Noted, *since, &format!("its deliveries can't be settled: {why}"))
-        }
-        QueueFacts { recent: Recent { succeeded, failed }, .. } if *failed >= FEW.max(*succeeded) => {
+        QueueFacts { held_up: Some((since, why)), .. } => Finding::new(
+            &name,
+            Severity::Degraded,
+            *since,
+            &format!("its deliveries can't be settled: {why}"),
+        ),
+        QueueFacts { recent: Recent { succeeded, failed }, .. }
+            if *failed >= MIN_REPORTED_FAILURES.max(*succeeded) =>
+        {
             let detail = format!("{failed} of the last {} runs failed", succeeded + failed);
-            Finding { since: None, ..Finding::of(&name, Weight::Noted, Duration::ZERO, &detail) }
+            Finding { since: None, ..Finding::new(&name, Severity::Degraded, Duration::ZERO, &detail) }
         }
-        _ => Finding::fine(&name),
+        _ => Finding::ok(&name),
     }
 }
 
 impl Finding {
-    fn of(name: &str, weight: Weight, since: Duration, detail: &str) -> Self {
-        Finding { name: name.to_owned(), weight, since: Some(since), detail: detail.to_owned() }
+    fn new(name: &str, severity: Severity, since: Duration, detail: &str) -> Self {
+        Finding { name: name.to_owned(), severity, since: Some(since), detail: detail.to_owned() }
     }
 
-    fn fine(name: &str) -> Self {
-        Finding { name: name.to_owned(), weight: Weight::Fine, since: None, detail: String::new() }
+    fn ok(name: &str) -> Self {
+        Finding { name: name.to_owned(), severity: Severity::Ok, since: None, detail: String::new() }
     }
 
-    fn told(self, now: SystemTime) -> Check {
-        let state = match self.weight {
-            Weight::Fine => CheckState::Ok,
-            Weight::Noted => CheckState::Degraded,
-            Weight::NotReady | Weight::NotLive => CheckState::Failed,
+    fn into_check(self, now: SystemTime) -> Check {
+        let state = match self.severity {
+            Severity::Ok => CheckState::Ok,
+            Severity::Degraded => CheckState::Degraded,
+            Severity::NotReady | Severity::NotLive => CheckState::Failed,
         };
         let since = self.since.and_then(|since| now.checked_sub(since));
         Check { name: self.name, state, since, detail: self.detail }

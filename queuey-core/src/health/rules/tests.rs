@@ -27,7 +27,7 @@ fn well() -> Facts {
             slots: Slots { all: 4, taken: None },
             queues: vec![queue("mails"), queue("orders")],
         }),
-        connection: Connection::Up,
+        connection: ConnectionStatus::Up,
         blocked: None,
     }
 }
@@ -38,12 +38,12 @@ fn in_phase(phase: Phase) -> Facts {
     facts
 }
 
-fn connected(connection: Connection) -> Facts {
+fn connected(connection: ConnectionStatus) -> Facts {
     Facts { connection, ..well() }
 }
 
 fn reconnecting(since: u64) -> Facts {
-    connected(Connection::Reconnecting { since: seconds(since), attempts: 3, reason: "refused".into() })
+    connected(ConnectionStatus::Reconnecting { since: seconds(since), attempts: 3, reason: "refused".into() })
 }
 
 fn with_queue(change: impl FnOnce(&mut QueueFacts)) -> Facts {
@@ -90,7 +90,7 @@ fn every_row_of_the_table_has_its_codes() {
         ("it has ended", ended(End::Over), (503, 503), &["worker failed"]),
         (
             "reconnecting was given up",
-            connected(Connection::GivenUp(NOW, "refused".into())),
+            connected(ConnectionStatus::GivenUp(NOW, "refused".into())),
             (503, 503),
             &["connection failed"],
         ),
@@ -113,7 +113,12 @@ fn every_row_of_the_table_has_its_codes() {
         ("the connection went just now", reconnecting(4), (200, 200), &["connection degraded"]),
         ("the connection is away", reconnecting(5), (200, 503), &["connection failed"]),
         ("the connection is away for days", reconnecting(500_000), (200, 503), &["connection failed"]),
-        ("the backend is closed", connected(Connection::Closed(NOW)), (200, 503), &["connection failed"]),
+        (
+            "the backend is closed",
+            connected(ConnectionStatus::Closed(NOW)),
+            (200, 503),
+            &["connection failed"],
+        ),
         (
             "a queue was suspended just now",
             with_queue(|queue| queue.suspended = because(29)),
@@ -177,7 +182,12 @@ fn every_row_of_the_table_has_its_codes() {
             &["worker degraded"],
         ),
         ("that was long ago", with_worker(|worker| worker.panicked = Some(seconds(600))), (200, 200), &[]),
-        ("the backend tells later", connected(Connection::Unknown), (200, 200), &["connection degraded"]),
+        (
+            "the backend tells later",
+            connected(ConnectionStatus::Unknown),
+            (200, 200),
+            &["connection degraded"],
+        ),
     ];
     for (row, facts, codes, unwell) in rows {
         let (live, ready, found) = told(&facts);
@@ -189,13 +199,13 @@ fn every_row_of_the_table_has_its_codes() {
 #[test]
 fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
     let alone = |connection, blocked| Facts { worker: None, connection, blocked };
-    assert_eq!(told(&alone(Connection::Up, None)), (200, 200, vec![]));
-    assert_eq!(told(&alone(Connection::Closed(NOW), None)).1, 503);
-    let blocked = judge(&alone(Connection::Up, because(3)), SystemTime::UNIX_EPOCH + seconds(10));
+    assert_eq!(told(&alone(ConnectionStatus::Up, None)), (200, 200, vec![]));
+    assert_eq!(told(&alone(ConnectionStatus::Closed(NOW), None)).1, 503);
+    let blocked = judge(&alone(ConnectionStatus::Up, because(3)), SystemTime::UNIX_EPOCH + seconds(10));
     assert!(blocked.ready);
     let strict = blocked.unready_when_blocked();
     assert!(strict.live && !strict.ready);
-    let alarm = strict.checks.iter().find(|check| check.name == ALARM).unwrap();
+    let alarm = strict.checks.iter().find(|check| check.name == ALARM_CHECK).unwrap();
     assert_eq!((alarm.state, alarm.since), (CheckState::Failed, Some(SystemTime::UNIX_EPOCH + seconds(7))));
     assert_eq!(alarm.detail, "the broker takes no messages: because");
     let well = judge(&well(), SystemTime::UNIX_EPOCH);
@@ -205,7 +215,8 @@ fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
 #[test]
 fn a_connection_that_is_open_is_not_said_to_be_dialled() {
     for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, dialled 3 times: refused")] {
-        let facts = connected(Connection::Reconnecting { since: NOW, attempts, reason: "refused".into() });
+        let facts =
+            connected(ConnectionStatus::Reconnecting { since: NOW, attempts, reason: "refused".into() });
         let health = judge(&facts, SystemTime::UNIX_EPOCH);
         let check = health.checks.iter().find(|check| check.name == "connection").unwrap();
         assert_eq!(check.detail, wanted);
