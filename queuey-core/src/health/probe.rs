@@ -85,7 +85,11 @@ impl BackendProbe {
             Some(Some(health)) => health,
             // The backend can't report its health without waiting.
             Some(None) => {
-                return BackendSnapshot { connection: ConnectionStatus::Unknown, blocked: None, health: None };
+                return BackendSnapshot {
+                    connection: ConnectionStatus::Unknown,
+                    blocked: None,
+                    health: None,
+                };
             }
             // A backend that was dropped is closed.
             None => Health::default(),

@@ -27,17 +27,17 @@ pub struct Firing {
 
 impl Firing {
     /// Whether this holds against another of the same schedule.
-    pub(crate) fn beats(&self, other: &Firing) -> bool {
+    pub(crate) fn supersedes(&self, other: &Firing) -> bool {
         // Of two that were begun at once the earlier one leaves nothing out.
         (self.generation, other.tick) > (other.generation, self.tick)
     }
 
     /// The same as one that holds against nothing that the schedule queue has.
-    pub(crate) fn remembered(self) -> Firing {
+    pub(crate) fn into_fallback(self) -> Firing {
         Firing { generation: 0, ..self }
     }
 
-    pub(crate) fn is_remembered(&self) -> bool {
+    pub(crate) fn is_fallback(&self) -> bool {
         self.generation == 0
     }
 }

@@ -24,7 +24,7 @@ impl Listing {
         let mut schedules: Vec<Firing> = Vec::new();
         for firing in firings {
             match schedules.iter_mut().find(|other| other.schedule == firing.schedule) {
-                Some(other) if firing.beats(other) => *other = firing,
+                Some(other) if firing.supersedes(other) => *other = firing,
                 Some(_) => {}
                 None => schedules.push(firing),
             }
@@ -47,17 +47,17 @@ impl Listing {
 impl Firing {
     /// When the schedule was fired last; `None` where it never was by this rule.
     pub fn last(&self) -> Option<SystemTime> {
-        (!self.by.is_empty()).then(|| instant(self.tick))
+        (!self.by.is_empty()).then(|| to_system_time(self.tick))
     }
 
     /// When it comes round next, going by the clock of this machine. `None` for a rule that can't be read here.
     pub fn next(&self) -> Option<SystemTime> {
-        let rule = Recurrence::of_text(&self.rule)?;
-        rule.next_after(self.tick.max(clock::now_ms())).map(instant)
+        let rule = Recurrence::from_text(&self.rule)?;
+        rule.next_after(self.tick.max(clock::now_ms())).map(to_system_time)
     }
 }
 
-fn instant(ms: u64) -> SystemTime {
+fn to_system_time(ms: u64) -> SystemTime {
     UNIX_EPOCH + Duration::from_millis(ms)
 }
 
@@ -78,7 +78,7 @@ mod tests {
         for rule in [Recurrence::Every(5_400_000), Recurrence::cron("0 3 * * MON", "Europe/Berlin").unwrap()]
         {
             let firing = firing(1, 0, &rule.text());
-            assert_eq!(firing.next(), rule.next_after(clock::now_ms()).map(instant), "{firing:?}");
+            assert_eq!(firing.next(), rule.next_after(clock::now_ms()).map(to_system_time), "{firing:?}");
             assert_eq!(firing.last(), None);
         }
         assert_eq!(firing(1, 0, "when the moon is full").next(), None);

@@ -6,10 +6,10 @@ use super::recurrence::Recurrence;
 use crate::clock;
 
 /// How many missed ticks are made up for with [`Missed::All`].
-const MOST: usize = 100;
+const MAX_CATCH_UP_RUNS: usize = 100;
 
 /// With [`Missed::Skip`] a tick still counts as fired in time after this long: as long as another worker may need to take over.
-const IN_TIME: Duration = Duration::from_secs(60);
+const SKIP_GRACE: Duration = Duration::from_secs(60);
 
 /// What becomes of the ticks that no worker was there to fire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -44,15 +44,15 @@ impl CatchUp {
     /// The tick to fire now, given the last one that was. If the leader before this one fires later by `lag` milliseconds, a tick may be
     /// late by as much more.
     pub(crate) fn due(self, rule: &Recurrence, last: u64, lag: u64, now: u64) -> Due {
-        let (most, within) = match self.missed {
-            Missed::Skip => (1, Some(IN_TIME)),
+        let (max_runs, within) = match self.missed {
+            Missed::Skip => (1, Some(SKIP_GRACE)),
             Missed::Latest => (1, self.within),
-            Missed::All => (MOST, self.within),
+            Missed::All => (MAX_CATCH_UP_RUNS, self.within),
         };
         let oldest = within.map_or(0, |within| now.saturating_sub(clock::millis(within).saturating_add(lag)));
         // A tick that is as late as allowed still counts.
         let floor = last.max(oldest.saturating_sub(1));
-        match first_of_last(rule, floor, now, most) {
+        match oldest_of_recent_runs(rule, floor, now, max_runs) {
             Some(tick) => Due::Fire(tick),
             None => Due::Wait(rule.next_after(floor.max(now))),
         }
@@ -61,16 +61,16 @@ impl CatchUp {
 
 /// The first of the last `most` ticks after one instant and up to another. It looks back ever farther, so that a long time
 /// without a worker costs no more than a short one.
-fn first_of_last(rule: &Recurrence, after: u64, now: u64, most: usize) -> Option<u64> {
-    let mut back = 1_000;
+fn oldest_of_recent_runs(rule: &Recurrence, after: u64, now: u64, max_runs: usize) -> Option<u64> {
+    let mut lookback_ms = 1_000;
     loop {
-        let from = after.max(now.saturating_sub(back));
+        let from = after.max(now.saturating_sub(lookback_ms));
         let ticks = std::iter::successors(rule.next_after(from), |tick| rule.next_after(*tick));
         let ticks: Vec<u64> = ticks.take_while(|tick| *tick <= now).collect();
-        if from == after || ticks.len() >= most {
-            return ticks.get(ticks.len().saturating_sub(most)).copied();
+        if from == after || ticks.len() >= max_runs {
+            return ticks.get(ticks.len().saturating_sub(max_runs)).copied();
         }
-        back = back.saturating_mul(2);
+        lookback_ms = lookback_ms.saturating_mul(2);
     }
 }
 

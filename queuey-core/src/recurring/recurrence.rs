@@ -13,7 +13,7 @@ use queuey_cron::Cron;
 use crate::duration::{format_exact, parse};
 
 /// Maximum difference between the times of a scheduled run in two versions of the time zone data, in milliseconds.
-const MAX_ZONE_DIFFERENCE: u64 = 3 * 3_600_000;
+const MAX_ZONE_DIFFERENCE_MS: u64 = 3 * 3_600_000;
 
 /// How often something comes round.
 #[derive(Debug, Clone)]
@@ -57,7 +57,7 @@ impl Recurrence {
     }
 
     /// The rule that [`text`](Self::text) has told in words.
-    pub(crate) fn of_text(text: &str) -> Option<Self> {
+    pub(crate) fn from_text(text: &str) -> Option<Self> {
         match text.strip_prefix("every ") {
             Some(time) => u64::try_from(parse(time).ok()?.as_millis()).ok().map(Recurrence::Every),
             None => text.rsplit_once(' ').and_then(|(cron, zone)| Self::cron(cron, zone).ok()),
@@ -74,7 +74,7 @@ impl Recurrence {
         };
         let ahead = next.saturating_sub(fired);
         let is_same =
-            ahead <= MAX_ZONE_DIFFERENCE && self.next_after(fired.saturating_sub(ahead + 1)) == Some(next);
+            ahead <= MAX_ZONE_DIFFERENCE_MS && self.next_after(fired.saturating_sub(ahead + 1)) == Some(next);
         if is_same { next } else { fired }
     }
 
@@ -84,7 +84,7 @@ impl Recurrence {
         if matches!(self, Recurrence::Every(_)) || self.next_after(fired.saturating_sub(1)) == Some(fired) {
             return 0;
         }
-        let from = self.next_after(fired.saturating_sub(MAX_ZONE_DIFFERENCE + 1));
+        let from = self.next_after(fired.saturating_sub(MAX_ZONE_DIFFERENCE_MS + 1));
         let own = std::iter::successors(from, |tick| self.next_after(*tick)).take_while(|tick| *tick < fired);
         own.last().map_or(0, |own| fired - own)
     }
@@ -107,26 +107,26 @@ impl Recurrence {
 /// forward, an hour is missing: a fixed time is shifted by as much, as if the clock had gone on, and a wildcard hour is left out.
 fn first_from(cron: &Cron, zone: &TimeZone, mut from: i64) -> Option<i64> {
     loop {
-        let stretch = Stretch::at(zone, from)?;
-        if let Some(found) = stretch.first_from(cron, from) {
+        let period = OffsetPeriod::at(zone, from)?;
+        if let Some(found) = period.first_from(cron, from) {
             return Some(found);
         }
-        from = stretch.end?;
+        from = period.end?;
     }
 }
 
 /// A time in which the clocks of a zone are not changed, in seconds since the epoch.
-struct Stretch {
+struct OffsetPeriod {
     begin: i64,
     /// When they are changed next.
     end: Option<i64>,
     /// How far they are ahead of UTC.
     offset: i64,
     /// The same before the stretch.
-    before: i64,
+    previous_offset: i64,
 }
 
-impl Stretch {
+impl OffsetPeriod {
     fn at(zone: &TimeZone, second: i64) -> Option<Self> {
         let at = |second| Timestamp::from_second(second).ok();
         let offset = |at| i64::from(zone.to_offset(at).seconds());
@@ -135,20 +135,26 @@ impl Stretch {
         let end = zone.following(now).next().map(|change| change.timestamp().as_second());
         let offset_now = offset(now);
         Some(match begin.map(Timestamp::as_second) {
-            Some(begin) => Stretch { begin, end, offset: offset_now, before: offset(at(begin - 1)?) },
-            None => Stretch { begin: i64::MIN / 2, end, offset: offset_now, before: offset_now },
+            Some(begin) => {
+                OffsetPeriod { begin, end, offset: offset_now, previous_offset: offset(at(begin - 1)?) }
+            }
+            None => {
+                OffsetPeriod { begin: i64::MIN / 2, end, offset: offset_now, previous_offset: offset_now }
+            }
         })
     }
 
     fn first_from(&self, cron: &Cron, from: i64) -> Option<i64> {
-        let (repeated, missing) = ((self.before - self.offset).max(0), (self.offset - self.before).max(0));
+        let (repeated, missing) =
+            ((self.previous_offset - self.offset).max(0), (self.offset - self.previous_offset).max(0));
         let fixed = !cron.is_every_hour();
         let from_here = if fixed { from.max(self.begin + repeated) } else { from };
         let found = cron.first_from(from_here + self.offset).map(|time| time - self.offset);
         // What the clocks have left out comes as if they had not been changed yet.
         let is_shifted = fixed && from < self.begin + missing;
-        let shifted = is_shifted.then(|| cron.first_from(from.max(self.begin) + self.before)).flatten();
-        let shifted = shifted.map(|time| time - self.before).filter(|at| *at < self.begin + missing);
+        let shifted =
+            is_shifted.then(|| cron.first_from(from.max(self.begin) + self.previous_offset)).flatten();
+        let shifted = shifted.map(|time| time - self.previous_offset).filter(|at| *at < self.begin + missing);
         let first = found.into_iter().chain(shifted).min()?;
         self.end.is_none_or(|end| first < end).then_some(first)
     }

@@ -12,7 +12,7 @@ use super::{
 use crate::error::{Error, Result};
 
 /// Names travel with each firing.
-const MAX_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// When a job comes round. With [`job`](Self::job) it is given to
 /// [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
@@ -32,7 +32,7 @@ const MAX_NAME: usize = 255;
 #[derive(Debug, Clone)]
 #[must_use = "a schedule does nothing until a worker is given it"]
 pub struct Schedule {
-    when: When,
+    when: Trigger,
     zone: Option<String>,
     missed: Missed,
     catch_up: Option<Duration>,
@@ -40,7 +40,7 @@ pub struct Schedule {
 }
 
 #[derive(Debug, Clone)]
-enum When {
+enum Trigger {
     Every(Duration),
     Cron(String),
 }
@@ -65,15 +65,15 @@ impl Schedule {
     /// By an expression that the compiler has read already.
     #[doc(hidden)]
     pub fn written(expression: &str) -> Self {
-        Self::new(When::Cron(expression.to_owned()))
+        Self::new(Trigger::Cron(expression.to_owned()))
     }
 
     /// At every multiple of a time since 1970-01-01 00:00 UTC: `15m` is at 0, 15, 30 and 45 minutes past each hour.
     pub fn every(time: Duration) -> Self {
-        Self::new(When::Every(time))
+        Self::new(Trigger::Every(time))
     }
 
-    fn new(when: When) -> Self {
+    fn new(when: Trigger) -> Self {
         Schedule { when, zone: None, missed: Missed::default(), catch_up: None, name: None }
     }
 
@@ -103,11 +103,13 @@ impl Schedule {
     /// # Errors
     ///
     /// What is wrong with it.
-    pub(crate) fn resolve(&self, job: &str, place: usize) -> Result<Rule, String> {
+    pub(crate) fn resolve(&self, job: &str, index: usize) -> Result<Rule, String> {
         let recurrence = match (&self.when, &self.zone) {
-            (When::Cron(expression), zone) => Recurrence::cron(expression, zone.as_deref().unwrap_or("UTC"))?,
-            (When::Every(_), Some(_)) => return Err("`every` knows no zone: leave it out".to_owned()),
-            (When::Every(time), None) => match u64::try_from(time.as_millis()) {
+            (Trigger::Cron(expression), zone) => {
+                Recurrence::cron(expression, zone.as_deref().unwrap_or("UTC"))?
+            }
+            (Trigger::Every(_), Some(_)) => return Err("`every` knows no zone: leave it out".to_owned()),
+            (Trigger::Every(time), None) => match u64::try_from(time.as_millis()) {
                 Ok(ms @ 1..) => Recurrence::Every(ms),
                 _ => return Err(format!("nothing can come round every {time:?}")),
             },
@@ -115,10 +117,10 @@ impl Schedule {
         if self.missed == Missed::Skip && self.catch_up.is_some() {
             return Err("what is skipped is not caught up with: leave out `catch_up`".to_owned());
         }
-        if self.name.iter().any(|name| name.trim().is_empty() || name.len() > MAX_NAME) {
-            return Err(format!("its name must have 1 to {MAX_NAME} bytes"));
+        if self.name.iter().any(|name| name.trim().is_empty() || name.len() > MAX_NAME_BYTES) {
+            return Err(format!("its name must have 1 to {MAX_NAME_BYTES} bytes"));
         }
-        let numbered = || if place == 0 { job.to_owned() } else { format!("{job}#{}", place + 1) };
+        let numbered = || if index == 0 { job.to_owned() } else { format!("{job}#{}", index + 1) };
         Ok(Rule {
             name: self.name.clone().unwrap_or_else(numbered),
             text: recurrence.text(),

@@ -22,25 +22,25 @@ use crate::{
 };
 
 /// The space of the ids of scheduled jobs: a tick has the same id whoever fires it.
-const IDS: Uuid = Uuid::from_u128(0x6f1c_98d2_3c6e_5b0a_9d61_2f5f_0c3a_71e4);
+const JOB_ID_NAMESPACE: Uuid = Uuid::from_u128(0x6f1c_98d2_3c6e_5b0a_9d61_2f5f_0c3a_71e4);
 
 /// A scheduled job may be this large: a broker that refuses one ends the place of whoever fires it.
-const MAX_SIZE: usize = 1024 * 1024;
+const MAX_JOB_BYTES: usize = 1024 * 1024;
 
-type Make = Arc<dyn Fn(Tick) -> Result<Envelope> + Send + Sync>;
+type EnvelopeFactory = Arc<dyn Fn(Tick) -> Result<Envelope> + Send + Sync>;
 
 /// A schedule and how its jobs are made. Given to [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
 #[must_use = "a schedule does nothing until a worker is given it"]
 pub struct JobSchedule<J> {
     schedule: Schedule,
-    make: Make,
+    make: EnvelopeFactory,
     job: PhantomData<fn() -> J>,
 }
 
 impl Schedule {
     /// Fires what `make` makes of each tick. It is called in the worker that fires, so it must not block.
     pub fn job<J: Job>(self, make: impl Fn(Tick) -> J + Send + Sync + 'static) -> JobSchedule<J> {
-        let make: Make = Arc::new(move |tick| Envelope::new(&make(tick)));
+        let make: EnvelopeFactory = Arc::new(move |tick| Envelope::new(&make(tick)));
         JobSchedule { schedule: self, make, job: PhantomData }
     }
 }
@@ -58,7 +58,7 @@ pub(crate) struct Scheduled {
     pub(crate) queue: &'static str,
     pub(crate) schedule: Schedule,
     pub(crate) place: Place,
-    make: Make,
+    make: EnvelopeFactory,
 }
 
 impl Scheduled {
@@ -75,12 +75,14 @@ impl Scheduled {
     pub(crate) fn envelope(&self, firing: &Firing) -> Result<Envelope> {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(Tick::new(firing.tick))));
         let mut envelope = made.unwrap_or_else(|_| Err(Error::backend("making it panicked")))?;
-        envelope.job_id =
-            Uuid::new_v5(&IDS, format!("{}\n{}\n{}", self.queue, firing.schedule, firing.tick).as_bytes());
+        envelope.job_id = Uuid::new_v5(
+            &JOB_ID_NAMESPACE,
+            format!("{}\n{}\n{}", self.queue, firing.schedule, firing.tick).as_bytes(),
+        );
         envelope.due_at_ms = Some(firing.tick);
         envelope.check()?;
         match envelope.to_bytes().len() {
-            size if size > MAX_SIZE => Err(Error::TooLarge { size, limit: MAX_SIZE }),
+            size if size > MAX_JOB_BYTES => Err(Error::TooLarge { size, limit: MAX_JOB_BYTES }),
             _ => Ok(envelope),
         }
     }
@@ -117,8 +119,10 @@ impl ScheduleRegistration {
 
     /// The derived schedules of a queue set that are linked into this program, those of a job in their order.
     pub(crate) fn all(set: TypeId) -> impl Iterator<Item = Scheduled> {
-        let of_set = move |one: &&'static ScheduleRegistration| (one.set)() == set;
-        inventory::iter::<ScheduleRegistration>().filter(of_set).flat_map(|one| (one.scheduled)(one))
+        let of_set = move |registration: &&'static ScheduleRegistration| (registration.set)() == set;
+        inventory::iter::<ScheduleRegistration>()
+            .filter(of_set)
+            .flat_map(|registration| (registration.scheduled)(registration))
     }
 }
 

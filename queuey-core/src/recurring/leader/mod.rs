@@ -27,16 +27,16 @@ use crate::envelope::Envelope;
 mod schedule_state;
 
 pub(crate) use schedule_state::Rule;
-use schedule_state::{Record, Step};
+use schedule_state::{ScheduleState, Step};
 
 /// How long after its barrier a leader still waits for the last firing of a schedule before it begins it.
-const GRACE: u64 = 2_000;
+const TAKEOVER_GRACE_MS: u64 = 2_000;
 
 /// How often one who was given nothing asks whether there is anything.
-const ASK_AGAIN: u64 = 60_000;
+const BARRIER_INTERVAL_MS: u64 = 60_000;
 
 /// How long a job rests that is to be repeated, and was refused.
-const REPEAT_PAUSE: u64 = 1_000;
+const REPUBLISH_BACKOFF_MS: u64 = 1_000;
 
 /// Something that is to be done.
 #[derive(Debug, PartialEq)]
@@ -71,16 +71,16 @@ pub(crate) enum Next {
 }
 
 /// How a worker stands at a schedule queue.
-enum Standing {
-    Outside { since: u64 },
-    Entering { since: u64 },
-    Leading { since: u64 },
+enum LeaderRole {
+    Follower { since: u64 },
+    Candidate { since: u64 },
+    Leader { since: u64 },
 }
 
 /// A job that may be on its queue, or not.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Doubt {
-    number: u64,
+    tag: u64,
     firing: Firing,
     pub(crate) job: Box<Envelope>,
 }
@@ -90,209 +90,216 @@ pub(crate) struct Leader {
     /// Who this is, for people.
     name: String,
     /// How often a notice is told anew, for the broker allows none to be held for ever.
-    renewal: u64,
+    renewal_interval_ms: u64,
     /// The barrier that is awaited. Each next one is one more.
     barrier: u128,
-    standing: Standing,
-    records: BTreeMap<String, Record>,
-    doubts: Vec<Doubt>,
+    role: LeaderRole,
+    schedules: BTreeMap<String, ScheduleState>,
+    unconfirmed_jobs: Vec<Doubt>,
     /// Where answers are awaited.
-    questions: Vec<String>,
+    listing_requests: Vec<String>,
     /// No job is repeated before.
-    repeats_from: u64,
+    republish_at: u64,
     /// What the clock said last.
-    latest: u64,
+    last_clock_ms: u64,
     actions: VecDeque<Action>,
 }
 
 impl Leader {
-    pub(crate) fn new(rules: Arc<[Rule]>, name: &str, renewal: u64, now: u64) -> Self {
+    pub(crate) fn new(rules: Arc<[Rule]>, name: &str, renewal_interval_ms: u64, now: u64) -> Self {
         let mut leader = Leader {
             rules,
             name: name.to_owned(),
-            renewal,
+            renewal_interval_ms,
             barrier: Uuid::now_v7().as_u128(),
-            standing: Standing::Outside { since: now },
-            records: BTreeMap::new(),
-            doubts: Vec::new(),
-            questions: Vec::new(),
-            repeats_from: 0,
-            latest: now,
+            role: LeaderRole::Follower { since: now },
+            schedules: BTreeMap::new(),
+            unconfirmed_jobs: Vec::new(),
+            listing_requests: Vec::new(),
+            republish_at: 0,
+            last_clock_ms: now,
             actions: VecDeque::new(),
         };
-        leader.ask();
+        leader.publish_barrier();
         leader
     }
 
-    pub(crate) fn leads(&self) -> bool {
-        matches!(self.standing, Standing::Leading { .. })
+    pub(crate) fn is_leader(&self) -> bool {
+        matches!(self.role, LeaderRole::Leader { .. })
     }
 
     /// Takes in what came.
-    pub(crate) fn receive(&mut self, (number, notice): Received, now: u64) {
-        self.follow_clock(now);
-        if let Standing::Outside { .. } = self.standing {
-            self.standing = Standing::Entering { since: now };
+    pub(crate) fn receive(&mut self, (tag, notice): Received, now: u64) {
+        self.adjust_for_clock_rollback(now);
+        if let LeaderRole::Follower { .. } = self.role {
+            self.role = LeaderRole::Candidate { since: now };
             self.barrier += 1;
-            self.ask();
+            self.publish_barrier();
         }
         match notice {
             Notice::Fired(firing) => {
-                let record = self.records.entry(firing.schedule.clone());
-                let record = record.or_insert_with(|| Record::new(firing.clone()));
-                record.quiet_until = 0;
-                self.actions.extend(record.refused_by_its_queue(firing.generation).map(Action::Forget));
-                self.actions.extend(record.receive(number, firing, now).map(Action::LetGo));
+                let state = self.schedules.entry(firing.schedule.clone());
+                let state = state.or_insert_with(|| ScheduleState::new(firing.clone()));
+                state.next_check_at = 0;
+                self.actions.extend(state.take_rejected_by_job_queue(firing.generation).map(Action::Forget));
+                self.actions.extend(state.receive(tag, firing, now).map(Action::LetGo));
             }
-            Notice::Doubt { firing, job } => self.doubts.push(Doubt { number, firing, job }),
+            Notice::Doubt { firing, job } => self.unconfirmed_jobs.push(Doubt { tag, firing, job }),
             Notice::Barrier(id) => {
-                self.actions.push_back(Action::LetGo(number));
-                if id.as_u128() == self.barrier && !self.leads() {
-                    self.lead(now);
+                self.actions.push_back(Action::LetGo(tag));
+                if id.as_u128() == self.barrier && !self.is_leader() {
+                    self.become_leader(now);
                 }
             }
             Notice::Question { reply_to } => {
-                self.actions.push_back(Action::LetGo(number));
-                self.questions.push(reply_to);
+                self.actions.push_back(Action::LetGo(tag));
+                self.listing_requests.push(reply_to);
             }
-            Notice::Unknown => self.actions.push_back(Action::LetGo(number)),
+            Notice::Unknown => self.actions.push_back(Action::LetGo(tag)),
         }
     }
 
     /// Takes the answer to a firing that was told, or fired.
-    pub(crate) fn answer(&mut self, firing: &Firing, told: &Told, now: u64) {
-        self.follow_clock(now);
-        if let Some(record) = self.records.get_mut(&firing.schedule) {
-            record.quiet_until = 0;
-            record.answer(firing.generation, told, now);
-            if matches!(told, Told::Refused(_)) && !record.is_unsure_of(firing) {
+    pub(crate) fn answer(&mut self, firing: &Firing, outcome: &Told, now: u64) {
+        self.adjust_for_clock_rollback(now);
+        if let Some(state) = self.schedules.get_mut(&firing.schedule) {
+            state.next_check_at = 0;
+            state.answer(firing.generation, outcome, now);
+            if matches!(outcome, Told::Refused(_)) && !state.is_rejection_ambiguous(firing) {
                 self.actions.push_back(Action::Forget(firing.clone()));
             }
         }
     }
 
     /// Takes the answer to a job that was repeated.
-    pub(crate) fn answer_repeat(&mut self, doubt: Doubt, told: &Told, now: u64) {
-        self.follow_clock(now);
-        if let Told::Kept = told {
-            self.actions.push_back(Action::LetGo(doubt.number));
+    pub(crate) fn answer_repeat(&mut self, unconfirmed: Doubt, outcome: &Told, now: u64) {
+        self.adjust_for_clock_rollback(now);
+        if let Told::Kept = outcome {
+            self.actions.push_back(Action::LetGo(unconfirmed.tag));
         } else {
-            self.doubts.push(doubt);
-            self.repeats_from = now + REPEAT_PAUSE;
+            self.unconfirmed_jobs.push(unconfirmed);
+            self.republish_at = now + REPUBLISH_BACKOFF_MS;
         }
     }
 
     /// Takes that a job could not be made: its tick is over.
     pub(crate) fn pass(&mut self, firing: &Firing) {
-        if let Some(record) = self.records.get_mut(&firing.schedule) {
-            record.quiet_until = 0;
-            record.pass();
+        if let Some(state) = self.schedules.get_mut(&firing.schedule) {
+            state.next_check_at = 0;
+            state.pass();
         }
     }
 
     /// What a leader knows when it has lost its place. It tells that to whoever leads next: where somebody has deleted the queue,
     /// nobody else knows.
     pub(crate) fn into_last_firings(self) -> Vec<Firing> {
-        match self.standing {
-            Standing::Leading { .. } => self.records.into_values().map(Record::known).collect(),
+        match self.role {
+            LeaderRole::Leader { .. } => {
+                self.schedules.into_values().map(ScheduleState::into_last_firing).collect()
+            }
             _ => Vec::new(),
         }
     }
 
     /// What is to be done now. Asked for until there is nothing more.
     pub(crate) fn next(&mut self, now: u64) -> Next {
-        self.follow_clock(now);
+        self.adjust_for_clock_rollback(now);
         if let Some(action) = self.actions.pop_front() {
             return Next::Act(action);
         }
-        match self.standing {
-            Standing::Outside { since } | Standing::Entering { since } if since + ASK_AGAIN <= now => {
-                let again = match self.standing {
-                    Standing::Outside { .. } => Standing::Outside { since: now },
-                    _ => Standing::Entering { since: now },
+        match self.role {
+            LeaderRole::Follower { since } | LeaderRole::Candidate { since }
+                if since + BARRIER_INTERVAL_MS <= now =>
+            {
+                let again = match self.role {
+                    LeaderRole::Follower { .. } => LeaderRole::Follower { since: now },
+                    _ => LeaderRole::Candidate { since: now },
                 };
-                self.standing = again;
-                self.ask();
+                self.role = again;
+                self.publish_barrier();
                 self.next(now)
             }
-            Standing::Outside { since } | Standing::Entering { since } => Next::Wait(since + ASK_AGAIN),
-            Standing::Leading { since } => self.next_of_schedules(since, now),
+            LeaderRole::Follower { since } | LeaderRole::Candidate { since } => {
+                Next::Wait(since + BARRIER_INTERVAL_MS)
+            }
+            LeaderRole::Leader { since } => self.next_as_leader(since, now),
         }
     }
 
     /// Where the clock was set back, what was to come within a time still comes within that.
-    fn follow_clock(&mut self, now: u64) {
-        let back = self.latest.saturating_sub(now);
-        self.latest = now;
-        if back > 0 {
-            let (Standing::Outside { since } | Standing::Entering { since } | Standing::Leading { since }) =
-                &mut self.standing;
-            *since = since.saturating_sub(back);
-            self.repeats_from = self.repeats_from.saturating_sub(back);
-            self.records.values_mut().for_each(|record| record.set_back(back));
+    fn adjust_for_clock_rollback(&mut self, now: u64) {
+        let rollback_ms = self.last_clock_ms.saturating_sub(now);
+        self.last_clock_ms = now;
+        if rollback_ms > 0 {
+            let (LeaderRole::Follower { since }
+            | LeaderRole::Candidate { since }
+            | LeaderRole::Leader { since }) = &mut self.role;
+            *since = since.saturating_sub(rollback_ms);
+            self.republish_at = self.republish_at.saturating_sub(rollback_ms);
+            self.schedules.values_mut().for_each(|state| state.shift_times_back(rollback_ms));
         }
     }
 
-    fn ask(&mut self) {
+    fn publish_barrier(&mut self) {
         self.actions.push_back(Action::Tell(Notice::Barrier(Uuid::from_u128(self.barrier))));
     }
 
-    fn lead(&mut self, now: u64) {
-        self.standing = Standing::Leading { since: now };
+    fn become_leader(&mut self, now: u64) {
+        self.role = LeaderRole::Leader { since: now };
         self.actions.push_back(Action::Lead);
-        for record in self.records.values_mut() {
-            (record.inherited, record.is_remembered) = (record.firing.tick, record.firing.is_remembered());
-            let rule = self.rules.iter().find(|rule| rule.name == record.firing.schedule);
-            let own = rule.map_or(record.firing.tick, |rule| record.done_until(rule));
-            if own != record.firing.tick {
-                let (schedule, fired) = (record.firing.schedule.clone(), record.firing.tick);
+        for state in self.schedules.values_mut() {
+            (state.tick_at_takeover, state.is_fallback) = (state.firing.tick, state.firing.is_fallback());
+            let rule = self.rules.iter().find(|rule| rule.name == state.firing.schedule);
+            let own = rule.map_or(state.firing.tick, |rule| state.done_until(rule));
+            if own != state.firing.tick {
+                let (schedule, fired) = (state.firing.schedule.clone(), state.firing.tick);
                 self.actions.push_back(Action::WarnOfZone { schedule, fired, own });
             }
         }
     }
 
-    fn next_of_schedules(&mut self, since: u64, now: u64) -> Next {
-        let begins = since + GRACE;
-        if now >= begins {
-            self.begin_what_is_missing(now);
+    fn next_as_leader(&mut self, since: u64, now: u64) -> Next {
+        let grace_end = since + TAKEOVER_GRACE_MS;
+        if now >= grace_end {
+            self.start_new_schedules(now);
         }
-        if let Some(reply_to) = self.questions.pop() {
-            let firings = self.records.values().map(|record| record.firing.clone());
+        if let Some(reply_to) = self.listing_requests.pop() {
+            let firings = self.schedules.values().map(|state| state.firing.clone());
             return Next::Act(Action::Answer(reply_to, Listing::new(Some(self.name.clone()), firings)));
         }
-        let mut until = if now < begins { begins } else { u64::MAX };
-        if !self.doubts.is_empty() {
-            let from = self.repeats_from.max(begins);
+        let mut until = if now < grace_end { grace_end } else { u64::MAX };
+        if !self.unconfirmed_jobs.is_empty() {
+            let from = self.republish_at.max(grace_end);
             if now < from {
                 until = until.min(from);
-            } else if let Some(doubt) = self.doubts.pop() {
-                return Next::Act(self.resolve(doubt));
+            } else if let Some(unconfirmed) = self.unconfirmed_jobs.pop() {
+                return Next::Act(self.resolve_unconfirmed(unconfirmed));
             }
         }
-        for (name, record) in &mut self.records {
-            if record.quiet_until <= now {
+        for (name, state) in &mut self.schedules {
+            if state.next_check_at <= now {
                 let rule = self.rules.iter().find(|rule| rule.name == *name);
-                match record.step(rule, now, self.renewal, &self.name) {
+                match state.step(rule, now, self.renewal_interval_ms, &self.name) {
                     Step::Fire(firing) => return Next::Act(Action::Fire(firing)),
-                    Step::Tell(firing) => return Next::Act(Action::Tell(Notice::Fired(firing))),
-                    Step::Leave => return Next::Act(Action::Leave),
-                    Step::Forget(number) => {
+                    Step::Publish(firing) => return Next::Act(Action::Tell(Notice::Fired(firing))),
+                    Step::Resubscribe => return Next::Act(Action::Leave),
+                    Step::Remove(tag) => {
                         let name = name.clone();
-                        self.records.remove(&name);
-                        return Next::Act(Action::LetGo(number));
+                        self.schedules.remove(&name);
+                        return Next::Act(Action::LetGo(tag));
                     }
-                    Step::Wait(until) => record.quiet_until = until,
+                    Step::Wait(until) => state.next_check_at = until,
                 }
             }
-            until = until.min(record.quiet_until);
+            until = until.min(state.next_check_at);
         }
         Next::Wait(until)
     }
 
     /// Begins the schedules that were never fired: from now on.
-    fn begin_what_is_missing(&mut self, now: u64) {
+    fn start_new_schedules(&mut self, now: u64) {
         for rule in &*self.rules {
-            if !self.records.contains_key(&rule.name) {
+            if !self.schedules.contains_key(&rule.name) {
                 let firing = Firing {
                     schedule: rule.name.clone(),
                     tick: now,
@@ -301,19 +308,19 @@ impl Leader {
                     by: String::new(),
                     unknown_since: None,
                 };
-                self.records.insert(rule.name.clone(), Record::untold(firing));
+                self.schedules.insert(rule.name.clone(), ScheduleState::unpublished(firing));
             }
         }
     }
 
     /// A job whose fate is unknown is repeated, with two exceptions. If its firing was lost as well, its tick was not done, and is
     /// fired anyway. If it was refused while somebody deleted the schedule queue, it is on its own queue.
-    fn resolve(&self, doubt: Doubt) -> Action {
-        match self.records.get(&doubt.firing.schedule) {
-            Some(record) if record.inherited < doubt.firing.tick || record.is_remembered => {
-                Action::LetGo(doubt.number)
+    fn resolve_unconfirmed(&self, unconfirmed: Doubt) -> Action {
+        match self.schedules.get(&unconfirmed.firing.schedule) {
+            Some(state) if state.tick_at_takeover < unconfirmed.firing.tick || state.is_fallback => {
+                Action::LetGo(unconfirmed.tag)
             }
-            _ => Action::Repeat(doubt),
+            _ => Action::Repeat(unconfirmed),
         }
     }
 }
