@@ -14,7 +14,7 @@ impl MemoryQueue {
     /// # Errors
     ///
     /// [`Error::QueueMismatch`](crate::Error::QueueMismatch) with all that differ.
-    pub(super) fn check_same(&self, config: &QueueConfig) -> Result<()> {
+    pub(super) fn check_equivalent(&self, config: &QueueConfig) -> Result<()> {
         let differing = self.differences(config);
         if differing.is_empty() { Ok(()) } else { Err(mismatch(&config.name, &differing)) }
     }

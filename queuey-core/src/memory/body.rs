@@ -6,14 +6,14 @@ use crate::{envelope::Envelope, error::with_sources};
 pub(super) enum Body {
     Job(Box<Envelope>),
     /// Bytes that are no envelope, and why.
-    Foreign(Box<(Vec<u8>, String)>),
+    Malformed(Box<(Vec<u8>, String)>),
 }
 
 impl Body {
-    pub(super) fn read(bytes: Vec<u8>) -> Self {
+    pub(super) fn parse(bytes: Vec<u8>) -> Self {
         match Envelope::from_bytes(&bytes) {
             Ok(envelope) => Body::Job(Box::new(envelope)),
-            Err(error) => Body::Foreign(Box::new((bytes, with_sources(&error)))),
+            Err(error) => Body::Malformed(Box::new((bytes, with_sources(&error)))),
         }
     }
 }

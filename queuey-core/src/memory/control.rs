@@ -16,111 +16,111 @@ use crate::{
 };
 
 /// How many messages a log keeps.
-const KEPT: usize = 1_000;
+const MAX_LOG_ENTRIES: usize = 1_000;
 
 /// How many answers wait for whoever has asked.
-const MOST_ANSWERS: usize = 1_000;
+const MAX_PENDING_REPLIES: usize = 1_000;
 
 /// The control logs by name.
 #[derive(Default)]
-pub(super) struct Logs(Mutex<HashMap<String, Arc<Log>>>);
+pub(super) struct ControlLogs(Mutex<HashMap<String, Arc<ControlLog>>>);
 
 #[derive(Default)]
-struct Log {
-    told: Mutex<Kept>,
-    grown: Notify,
+struct ControlLog {
+    state: Mutex<LogState>,
+    appended: Notify,
 }
 
 #[derive(Default)]
-struct Kept {
+struct LogState {
     messages: VecDeque<Entry>,
     /// The number of the first one that is kept.
-    first: usize,
-    asked: HashMap<String, mpsc::Sender<Vec<u8>>>,
-    questions: u64,
+    first_offset: usize,
+    reply_senders: HashMap<String, mpsc::Sender<Vec<u8>>>,
+    last_reply_id: u64,
 }
 
-impl Logs {
+impl ControlLogs {
     pub(super) fn join(&self, name: &str, closed: Arc<Cancellation>) -> Joined {
         let log =
             self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default().clone();
-        let heard = stream::unfold((log.clone(), 0, closed.clone()), |(log, next, closed)| async move {
-            let (told, next) = tokio::select! {
-                told = log.hear(next) => told,
+        let entries = stream::unfold((log.clone(), 0, closed.clone()), |(log, next, closed)| async move {
+            let (entry, next) = tokio::select! {
+                entry = log.read_from(next) => entry,
                 () = closed.cancelled() => return None,
             };
-            Some((told, (log, next, closed)))
+            Some((entry, (log, next, closed)))
         });
-        (Box::new(MemoryLine { log, closed }), Box::pin(heard))
+        (Box::new(ControlPublisher { log, closed }), Box::pin(entries))
     }
 }
 
-impl Log {
+impl ControlLog {
     /// The message with this number, or the next that is kept, and the number after that.
-    async fn hear(&self, number: usize) -> (Entry, usize) {
+    async fn read_from(&self, offset: usize) -> (Entry, usize) {
         loop {
-            let mut grown = std::pin::pin!(self.grown.notified());
+            let mut appended = std::pin::pin!(self.appended.notified());
             // Listens before it looks.
-            grown.as_mut().enable();
+            appended.as_mut().enable();
             {
-                let kept = self.lock();
-                let at = number.max(kept.first);
-                if let Some(told) = kept.messages.get(at - kept.first) {
-                    return (told.clone(), at + 1);
+                let state = self.lock();
+                let at = offset.max(state.first_offset);
+                if let Some(entry) = state.messages.get(at - state.first_offset) {
+                    return (entry.clone(), at + 1);
                 }
             }
-            grown.await;
+            appended.await;
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, LogState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-struct MemoryLine {
-    log: Arc<Log>,
+struct ControlPublisher {
+    log: Arc<ControlLog>,
     closed: Arc<Cancellation>,
 }
 
-impl MemoryLine {
-    fn push(&self, message: &Message, answers: Option<mpsc::Sender<Vec<u8>>>) -> Result<()> {
+impl ControlPublisher {
+    fn push(&self, message: &Message, reply_sender: Option<mpsc::Sender<Vec<u8>>>) -> Result<()> {
         if self.closed.is_cancelled() {
             return Err(Error::ShutDown);
         }
-        let mut kept = self.log.lock();
-        kept.questions += 1;
-        let reply_to = answers.as_ref().map(|_| kept.questions.to_string());
-        kept.asked.retain(|_, asked| !asked.is_closed());
-        kept.asked.extend(reply_to.clone().zip(answers));
-        kept.messages.push_back(Entry::new(Some(message.clone()), reply_to));
-        if kept.messages.len() > KEPT {
-            kept.messages.pop_front();
-            kept.first += 1;
+        let mut state = self.log.lock();
+        state.last_reply_id += 1;
+        let reply_to = reply_sender.as_ref().map(|_| state.last_reply_id.to_string());
+        state.reply_senders.retain(|_, sender| !sender.is_closed());
+        state.reply_senders.extend(reply_to.clone().zip(reply_sender));
+        state.messages.push_back(Entry::new(Some(message.clone()), reply_to));
+        if state.messages.len() > MAX_LOG_ENTRIES {
+            state.messages.pop_front();
+            state.first_offset += 1;
         }
-        drop(kept);
-        self.log.grown.notify_waiters();
+        drop(state);
+        self.log.appended.notify_waiters();
         Ok(())
     }
 }
 
-impl Line for MemoryLine {
+impl Line for ControlPublisher {
     fn tell<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.push(message, None) })
     }
 
     fn ask<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<Answers>> {
         Box::pin(async move {
-            let (answers, mut answered) = mpsc::channel(MOST_ANSWERS);
-            self.push(message, Some(answers))?;
-            Ok(Box::pin(stream::poll_fn(move |cx| answered.poll_recv(cx))) as Answers)
+            let (reply_sender, mut replies) = mpsc::channel(MAX_PENDING_REPLIES);
+            self.push(message, Some(reply_sender))?;
+            Ok(Box::pin(stream::poll_fn(move |cx| replies.poll_recv(cx))) as Answers)
         })
     }
 
     fn answer<'a>(&'a self, reply_to: &'a str, answer: &'a [u8]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if let Some(asked) = self.log.lock().asked.get(reply_to) {
-                let _ = asked.try_send(answer.to_vec());
+            if let Some(sender) = self.log.lock().reply_senders.get(reply_to) {
+                let _ = sender.try_send(answer.to_vec());
             }
         })
     }

@@ -14,73 +14,73 @@ use crate::{
 
 /// What is dead, the oldest first.
 #[derive(Default)]
-pub(super) struct DeadLetters {
-    letters: VecDeque<Letter>,
+pub(super) struct DeadLetterQueue {
+    entries: VecDeque<StoredDeadLetter>,
     next_number: u64,
     /// Whether there is a pass: only one is allowed at a time.
-    pub(super) is_read: bool,
+    pub(super) is_browsed: bool,
 }
 
-pub(super) struct Letter {
+pub(super) struct StoredDeadLetter {
     number: u64,
     body: Body,
     death: Death,
 }
 
-impl Letter {
+impl StoredDeadLetter {
     fn message(&self) -> Message {
         let body = match &self.body {
             Body::Job(envelope) => envelope.to_bytes(),
-            Body::Foreign(foreign) => foreign.0.clone(),
+            Body::Malformed(malformed) => malformed.0.clone(),
         };
         Message::new(body).with_death(self.death.clone())
     }
 }
 
-impl DeadLetters {
+impl DeadLetterQueue {
     /// Adds one that has died now.
     pub(super) fn add(&mut self, queue: &str, body: Body, cause: &str, reason: String) {
         let (attempts, reason) = match &body {
             Body::Job(envelope) => (Some(envelope.attempt), reason),
-            Body::Foreign(foreign) => (None, foreign.1.clone()),
+            Body::Malformed(malformed) => (None, malformed.1.clone()),
         };
         let now = UNIX_EPOCH + Duration::from_secs(clock::now_ms() / 1_000);
         let death = Death::new(queue, cause, reason).with_attempts(attempts).with_time(Some(now));
-        self.put(body, death);
+        self.push(body, death);
     }
 
     /// Adds one as it was.
-    pub(super) fn put(&mut self, body: Body, death: Death) {
-        self.letters.push_back(Letter { number: self.next_number, body, death });
+    pub(super) fn push(&mut self, body: Body, death: Death) {
+        self.entries.push_back(StoredDeadLetter { number: self.next_number, body, death });
         self.next_number += 1;
     }
 
     pub(super) fn len(&self) -> usize {
-        self.letters.len()
+        self.entries.len()
     }
 
     pub(super) fn clear(&mut self) -> usize {
-        std::mem::take(&mut self.letters).len()
+        std::mem::take(&mut self.entries).len()
     }
 
     pub(super) fn jobs(&self) -> Vec<(Envelope, String)> {
-        let job = |letter: &Letter| match &letter.body {
-            Body::Job(envelope) => Some(((**envelope).clone(), letter.death.reason.clone())),
-            Body::Foreign(_) => None,
+        let job = |entry: &StoredDeadLetter| match &entry.body {
+            Body::Job(envelope) => Some(((**envelope).clone(), entry.death.reason.clone())),
+            Body::Malformed(_) => None,
         };
-        self.letters.iter().filter_map(job).collect()
+        self.entries.iter().filter_map(job).collect()
     }
 
     pub(super) fn malformed(&self) -> Vec<(Vec<u8>, String)> {
-        let foreign = |letter: &Letter| match &letter.body {
+        let malformed = |entry: &StoredDeadLetter| match &entry.body {
             Body::Job(_) => None,
-            Body::Foreign(foreign) => Some((**foreign).clone()),
+            Body::Malformed(malformed) => Some((**malformed).clone()),
         };
-        self.letters.iter().filter_map(foreign).collect()
+        self.entries.iter().filter_map(malformed).collect()
     }
 
-    fn place(&self, number: u64) -> usize {
-        self.letters.partition_point(|letter| letter.number < number)
+    fn index_of(&self, number: u64) -> usize {
+        self.entries.partition_point(|entry| entry.number < number)
     }
 
     /// The number that the next one to come will have.
@@ -90,14 +90,14 @@ impl DeadLetters {
 
     /// The first one with a number from `next` to before `end`.
     pub(super) fn read(&self, next: u64, end: u64) -> Option<Read> {
-        let letter = self.letters.get(self.place(next)).filter(|letter| letter.number < end)?;
-        Some(Read::new(letter.number, letter.message()))
+        let entry = self.entries.get(self.index_of(next)).filter(|entry| entry.number < end)?;
+        Some(Read::new(entry.number, entry.message()))
     }
 
     pub(super) fn remove(&mut self, number: u64) {
-        let place = self.place(number);
-        if self.letters.get(place).is_some_and(|letter| letter.number == number) {
-            self.letters.remove(place);
+        let index = self.index_of(number);
+        if self.entries.get(index).is_some_and(|entry| entry.number == number) {
+            self.entries.remove(index);
         }
     }
 }

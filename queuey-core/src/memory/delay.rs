@@ -10,20 +10,20 @@ use crate::{
 };
 
 /// What is held for a queue, in the order it falls due; what falls due together, in the order it came.
-pub(super) struct Holds<T> {
-    held: BTreeMap<(Instant, u64), T>,
+pub(super) struct DelayQueue<T> {
+    delayed: BTreeMap<(Instant, u64), T>,
     next_number: u64,
 }
 
 /// The shortest wait of a deferral.
-const DEFER_GRANULARITY: Duration = Duration::from_secs(1);
+const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
 
 /// The longest delay on RabbitMQ's quorum queues: 388 days, which is 25 bits of seconds.
 const MAX_QUORUM_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
 
 /// A deferral never comes back at once.
-pub(super) fn deferral(delay: Duration) -> Duration {
-    if delay.is_zero() { DEFER_GRANULARITY } else { delay }
+pub(super) fn deferral_delay(delay: Duration) -> Duration {
+    if delay.is_zero() { ZERO_DEFERRAL_DELAY } else { delay }
 }
 
 /// Returns the end of a delay that begins now.
@@ -39,19 +39,19 @@ pub(super) fn due_after(delay: Duration, kind: QueueKind) -> Result<Instant> {
     Ok(Instant::now() + delay)
 }
 
-impl<T> Holds<T> {
+impl<T> DelayQueue<T> {
     pub(super) fn new() -> Self {
-        Holds { held: BTreeMap::new(), next_number: 0 }
+        DelayQueue { delayed: BTreeMap::new(), next_number: 0 }
     }
 
-    pub(super) fn hold(&mut self, due: Instant, item: T) {
-        self.held.insert((due, self.next_number), item);
+    pub(super) fn insert(&mut self, due: Instant, item: T) {
+        self.delayed.insert((due, self.next_number), item);
         self.next_number += 1;
     }
 
     /// Takes out the first one that is due, with the time it was due.
-    pub(super) fn release(&mut self, now: Instant) -> Option<(Instant, T)> {
-        let first = self.held.first_entry()?;
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Instant, T)> {
+        let first = self.delayed.first_entry()?;
         if first.key().0 > now {
             return None;
         }
@@ -60,15 +60,15 @@ impl<T> Holds<T> {
     }
 
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.held.first_key_value().map(|((due, _), _)| *due)
+        self.delayed.first_key_value().map(|((due, _), _)| *due)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.delayed.is_empty()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.held.values()
+        self.delayed.values()
     }
 }
 

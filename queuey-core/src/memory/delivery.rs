@@ -16,9 +16,9 @@ use tokio::time::{Sleep, sleep_until};
 
 use super::{
     body::Body,
-    delay::deferral,
-    history::{AckKind, Acked, History},
-    queue::{MemoryQueue, Message, Place},
+    delay::deferral_delay,
+    history::{AckHistory, AckKind, AckedDelivery},
+    queue::{MemoryQueue, Message, MessageMeta},
 };
 use crate::{
     BoxFuture,
@@ -31,34 +31,34 @@ use crate::{
 };
 
 /// The most bytes of a message that is no job that its error carries.
-const MAX_REPORTED_BODY: usize = 64 * 1024;
+const MAX_REPORTED_BODY_BYTES: usize = 64 * 1024;
 
 /// A subscription to a queue, shared by its stream and its deliveries.
 pub(super) struct Consumer {
     queue: Arc<MemoryQueue>,
     /// Where all goes that follows from its deliveries: another one where this one is being replaced.
-    home: Arc<MemoryQueue>,
-    history: Arc<History>,
+    successor_queue: Arc<MemoryQueue>,
+    history: Arc<AckHistory>,
     /// Fires when the backend is closed.
     closed: Arc<Cancellation>,
     prefetch: usize,
     unsettled: AtomicUsize,
-    stream: Arc<AtomicWaker>,
+    waker: Arc<AtomicWaker>,
 }
 
 impl Consumer {
     pub(super) fn subscribe(
         queue: Arc<MemoryQueue>,
-        home: Arc<MemoryQueue>,
-        history: &Arc<History>,
+        successor_queue: Arc<MemoryQueue>,
+        history: &Arc<AckHistory>,
         closed: &Arc<Cancellation>,
         prefetch: u16,
     ) -> DeliveryStream {
-        let (unsettled, stream) = (AtomicUsize::new(0), Arc::<AtomicWaker>::default());
-        queue.consumer_joins(stream.clone());
+        let (unsettled, waker) = (AtomicUsize::new(0), Arc::<AtomicWaker>::default());
+        queue.add_consumer(waker.clone());
         let (history, closed, prefetch) = (history.clone(), closed.clone(), prefetch.into());
-        let consumer = Consumer { queue, home, history, closed, prefetch, unsettled, stream };
-        Box::pin(Deliveries { consumer: Arc::new(consumer), next_due: None })
+        let consumer = Consumer { queue, successor_queue, history, closed, prefetch, unsettled, waker };
+        Box::pin(ConsumerStream { consumer: Arc::new(consumer), next_due: None })
     }
 
     fn is_full(&self) -> bool {
@@ -66,45 +66,49 @@ impl Consumer {
     }
 
     /// Hands a message out, unless it is no job: that one is put aside.
-    fn deliver(self: &Arc<Self>, Message { body, place }: Message) -> Result<Box<dyn Delivery>> {
+    fn deliver(self: &Arc<Self>, Message { body, meta }: Message) -> Result<Box<dyn Delivery>> {
         match body {
             Body::Job(envelope) => {
                 self.unsettled.fetch_add(1, SeqCst);
-                Ok(Box::new(MemoryDelivery { consumer: self.clone(), envelope: Some(envelope), place }))
+                Ok(Box::new(MemoryDelivery { consumer: self.clone(), envelope: Some(envelope), meta }))
             }
-            Body::Foreign(foreign) => {
+            Body::Malformed(malformed) => {
                 self.queue.unsettled.fetch_sub(1, SeqCst);
-                let (bytes, reason) = &*foreign;
-                let reported = bytes.get(..MAX_REPORTED_BODY).unwrap_or(bytes).to_vec();
+                let (bytes, reason) = &*malformed;
+                let reported = bytes.get(..MAX_REPORTED_BODY_BYTES).unwrap_or(bytes).to_vec();
                 let reason = reason.clone();
-                self.home.kill(Message { body: Body::Foreign(foreign), place }, "malformed", "");
-                let queue = self.home.config().name.clone();
+                self.successor_queue.dead_letter(
+                    Message { body: Body::Malformed(malformed), meta },
+                    "malformed",
+                    "",
+                );
+                let queue = self.successor_queue.config().name.clone();
                 Err(Error::Malformed { queue, reason, body: error::Body(reported) })
             }
         }
     }
 
     /// A delivery is out of a worker's hands.
-    fn settled(&self) {
+    fn release_prefetch(&self) {
         self.queue.unsettled.fetch_sub(1, SeqCst);
         if self.unsettled.fetch_sub(1, SeqCst) == self.prefetch {
-            self.stream.wake();
+            self.waker.wake();
         }
     }
 }
 
 /// The stream of a consumer. It takes a message from the queue only when it is asked for one.
-struct Deliveries {
+struct ConsumerStream {
     consumer: Arc<Consumer>,
     next_due: Option<Pin<Box<Sleep>>>,
 }
 
-impl Stream for Deliveries {
+impl Stream for ConsumerStream {
     type Item = Result<Box<dyn Delivery>>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let consumer = self.consumer.clone();
-        consumer.stream.register(cx.waker());
+        consumer.waker.register(cx.waker());
         loop {
             if consumer.closed.is_cancelled() {
                 return Poll::Ready(None);
@@ -112,7 +116,7 @@ impl Stream for Deliveries {
             if consumer.is_full() {
                 return Poll::Pending;
             }
-            let next_due = match consumer.queue.next(&consumer.stream) {
+            let next_due = match consumer.queue.pop_or_register(&consumer.waker) {
                 Ok(message) => return Poll::Ready(Some(consumer.deliver(message))),
                 Err(next_due) => next_due,
             };
@@ -125,9 +129,9 @@ impl Stream for Deliveries {
     }
 }
 
-impl Drop for Deliveries {
+impl Drop for ConsumerStream {
     fn drop(&mut self) {
-        self.consumer.queue.consumer_leaves(&self.consumer.stream);
+        self.consumer.queue.remove_consumer(&self.consumer.waker);
     }
 }
 
@@ -135,7 +139,7 @@ struct MemoryDelivery {
     consumer: Arc<Consumer>,
     /// Taken when it is settled.
     envelope: Option<Box<Envelope>>,
-    place: Place,
+    meta: MessageMeta,
 }
 
 impl MemoryDelivery {
@@ -143,28 +147,28 @@ impl MemoryDelivery {
         if self.consumer.closed.is_cancelled() {
             return Err(Error::ShutDown);
         }
-        let queue = &self.consumer.home.clone();
+        let queue = &self.consumer.successor_queue.clone();
         let kind = match settlement {
             Settlement::Requeue => {
-                self.hand_back(true);
+                self.requeue_unsettled(true);
                 return Ok(());
             }
             Settlement::DeadLetter { cause, reason } => {
                 if let Some(envelope) = self.envelope.take() {
-                    let message = Message { body: Body::Job(envelope), place: self.place };
-                    queue.kill(message, cause.as_str(), &reason);
-                    self.consumer.settled();
+                    let message = Message { body: Body::Job(envelope), meta: self.meta };
+                    queue.dead_letter(message, cause.as_str(), &reason);
+                    self.consumer.release_prefetch();
                 }
                 return Ok(());
             }
             Settlement::Redeliver { next } => {
-                queue.publish_first(next)?;
-                self.take();
+                queue.publish_at_top_priority(next)?;
+                self.take_envelope();
                 return Ok(());
             }
             Settlement::Rejoin { next } => {
                 queue.publish(next, Duration::ZERO)?;
-                self.take();
+                self.take_envelope();
                 return Ok(());
             }
             Settlement::Ack => AckKind::Succeeded,
@@ -174,31 +178,31 @@ impl MemoryDelivery {
                 AckKind::Retried
             }
             Settlement::Defer { next, delay } => {
-                queue.publish(next, deferral(delay))?;
+                queue.publish(next, deferral_delay(delay))?;
                 AckKind::Deferred
             }
         };
-        if let Some(envelope) = self.take() {
-            self.consumer.history.record(Acked { queue: queue.clone(), envelope, kind });
+        if let Some(envelope) = self.take_envelope() {
+            self.consumer.history.record(AckedDelivery { queue: queue.clone(), envelope, kind });
         }
         Ok(())
     }
 
     /// The envelope, once; the delivery is then out of the worker's hands.
-    fn take(&mut self) -> Option<Box<Envelope>> {
+    fn take_envelope(&mut self) -> Option<Box<Envelope>> {
         let envelope = self.envelope.take();
         if envelope.is_some() {
-            self.consumer.settled();
+            self.consumer.release_prefetch();
         }
         envelope
     }
 
     /// Goes back to its queue, `given` back or lost.
-    fn hand_back(&mut self, given: bool) {
+    fn requeue_unsettled(&mut self, is_explicit: bool) {
         if let Some(envelope) = self.envelope.take() {
-            let message = Message { body: Body::Job(envelope), place: self.place };
-            self.consumer.queue.take_back(message, given);
-            self.consumer.settled();
+            let message = Message { body: Body::Job(envelope), meta: self.meta };
+            self.consumer.queue.requeue(message, is_explicit);
+            self.consumer.release_prefetch();
         }
     }
 }
@@ -209,15 +213,15 @@ impl Delivery for MemoryDelivery {
     }
 
     fn redelivered(&self) -> bool {
-        self.place.redelivered
+        self.meta.redelivered
     }
 
     fn delivery_count(&self) -> Option<u32> {
-        (self.consumer.queue.config().kind == QueueKind::Quorum).then_some(self.place.returns)
+        (self.consumer.queue.config().kind == QueueKind::Quorum).then_some(self.meta.delivery_count)
     }
 
     fn overdue(&self) -> Option<Duration> {
-        self.place.due.map(|due| due.elapsed())
+        self.meta.due.map(|due| due.elapsed())
     }
 
     fn settle(mut self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
@@ -242,6 +246,6 @@ impl Delivery for MemoryDelivery {
 
 impl Drop for MemoryDelivery {
     fn drop(&mut self) {
-        self.hand_back(false);
+        self.requeue_unsettled(false);
     }
 }

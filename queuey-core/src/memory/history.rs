@@ -9,13 +9,13 @@ use super::queue::MemoryQueue;
 use crate::envelope::Envelope;
 
 /// How many deliveries are remembered.
-const REMEMBERED: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// How many bytes they may have together. The last one is remembered whatever its size.
-const REMEMBERED_BYTES: usize = 64 * 1024 * 1024;
+const MAX_BYTES: usize = 64 * 1024 * 1024;
 
 /// About what a delivery takes beside its payload.
-const OVERHEAD: usize = 256;
+const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 /// What came of an acknowledged delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -33,66 +33,70 @@ pub enum AckKind {
 
 /// The deliveries that were acknowledged last.
 #[derive(Default)]
-pub(super) struct History(Mutex<Settled>);
+pub(super) struct AckHistory(Mutex<HistoryState>);
 
 #[derive(Default)]
-struct Settled {
+struct HistoryState {
     /// The oldest first.
-    deliveries: VecDeque<Acked>,
+    deliveries: VecDeque<AckedDelivery>,
     bytes: usize,
 }
 
-pub(super) struct Acked {
+pub(super) struct AckedDelivery {
     /// The queue it was consumed from; its envelope may name another.
     pub(super) queue: Arc<MemoryQueue>,
     pub(super) envelope: Box<Envelope>,
     pub(super) kind: AckKind,
 }
 
-impl Acked {
+impl AckedDelivery {
     fn size(&self) -> usize {
-        self.envelope.estimated_size() + OVERHEAD
+        self.envelope.estimated_size() + ENTRY_OVERHEAD_BYTES
     }
 }
 
-impl Settled {
-    fn is_too_much(&self) -> bool {
-        self.deliveries.len() > REMEMBERED || (self.bytes > REMEMBERED_BYTES && self.deliveries.len() > 1)
+impl HistoryState {
+    fn is_over_limit(&self) -> bool {
+        self.deliveries.len() > MAX_ENTRIES || (self.bytes > MAX_BYTES && self.deliveries.len() > 1)
     }
 
-    fn forget_first(&mut self) -> Option<Acked> {
+    fn evict_oldest(&mut self) -> Option<AckedDelivery> {
         let first = self.deliveries.pop_front()?;
         self.bytes -= first.size();
         Some(first)
     }
 }
 
-impl History {
-    pub(super) fn record(&self, acked: Acked) {
-        let mut settled = self.lock();
-        settled.bytes += acked.size();
-        settled.deliveries.push_back(acked);
+impl AckHistory {
+    pub(super) fn record(&self, acked: AckedDelivery) {
+        let mut state = self.lock();
+        state.bytes += acked.size();
+        state.deliveries.push_back(acked);
         // Mostly there is one, and then the list takes no memory.
-        let (mut forgotten, mut more) = (None, Vec::new());
-        while settled.is_too_much() {
-            more.extend(std::mem::replace(&mut forgotten, settled.forget_first()));
+        let (mut evicted, mut more) = (None, Vec::new());
+        while state.is_over_limit() {
+            more.extend(std::mem::replace(&mut evicted, state.evict_oldest()));
         }
-        drop(settled);
+        drop(state);
         // Freed outside the lock, where it holds nobody up.
-        drop((forgotten, more));
+        drop((evicted, more));
     }
 
-    pub(super) fn of(&self, queue: &Arc<MemoryQueue>, wanted: impl Fn(AckKind) -> bool) -> Vec<Envelope> {
-        let settled = self.lock();
-        let of_queue = settled.deliveries.iter().filter(|acked| Arc::ptr_eq(&acked.queue, queue));
-        of_queue.filter(|acked| wanted(acked.kind)).map(|acked| (*acked.envelope).clone()).collect()
+    pub(super) fn for_queue(
+        &self,
+        queue: &Arc<MemoryQueue>,
+        filter: impl Fn(AckKind) -> bool,
+    ) -> Vec<Envelope> {
+        let state = self.lock();
+        let of_queue = state.deliveries.iter().filter(|acked| Arc::ptr_eq(&acked.queue, queue));
+        of_queue.filter(|acked| filter(acked.kind)).map(|acked| (*acked.envelope).clone()).collect()
     }
 
     pub(super) fn all(&self) -> Vec<(Envelope, AckKind)> {
         self.lock().deliveries.iter().map(|acked| ((*acked.envelope).clone(), acked.kind)).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Settled> {
+    fn lock(&self) -> MutexGuard<'_, HistoryState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -106,13 +110,13 @@ mod tests {
     fn what_is_remembered_is_bounded_in_number_and_in_bytes() {
         // W13
         let queue = Arc::new(MemoryQueue::new(QueueConfig::new("q")));
-        let history = History::default();
+        let history = AckHistory::default();
         let record = |bytes: usize, count: usize| {
             for number in 0..count {
                 let mut envelope = Envelope::raw("job", "q", Default::default());
                 envelope.metadata.insert("text".to_owned(), "x".repeat(bytes));
                 envelope.enqueued_at_ms = number as u64;
-                history.record(Acked {
+                history.record(AckedDelivery {
                     queue: queue.clone(),
                     envelope: Box::new(envelope),
                     kind: AckKind::Succeeded,

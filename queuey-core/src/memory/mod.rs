@@ -37,9 +37,9 @@ mod operate;
 
 pub use history::AckKind;
 
-use delay::deferral;
+use delay::deferral_delay;
 use delivery::Consumer;
-use history::History;
+use history::AckHistory;
 use queue::{MemoryQueue, Message, check_size};
 
 /// A backend within the process, with the contract of the RabbitMQ backend: priorities, prefetch, delays, TTL,
@@ -71,8 +71,8 @@ pub struct MemoryBackend(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     queues: RwLock<HashMap<String, Arc<MemoryQueue>>>,
-    history: Arc<History>,
-    control: control::Logs,
+    history: Arc<AckHistory>,
+    control: control::ControlLogs,
     /// Fires when the backend is closed: what is in hand then is lost.
     closed: Arc<Cancellation>,
 }
@@ -86,13 +86,13 @@ impl MemoryBackend {
     /// The jobs that are ready on a queue, the next one first. Those in a worker's hands are not among them.
     #[track_caller]
     pub fn pending(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.declared(queue.queue_name()).ready()
+        self.0.expect_queue(queue.queue_name()).ready()
     }
 
     /// How many jobs of a queue are in the hands of workers.
     #[track_caller]
     pub fn unsettled(&self, queue: impl QueueName) -> usize {
-        self.0.declared(queue.queue_name()).unsettled.load(SeqCst)
+        self.0.expect_queue(queue.queue_name()).unsettled.load(SeqCst)
     }
 
     /// Whether these queues have nothing ready, held or in the hands of workers, all at one instant; foreign messages
@@ -102,49 +102,50 @@ impl MemoryBackend {
         let mut declared = Vec::with_capacity(queues.len());
         // A closure would be shown as the caller.
         for queue in queues {
-            declared.push(self.0.declared(queue.queue_name()));
+            declared.push(self.0.expect_queue(queue.queue_name()));
         }
-        let look = || declared.iter().map(|queue| queue.idle_after()).collect::<Option<Vec<u64>>>();
+        let activity_counts =
+            || declared.iter().map(|queue| queue.activity_if_idle()).collect::<Option<Vec<u64>>>();
         // A job may go from one queue to another between two looks; then something came in.
-        look().is_some_and(|first| look().as_ref() == Some(&first))
+        activity_counts().is_some_and(|first| activity_counts().as_ref() == Some(&first))
     }
 
     /// The jobs that are held for a queue, the first one due first.
     #[track_caller]
     pub fn deferred(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.declared(queue.queue_name()).held()
+        self.0.expect_queue(queue.queue_name()).delayed()
     }
 
     /// The dead letters of a queue with their reasons, the oldest first.
     #[track_caller]
     pub fn dead_letters(&self, queue: impl QueueName) -> Vec<(Envelope, String)> {
-        self.0.declared(queue.queue_name()).dead()
+        self.0.expect_queue(queue.queue_name()).dead_letters()
     }
 
     /// The messages of a queue that were no jobs, byte for byte with the reason, the oldest first.
     #[track_caller]
     pub fn malformed(&self, queue: impl QueueName) -> Vec<(Vec<u8>, String)> {
-        self.0.declared(queue.queue_name()).malformed()
+        self.0.expect_queue(queue.queue_name()).malformed()
     }
 
     /// Everything of a queue that was acknowledged, whatever came of it, the oldest first; as far as
     /// [`settled`](Self::settled) goes back.
     #[track_caller]
     pub fn acked(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.history.of(&self.0.declared(queue.queue_name()), |_| true)
+        self.0.history.for_queue(&self.0.expect_queue(queue.queue_name()), |_| true)
     }
 
     /// The jobs of a queue that were done, the oldest first; as far as [`settled`](Self::settled) goes back.
     #[track_caller]
     pub fn succeeded(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.history.of(&self.0.declared(queue.queue_name()), |kind| kind == AckKind::Succeeded)
+        self.0.history.for_queue(&self.0.expect_queue(queue.queue_name()), |kind| kind == AckKind::Succeeded)
     }
 
     /// The attempts of a queue that were retried, as they were before the retry, the oldest first; as far as
     /// [`settled`](Self::settled) goes back.
     #[track_caller]
     pub fn retried(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.history.of(&self.0.declared(queue.queue_name()), |kind| kind == AckKind::Retried)
+        self.0.history.for_queue(&self.0.expect_queue(queue.queue_name()), |kind| kind == AckKind::Retried)
     }
 
     /// Everything that was acknowledged on any queue with what came of it, the oldest first; the last 10,000,
@@ -178,7 +179,7 @@ impl MemoryBackend {
     pub fn publish_bytes(&self, queue: impl QueueName, body: impl Into<Vec<u8>>) -> Result<()> {
         let body = body.into();
         check_size(body.len())?;
-        self.0.known(queue.queue_name())?.push(Message::from_bytes(body));
+        self.0.get_queue(queue.queue_name())?.push(Message::from_bytes(body));
         Ok(())
     }
 }
@@ -190,31 +191,31 @@ impl Shared {
 
     /// A queue to look at.
     #[track_caller]
-    fn declared(&self, name: &str) -> Arc<MemoryQueue> {
+    fn expect_queue(&self, name: &str) -> Arc<MemoryQueue> {
         let queues = self.queues();
         let Some(queue) = queues.get(name) else {
             let mut names: Vec<&str> = queues.keys().map(String::as_str).collect();
             names.sort_unstable();
-            let there =
+            let listed =
                 if names.is_empty() { "none".to_owned() } else { format!("`{}`", names.join("`, `")) };
             panic!(
-                "queue `{name}` was never declared on this backend, so there is nothing to look at; declared: {there}"
+                "queue `{name}` was never declared on this backend, so there is nothing to look at; declared: {listed}"
             );
         };
         queue.clone()
     }
 
-    fn open(&self) -> Result<()> {
+    fn ensure_open(&self) -> Result<()> {
         if self.closed.is_cancelled() { Err(Error::ShutDown) } else { Ok(()) }
     }
 
-    fn known(&self, queue: &str) -> Result<Arc<MemoryQueue>> {
-        self.open()?;
+    fn get_queue(&self, queue: &str) -> Result<Arc<MemoryQueue>> {
+        self.ensure_open()?;
         self.queues().get(queue).cloned().ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
     }
 
     fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
+        self.ensure_open()?;
         let mut queues = self.queues.write().unwrap_or_else(PoisonError::into_inner);
         let others = queues.values().map(|queue| queue.config());
         let others = others.filter(|other| configs.iter().all(|config| config.name != other.name));
@@ -222,19 +223,19 @@ impl Shared {
         check_queues(&all, Names::DEFAULT)?;
         for config in configs {
             if let Some(existing) = queues.get(&config.name) {
-                existing.check_same(config)?;
+                existing.check_equivalent(config)?;
             }
         }
         for config in configs {
-            if let MapEntry::Vacant(place) = queues.entry(config.name.clone()) {
-                place.insert(Arc::new(MemoryQueue::new(config.clone())));
+            if let MapEntry::Vacant(entry) = queues.entry(config.name.clone()) {
+                entry.insert(Arc::new(MemoryQueue::new(config.clone())));
             }
         }
         Ok(())
     }
 
     fn publish(&self, envelope: &Envelope, delay: Option<Duration>) -> Result<()> {
-        self.open()?;
+        self.ensure_open()?;
         envelope.check()?;
         let queues = self.queues();
         let Some(queue) = queues.get(&envelope.queue) else {
@@ -262,13 +263,19 @@ impl Backend for MemoryBackend {
     }
 
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { self.0.publish(envelope, Some(deferral(delay))) })
+        Box::pin(async move { self.0.publish(envelope, Some(deferral_delay(delay))) })
     }
 
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move {
-            let known = self.0.known(&queue.name)?;
-            Ok(Consumer::subscribe(known.clone(), known, &self.0.history, &self.0.closed, queue.prefetch))
+            let declared = self.0.get_queue(&queue.name)?;
+            Ok(Consumer::subscribe(
+                declared.clone(),
+                declared,
+                &self.0.history,
+                &self.0.closed,
+                queue.prefetch,
+            ))
         })
     }
 
@@ -279,34 +286,35 @@ impl Backend for MemoryBackend {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move {
-            let known = self.0.known(&queue.name)?;
+            let declared = self.0.get_queue(&queue.name)?;
             let old = self.0.queues().get(old).cloned().ok_or_else(|| Error::NoQueue(old.to_owned()))?;
-            let deliveries = Consumer::subscribe(old, known, &self.0.history, &self.0.closed, queue.prefetch);
+            let deliveries =
+                Consumer::subscribe(old, declared, &self.0.history, &self.0.closed, queue.prefetch);
             Ok(Box::pin(deliveries.take_until(stop)) as DeliveryStream)
         })
     }
 
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { queues.iter().try_for_each(|queue| self.0.known(&queue.name).map(drop)) })
+        Box::pin(async move { queues.iter().try_for_each(|queue| self.0.get_queue(&queue.name).map(drop)) })
     }
 
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         Box::pin(async move {
-            Ok(schedule_subscription::subscribe(self.0.known(&queue.name)?, self.0.closed.clone()))
+            Ok(schedule_subscription::subscribe(self.0.get_queue(&queue.name)?, self.0.closed.clone()))
         })
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        Box::pin(async move { Ok(self.0.known(queue)?.schedules.listing()) })
+        Box::pin(async move { Ok(self.0.get_queue(queue)?.schedules.listing()) })
     }
 
     fn prepare_control<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async { self.0.open() })
+        Box::pin(async { self.0.ensure_open() })
     }
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         Box::pin(async move {
-            self.0.open()?;
+            self.0.ensure_open()?;
             Ok(self.0.control.join(log, self.0.closed.clone()))
         })
     }

@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     MemoryBackend, Shared,
-    delay::deferral,
+    delay::deferral_delay,
     queue::{self, MemoryQueue, check_size},
 };
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
 const DEAD_SUFFIX: &str = Names::DEFAULT.dead;
 
 /// A pass over the dead letters of a queue. They stay there until they are removed.
-struct Pass {
+struct DeadLetterBrowser {
     queue: Arc<MemoryQueue>,
     ready: u64,
     /// The number of the next one at least.
@@ -30,31 +30,31 @@ struct Pass {
     end: u64,
 }
 
-impl Pass {
+impl DeadLetterBrowser {
     /// Begins a pass, unless there is one.
     fn begin(queue: &Arc<MemoryQueue>) -> Option<Self> {
-        queue.with_dead(|dead| {
-            let is_free = !std::mem::replace(&mut dead.is_read, true);
+        queue.with_dead_letters(|dead| {
+            let is_free = !std::mem::replace(&mut dead.is_browsed, true);
             let (ready, end) = (dead.len() as u64, dead.next_number());
-            is_free.then(|| Pass { queue: queue.clone(), ready, next: 0, end })
+            is_free.then(|| DeadLetterBrowser { queue: queue.clone(), ready, next: 0, end })
         })
     }
 }
 
-impl Reading for Pass {
+impl Reading for DeadLetterBrowser {
     fn ready(&self) -> u64 {
         self.ready
     }
 
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Read>>> {
         let (next, end) = (self.next, self.end);
-        let read = self.queue.with_dead(|dead| dead.read(next, end));
+        let read = self.queue.with_dead_letters(|dead| dead.read(next, end));
         self.next = read.as_ref().map_or(next, |read| read.number + 1);
         Box::pin(async { Ok(read) })
     }
 
     fn remove<'a>(&'a mut self, numbers: &'a [u64]) -> BoxFuture<'a, Result<()>> {
-        self.queue.with_dead(|dead| numbers.iter().for_each(|number| dead.remove(*number)));
+        self.queue.with_dead_letters(|dead| numbers.iter().for_each(|number| dead.remove(*number)));
         Box::pin(async { Ok(()) })
     }
 
@@ -64,35 +64,37 @@ impl Reading for Pass {
     }
 }
 
-impl Drop for Pass {
+impl Drop for DeadLetterBrowser {
     fn drop(&mut self) {
-        self.queue.with_dead(|dead| dead.is_read = false);
+        self.queue.with_dead_letters(|dead| dead.is_browsed = false);
     }
 }
 
 /// A queue by the name that it has on a broker.
-enum Found {
-    Work(Arc<MemoryQueue>),
+enum ResolvedQueue {
+    Jobs(Arc<MemoryQueue>),
     /// The dead letters of this one.
-    Dead(Arc<MemoryQueue>),
+    DeadLetters(Arc<MemoryQueue>),
 }
 
 impl Shared {
-    fn find(&self, name: &str) -> Result<Found> {
-        self.open()?;
+    fn find(&self, name: &str) -> Result<ResolvedQueue> {
+        self.ensure_open()?;
         let queues = self.queues();
-        let dead = || name.strip_suffix(DEAD_SUFFIX).and_then(|queue| queues.get(queue));
-        let found = queues.get(name).cloned().map(Found::Work);
-        found.or_else(|| dead().cloned().map(Found::Dead)).ok_or_else(|| Error::NoQueue(name.to_owned()))
+        let dead_letters = || name.strip_suffix(DEAD_SUFFIX).and_then(|queue| queues.get(queue));
+        let found = queues.get(name).cloned().map(ResolvedQueue::Jobs);
+        found
+            .or_else(|| dead_letters().cloned().map(ResolvedQueue::DeadLetters))
+            .ok_or_else(|| Error::NoQueue(name.to_owned()))
     }
 
     fn read(&self, name: &str) -> Result<Box<dyn Reading>> {
         match self.find(name)? {
-            Found::Dead(queue) => match Pass::begin(&queue) {
-                Some(pass) => Ok(Box::new(pass)),
+            ResolvedQueue::DeadLetters(queue) => match DeadLetterBrowser::begin(&queue) {
+                Some(browser) => Ok(Box::new(browser)),
                 None => Err(Error::InUse { queue: name.to_owned() }),
             },
-            Found::Work(_) => Err(Error::backend(format!(
+            ResolvedQueue::Jobs(_) => Err(Error::backend(format!(
                 "the memory backend shows `{name}` by `pending`, and can't be read"
             ))),
         }
@@ -102,10 +104,10 @@ impl Shared {
         check_size(message.body.len())?;
         let put = queue::Message::from_bytes(message.body.clone());
         match self.find(name)? {
-            Found::Work(queue) => queue.push(put),
-            Found::Dead(queue) => {
+            ResolvedQueue::Jobs(queue) => queue.push(put),
+            ResolvedQueue::DeadLetters(queue) => {
                 let death = message.death.clone().unwrap_or_else(|| Death::new(&queue.config().name, "", ""));
-                queue.with_dead(|dead| dead.put(put.body, death));
+                queue.with_dead_letters(|dead| dead.push(put.body, death));
             }
         }
         Ok(())
@@ -120,8 +122,12 @@ impl Operate for MemoryBackend {
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
         Box::pin(async move {
             Ok(match self.0.find(queue)? {
-                Found::Work(queue) => Level::new(queue.ready().len() as u64, queue.consumers() as u64),
-                Found::Dead(queue) => Level::new(queue.with_dead(|dead| dead.len()) as u64, 0),
+                ResolvedQueue::Jobs(queue) => {
+                    Level::new(queue.ready().len() as u64, queue.consumers() as u64)
+                }
+                ResolvedQueue::DeadLetters(queue) => {
+                    Level::new(queue.with_dead_letters(|dead| dead.len()) as u64, 0)
+                }
             })
         })
     }
@@ -141,8 +147,8 @@ impl Operate for MemoryBackend {
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             Ok(match self.0.find(queue)? {
-                Found::Work(queue) => queue.purge(),
-                Found::Dead(queue) => queue.with_dead(|dead| dead.clear()),
+                ResolvedQueue::Jobs(queue) => queue.purge(),
+                ResolvedQueue::DeadLetters(queue) => queue.with_dead_letters(|dead| dead.clear()),
             } as u64)
         })
     }
@@ -153,8 +159,10 @@ impl Operate for MemoryBackend {
             let mut inspected = Vec::new();
             for name in [queue.name.clone(), self.dead_letter_queue(&queue.name)] {
                 let (level, differences) = match self.0.find(&name) {
-                    Ok(Found::Work(found)) => (Some(self.level(&name).await?), found.differences(queue)),
-                    Ok(Found::Dead(_)) => (Some(self.level(&name).await?), Vec::new()),
+                    Ok(ResolvedQueue::Jobs(found)) => {
+                        (Some(self.level(&name).await?), found.differences(queue))
+                    }
+                    Ok(ResolvedQueue::DeadLetters(_)) => (Some(self.level(&name).await?), Vec::new()),
                     Err(Error::NoQueue(_)) => (None, Vec::new()),
                     Err(error) => return Err(error),
                 };
@@ -171,8 +179,9 @@ impl Operate for MemoryBackend {
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             // The dead letters of a queue are a part of it here.
-            if let Ok(Found::Work(found)) = self.0.find(queue) {
-                let is_empty = found.idle_after().is_some() && found.with_dead(|dead| dead.len()) == 0;
+            if let Ok(ResolvedQueue::Jobs(found)) = self.0.find(queue) {
+                let is_empty =
+                    found.activity_if_idle().is_some() && found.with_dead_letters(|dead| dead.len()) == 0;
                 if !is_empty || found.consumers() > 0 {
                     return Err(Error::InUse { queue: queue.to_owned() });
                 }
@@ -192,7 +201,7 @@ impl Operate for MemoryBackend {
             let mut job = Envelope::from_bytes(&message.body)
                 .map_err(|why| Error::backend(format!("only jobs can wait here: {why}")))?;
             job.queue.clone_from(&queue.name);
-            self.0.publish(&job, Some(deferral(delay)))
+            self.0.publish(&job, Some(deferral_delay(delay)))
         })
     }
 }

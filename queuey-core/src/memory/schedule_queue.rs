@@ -9,66 +9,66 @@ use std::{
 use crate::recurring::{Listing, Notice, Received};
 
 /// Who leads, for people: there is no other process.
-pub(super) const NAME: &str = "this process";
+pub(super) const LEADER_NAME: &str = "this process";
 
 /// The notices of the schedules of a queue.
 #[derive(Default)]
-pub(super) struct Schedules(Mutex<State>);
+pub(super) struct ScheduleQueue(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     ready: VecDeque<Received>,
-    held: BTreeMap<u64, Notice>,
+    unacked: BTreeMap<u64, Notice>,
     /// In the order in which they came; the first one is given what there is.
-    seats: Vec<Sitting>,
-    next_number: u64,
+    subscribers: Vec<Subscriber>,
+    last_id: u64,
 }
 
-struct Sitting {
+struct Subscriber {
     id: u64,
     waker: Option<Waker>,
 }
 
-impl Schedules {
+impl ScheduleQueue {
     pub(super) fn listing(&self) -> Listing {
         let state = self.lock();
-        let notices = state.held.values().chain(state.ready.iter().map(|(_, notice)| notice));
+        let notices = state.unacked.values().chain(state.ready.iter().map(|(_, notice)| notice));
         let firings = notices.filter_map(|notice| match notice {
             Notice::Fired(firing) => Some(firing.clone()),
             _ => None,
         });
-        Listing::new(state.seats.first().map(|_| NAME.to_owned()), firings)
+        Listing::new(state.subscribers.first().map(|_| LEADER_NAME.to_owned()), firings)
     }
 
     /// Adds a subscriber and returns its id.
     pub(super) fn subscribe(&self) -> u64 {
         let mut state = self.lock();
-        let id = state.number();
-        state.seats.push(Sitting { id, waker: None });
+        let id = state.next_id();
+        state.subscribers.push(Subscriber { id, waker: None });
         id
     }
 
     /// Delivers the next notice if `id` is the active subscriber. Returns `None` if `id` has unsubscribed.
     pub(super) fn poll_next(&self, id: u64, context: &Context<'_>) -> Poll<Option<Received>> {
         let mut state = self.lock();
-        if !state.has(id) {
+        if !state.is_subscribed(id) {
             return Poll::Ready(None);
         }
-        if state.seats[0].id == id
-            && let Some((number, notice)) = state.ready.pop_front()
+        if state.subscribers[0].id == id
+            && let Some((tag, notice)) = state.ready.pop_front()
         {
-            state.held.insert(number, notice.clone());
-            return Poll::Ready(Some((number, notice)));
+            state.unacked.insert(tag, notice.clone());
+            return Poll::Ready(Some((tag, notice)));
         }
-        let seat = state.seats.iter_mut().find(|seat| seat.id == id);
-        seat.into_iter().for_each(|seat| seat.waker = Some(context.waker().clone()));
+        let subscriber = state.subscribers.iter_mut().find(|subscriber| subscriber.id == id);
+        subscriber.into_iter().for_each(|subscriber| subscriber.waker = Some(context.waker().clone()));
         Poll::Pending
     }
 
     /// Publishes `notice`, if there is one. Returns false and drops the notice if `id` has unsubscribed.
     pub(super) fn publish(&self, id: u64, notice: Option<Notice>) -> bool {
         let mut state = self.lock();
-        if !state.has(id) {
+        if !state.is_subscribed(id) {
             return false;
         }
         notice.into_iter().for_each(|notice| state.push(notice));
@@ -76,18 +76,18 @@ impl Schedules {
     }
 
     /// Acknowledges a delivered notice.
-    pub(super) fn ack(&self, number: u64) {
-        self.lock().held.remove(&number);
+    pub(super) fn ack(&self, tag: u64) {
+        self.lock().unacked.remove(&tag);
     }
 
     /// Removes a subscriber and requeues its unacknowledged notices.
     pub(super) fn unsubscribe(&self, id: u64) {
         let mut state = self.lock();
-        let Some(index) = state.seats.iter().position(|seat| seat.id == id) else { return };
-        state.seats.remove(index).waker.into_iter().for_each(Waker::wake);
+        let Some(index) = state.subscribers.iter().position(|subscriber| subscriber.id == id) else { return };
+        state.subscribers.remove(index).waker.into_iter().for_each(Waker::wake);
         if index == 0 {
-            let held = std::mem::take(&mut state.held);
-            held.into_iter().rev().for_each(|received| state.ready.push_front(received));
+            let unacked = std::mem::take(&mut state.unacked);
+            unacked.into_iter().rev().for_each(|received| state.ready.push_front(received));
             state.wake();
         }
     }
@@ -98,22 +98,26 @@ impl Schedules {
 }
 
 impl State {
-    fn number(&mut self) -> u64 {
-        self.next_number += 1;
-        self.next_number
+    fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
     }
 
     fn push(&mut self, notice: Notice) {
-        let number = self.number();
-        self.ready.push_back((number, notice));
+        let tag = self.next_id();
+        self.ready.push_back((tag, notice));
         self.wake();
     }
 
     fn wake(&mut self) {
-        self.seats.first_mut().and_then(|seat| seat.waker.take()).into_iter().for_each(Waker::wake);
+        self.subscribers
+            .first_mut()
+            .and_then(|subscriber| subscriber.waker.take())
+            .into_iter()
+            .for_each(Waker::wake);
     }
 
-    fn has(&self, id: u64) -> bool {
-        self.seats.iter().any(|seat| seat.id == id)
+    fn is_subscribed(&self, id: u64) -> bool {
+        self.subscribers.iter().any(|subscriber| subscriber.id == id)
     }
 }

@@ -4,7 +4,7 @@ use std::{sync::Arc, task::Poll, time::Duration};
 
 use futures_util::stream;
 
-use super::{queue::MemoryQueue, schedule_queue::NAME};
+use super::{queue::MemoryQueue, schedule_queue::LEADER_NAME};
 use crate::{
     BoxFuture,
     cancellation::Cancellation,
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// A subscription to the schedule queue of `queue`. Unsubscribes on drop.
-struct MemorySeat {
+struct ScheduleSubscription {
     id: u64,
     queue: Arc<MemoryQueue>,
     closed: Arc<Cancellation>,
@@ -22,14 +22,14 @@ struct MemorySeat {
 /// Subscribes to the schedule queue of `queue`.
 pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Cancellation>) -> Seated {
     let id = queue.schedules.subscribe();
-    let subscription = MemorySeat { id, queue: queue.clone(), closed: closed.clone() };
+    let subscription = ScheduleSubscription { id, queue: queue.clone(), closed: closed.clone() };
     let notices = stream::poll_fn(move |context| {
         if closed.is_cancelled() { Poll::Ready(None) } else { queue.schedules.poll_next(id, context) }
     });
     (Box::new(subscription), Box::pin(notices))
 }
 
-impl MemorySeat {
+impl ScheduleSubscription {
     /// Publishes `notice` to the schedule queue and then `job` to its queue, unless the subscription has ended.
     fn publish(&self, job: Option<&Envelope>, notice: Option<Notice>) -> Told {
         if self.closed.is_cancelled() || !self.queue.schedules.publish(self.id, notice) {
@@ -40,9 +40,9 @@ impl MemorySeat {
     }
 }
 
-impl Seat for MemorySeat {
+impl Seat for ScheduleSubscription {
     fn name(&self) -> &str {
-        NAME
+        LEADER_NAME
     }
 
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told> {
@@ -71,7 +71,7 @@ impl Seat for MemorySeat {
     }
 }
 
-impl Drop for MemorySeat {
+impl Drop for ScheduleSubscription {
     fn drop(&mut self) {
         self.queue.schedules.unsubscribe(self.id);
     }
