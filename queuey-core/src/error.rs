@@ -14,7 +14,7 @@ pub use details::{Body, Origin, Place};
 use format::{
     bullet_list, describe_differences, format_distinct_from, missing_handler_hint, similar_states_hint,
 };
-pub use mismatch::{Difference, mismatch};
+pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::with_sources;
 pub(crate) use sources::{chain, fmt_with_sources, shortened, without_values};
 
@@ -412,7 +412,7 @@ mod tests {
                 "another `x-max-priority, x-dead-letter-routing-key`: wanted 5, a, b, found 10, none;",
             ),
         ] {
-            let text = mismatch("q", &differences).to_string();
+            let text = queue_mismatch_error("q", &differences).to_string();
             assert!(text.starts_with(&format!("queue `q` exists with {said}")), "{text}");
         }
     }

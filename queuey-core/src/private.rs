@@ -12,13 +12,16 @@ pub use inventory;
 use crate::BoxFuture;
 pub use crate::{
     __path as path,
-    address::bare_address,
+    address::trim_address as bare_address,
     clock::now_ms,
-    error::{Difference, mismatch, with_sources},
+    error::{Difference, queue_mismatch_error as mismatch, with_sources},
     extract::{HandlerArg, IntoJobResult, Source, States},
     job::{Job, JobRegistration},
     job_error::JobResult,
-    queue::{Names, PAUSED, QueueConfig, QueueKind, QueueSet, SCHEDULES, check_queues},
+    queue::{
+        PAUSE_MARKER_SUFFIX as PAUSED, QueueConfig, QueueKind, QueueSet, QueueSuffixes as Names,
+        SCHEDULE_QUEUE_SUFFIX as SCHEDULES, validate_queues as check_queues,
+    },
     rate::{Pace, Rate},
     recurring::{Missed, Schedule, ScheduleRegistration},
     retry::{RetryKeys, RetryPolicy},

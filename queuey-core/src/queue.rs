@@ -16,7 +16,7 @@ pub const MAX_DELAY: Duration = Duration::from_millis((u32::MAX / 2) as u64);
 mod keys;
 mod validate;
 
-pub use validate::{Names, PAUSED, SCHEDULES, check_queues};
+pub use validate::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues};
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
 ///

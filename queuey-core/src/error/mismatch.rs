@@ -15,7 +15,7 @@ pub struct Difference {
 
 /// The error of a queue that exists with other arguments. Where it is of another kind, the others follow from that, and
 /// are not told.
-pub fn mismatch(queue: &str, differences: &[Difference]) -> Error {
+pub fn queue_mismatch_error(queue: &str, differences: &[Difference]) -> Error {
     let kind = differences.iter().position(|difference| difference.argument == "x-queue-type");
     let differences = kind.map_or(differences, |kind| &differences[kind..=kind]);
     let list = |value: fn(&Difference) -> &str| differences.iter().map(value).collect::<Vec<_>>().join(", ");

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::queue::MemoryQueue;
 use crate::{
-    error::{Difference, Result, mismatch},
-    queue::{Names, QueueConfig, QueueKind},
+    error::{Difference, Result, queue_mismatch_error},
+    queue::{QueueConfig, QueueKind, QueueSuffixes},
 };
 
 impl MemoryQueue {
@@ -16,7 +16,7 @@ impl MemoryQueue {
     /// [`Error::QueueMismatch`](crate::Error::QueueMismatch) with all that differ.
     pub(super) fn check_equivalent(&self, config: &QueueConfig) -> Result<()> {
         let differing = self.differences(config);
-        if differing.is_empty() { Ok(()) } else { Err(mismatch(&config.name, &differing)) }
+        if differing.is_empty() { Ok(()) } else { Err(queue_mismatch_error(&config.name, &differing)) }
     }
 
     /// What is not as it would be declared.
@@ -37,8 +37,8 @@ fn arguments(config: &QueueConfig) -> [(&'static str, String); 7] {
     let quorum = config.kind == QueueKind::Quorum;
     let or_none = |value: Option<String>| value.unwrap_or_else(|| "none".to_owned());
     let millis = |duration: Option<Duration>| or_none(duration.map(|value| value.as_millis().to_string()));
-    let dead =
-        (config.dead_letter_expired || quorum).then(|| format!("{}{}", config.name, Names::DEFAULT.dead));
+    let dead = (config.dead_letter_expired || quorum)
+        .then(|| format!("{}{}", config.name, QueueSuffixes::DEFAULT.dead));
     let limit = config.redelivery_limit.filter(|_| quorum).map(|limit| limit.saturating_mul(2).to_string());
     [
         ("x-queue-type", if quorum { "quorum" } else { "classic" }.to_owned()),

@@ -18,7 +18,7 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result},
     operate::Operate,
-    queue::{Names, QueueConfig, check_queues},
+    queue::{QueueConfig, QueueSuffixes, validate_queues},
     queue_name::QueueName,
     recurring::{Listing, TakingSeat},
 };
@@ -220,7 +220,7 @@ impl Shared {
         let others = queues.values().map(|queue| queue.config());
         let others = others.filter(|other| configs.iter().all(|config| config.name != other.name));
         let all: Vec<QueueConfig> = configs.iter().chain(others).cloned().collect();
-        check_queues(&all, Names::DEFAULT)?;
+        validate_queues(&all, QueueSuffixes::DEFAULT)?;
         for config in configs {
             if let Some(existing) = queues.get(&config.name) {
                 existing.check_equivalent(config)?;

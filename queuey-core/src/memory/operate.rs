@@ -15,10 +15,10 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result},
     operate::{Death, Inspected, Level, Message, Operate, Read, Reading, Replayed},
-    queue::{Names, QueueConfig, check_queues},
+    queue::{QueueConfig, QueueSuffixes, validate_queues},
 };
 
-const DEAD_SUFFIX: &str = Names::DEFAULT.dead;
+const DEAD_SUFFIX: &str = QueueSuffixes::DEFAULT.dead;
 
 /// A pass over the dead letters of a queue. They stay there until they are removed.
 struct DeadLetterBrowser {
@@ -155,7 +155,7 @@ impl Operate for MemoryBackend {
 
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>> {
         Box::pin(async move {
-            check_queues(std::slice::from_ref(queue), Names::DEFAULT)?;
+            validate_queues(std::slice::from_ref(queue), QueueSuffixes::DEFAULT)?;
             let mut inspected = Vec::new();
             for name in [queue.name.clone(), self.dead_letter_queue(&queue.name)] {
                 let (level, differences) = match self.0.find(&name) {

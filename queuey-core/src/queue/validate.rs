@@ -23,7 +23,7 @@ impl QueueConfig {
     }
 
     /// Checks what can be said of this queue alone.
-    fn validate(&self, suffixes: Names<'_>) -> Result<(), String> {
+    fn validate(&self, suffixes: QueueSuffixes<'_>) -> Result<(), String> {
         validate_name(&self.name, suffixes)?;
         if let Some(old) = &self.drains {
             if *old == self.name {
@@ -57,7 +57,7 @@ impl QueueConfig {
     }
 }
 
-fn validate_name(name: &str, suffixes: Names<'_>) -> Result<(), String> {
+fn validate_name(name: &str, suffixes: QueueSuffixes<'_>) -> Result<(), String> {
     if name.trim().is_empty() {
         return Err("a queue needs a name".to_owned());
     }
@@ -79,33 +79,33 @@ fn validate_name(name: &str, suffixes: Names<'_>) -> Result<(), String> {
 }
 
 /// What is appended to a queue's name for the queue that keeps its schedules.
-pub const SCHEDULES: &str = ".cron";
+pub const SCHEDULE_QUEUE_SUFFIX: &str = ".cron";
 
 /// What is appended to a queue's name for the queue whose presence says that it is paused.
-pub const PAUSED: &str = ".paused";
+pub const PAUSE_MARKER_SUFFIX: &str = ".paused";
 
 /// What a backend appends to a queue's name for its dead letters and its hold queues.
 #[derive(Debug, Clone, Copy)]
-pub struct Names<'a> {
+pub struct QueueSuffixes<'a> {
     /// `.dead` by default.
     pub dead: &'a str,
     /// `.deferred` by default; a hold queue's name goes on with a dot and its milliseconds.
     pub hold: &'a str,
 }
 
-impl Names<'static> {
+impl QueueSuffixes<'static> {
     /// The suffixes of a backend that configures no others.
-    pub const DEFAULT: Names<'static> = Names { dead: ".dead", hold: ".deferred" };
+    pub const DEFAULT: QueueSuffixes<'static> = QueueSuffixes { dead: ".dead", hold: ".deferred" };
 }
 
-impl Names<'_> {
+impl QueueSuffixes<'_> {
     /// Whether `name` is that of a queue that belongs to the queue `owner`: its dead letters, a hold, its schedules, its pause marker.
     fn is_derived_name(self, owner: &str, name: &str) -> bool {
         let Some(rest) = name.strip_prefix(owner) else { return false };
         let digits = rest.strip_prefix(self.hold).and_then(|rest| rest.strip_prefix('.'));
         rest == self.dead
-            || rest == SCHEDULES
-            || rest == PAUSED
+            || rest == SCHEDULE_QUEUE_SUFFIX
+            || rest == PAUSE_MARKER_SUFFIX
             || digits.is_some_and(|d| !d.is_empty() && d.bytes().all(|b| b.is_ascii_digit()))
     }
 }
@@ -115,7 +115,7 @@ impl Names<'_> {
 /// # Errors
 ///
 /// [`Error::InvalidQueue`] for the first that can't be declared.
-pub fn check_queues(configs: &[QueueConfig], suffixes: Names<'_>) -> Result<()> {
+pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> Result<()> {
     let invalid = |config: &QueueConfig, why| Error::InvalidQueue { name: config.name.clone(), why };
     let mut seen: HashMap<&str, &QueueConfig> = HashMap::new();
     for config in configs {
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     fn refusal(configs: &[QueueConfig]) -> String {
-        check_queues(configs, Names::DEFAULT).expect_err("accepted").to_string()
+        validate_queues(configs, QueueSuffixes::DEFAULT).expect_err("accepted").to_string()
     }
 
     #[test]
@@ -184,7 +184,7 @@ mod tests {
             assert!(why.contains(word), "{why}");
         }
         let fine = [QueueConfig::new("q".repeat(235)), quorum().ack_timeout(hour), QueueConfig::new("amq")];
-        assert!(check_queues(&fine, Names::DEFAULT).is_ok());
+        assert!(validate_queues(&fine, QueueSuffixes::DEFAULT).is_ok());
     }
 
     #[test]
@@ -194,10 +194,10 @@ mod tests {
             assert!(refusal(&[named(name), named("q")]).contains("belongs to queue `q`"), "{name}");
         }
         for name in ["q.deads", "q.deferred.", "q.deferred.1s", "p.dead", "dead"] {
-            assert!(check_queues(&[named("q"), named(name)], Names::DEFAULT).is_ok(), "{name}");
+            assert!(validate_queues(&[named("q"), named(name)], QueueSuffixes::DEFAULT).is_ok(), "{name}");
         }
         assert!(refusal(&[named("q"), named("q").prefetch(1)]).contains("twice"));
-        assert!(check_queues(&[named("q"), named("q")], Names::DEFAULT).is_ok());
+        assert!(validate_queues(&[named("q"), named("q")], QueueSuffixes::DEFAULT).is_ok());
     }
 
     #[test]
@@ -209,6 +209,8 @@ mod tests {
         assert!(
             refusal(&[draining("q", "old"), draining("r", "old")]).contains("queue `q` drains `old` too")
         );
-        assert!(check_queues(&[draining("q", "old"), draining("r", "older")], Names::DEFAULT).is_ok());
+        assert!(
+            validate_queues(&[draining("q", "old"), draining("r", "older")], QueueSuffixes::DEFAULT).is_ok()
+        );
     }
 }
