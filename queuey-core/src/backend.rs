@@ -1,5 +1,18 @@
-//! What the runtime asks of a broker. Implemented by the memory backend here, by the RabbitMQ backend, and by
-//! whoever needs another.
+//! The interface between the runtime and a broker, and helpers for implementing it.
+//!
+//! A backend implements [`Backend`] and [`Delivery`]. The helpers give all backends the same rules and errors:
+//!
+//! | task | helpers |
+//! |---|---|
+//! | parse an address | [`trim_address`] |
+//! | validate queues before declaring them | [`validate_queues`] |
+//! | name the auxiliary queues of a queue | [`QueueSuffixes`], [`SCHEDULE_QUEUE_SUFFIX`], [`PAUSE_MARKER_SUFFIX`] |
+//! | report a queue that exists with other arguments | [`queue_mismatch_error`], [`Difference`] |
+//! | read the clock that envelopes use | [`now_ms`] |
+//! | log an error with its sources | [`format_error_chain`] |
+//!
+//! The types for optional features are in [`recurring`](crate::recurring), [`control`](crate::control) and
+//! [`operate`](crate::operate).
 
 use std::{any::Any, fmt, pin::Pin, sync::Arc, time::Duration, time::SystemTime};
 
@@ -18,6 +31,12 @@ use crate::{
 
 mod erased;
 
+pub use crate::{
+    address::trim_address,
+    clock::now_ms,
+    error::{Difference, queue_mismatch_error, with_sources as format_error_chain},
+    queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},
+};
 pub(crate) use erased::{WeakBackend, erase};
 
 /// A broker, or what stands for one. Every call is bounded in time.

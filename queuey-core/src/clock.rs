@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since the Unix epoch.
+/// Returns the current time in milliseconds since the Unix epoch, rounded up.
 ///
-/// Under tokio's paused clock the time a test has skipped is added, so that the age of a job and its delays
-/// tell the same story.
+/// If tokio's clock is paused, the result includes the skipped time. The age of a job then matches its delays in tests.
 pub fn now_ms() -> u64 {
     millis_since_epoch(now())
 }

@@ -28,7 +28,7 @@ mod dead_letter;
 mod settlement;
 pub mod recurring;
 mod control_log;
-mod backend;
+pub mod backend;
 pub mod control;
 mod health;
 pub mod operate;

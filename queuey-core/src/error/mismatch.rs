@@ -13,8 +13,9 @@ pub struct Difference {
     pub wanted: String,
 }
 
-/// The error of a queue that exists with other arguments. Where it is of another kind, the others follow from that, and
-/// are not told.
+/// Builds the [`Error::QueueMismatch`] for a queue that exists with other arguments.
+///
+/// If `x-queue-type` differs, the error names only that argument, because the other differences follow from the type.
 pub fn queue_mismatch_error(queue: &str, differences: &[Difference]) -> Error {
     let kind = differences.iter().position(|difference| difference.argument == "x-queue-type");
     let differences = kind.map_or(differences, |kind| &differences[kind..=kind]);

@@ -10,7 +10,7 @@ pub(crate) fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item 
     std::iter::successors(Some(error), |&error| error.source()).take(MAX_CHAIN_LEN)
 }
 
-/// The texts of an error and its sources on one line, each once.
+/// Joins the messages of an error and its sources with `: `. Skips a source whose message an outer error already ends with.
 pub fn with_sources(error: &(dyn Error + 'static)) -> String {
     unique_messages(error).join(": ")
 }

@@ -78,23 +78,23 @@ fn validate_name(name: &str, suffixes: QueueSuffixes<'_>) -> Result<(), String> 
     }
 }
 
-/// What is appended to a queue's name for the queue that keeps its schedules.
+/// Name suffix of the queue that stores the state of a queue's schedules.
 pub const SCHEDULE_QUEUE_SUFFIX: &str = ".cron";
 
-/// What is appended to a queue's name for the queue whose presence says that it is paused.
+/// Name suffix of the marker queue whose existence pauses a queue.
 pub const PAUSE_MARKER_SUFFIX: &str = ".paused";
 
-/// What a backend appends to a queue's name for its dead letters and its hold queues.
+/// Suffixes that a backend appends to a queue's name to name its dead-letter queue and its hold queues.
 #[derive(Debug, Clone, Copy)]
 pub struct QueueSuffixes<'a> {
-    /// `.dead` by default.
+    /// Suffix of the dead-letter queue. Default: `.dead`.
     pub dead: &'a str,
-    /// `.deferred` by default; a hold queue's name goes on with a dot and its milliseconds.
+    /// Suffix of the hold queues, followed by a dot and the delay in milliseconds. Default: `.deferred`.
     pub hold: &'a str,
 }
 
 impl QueueSuffixes<'static> {
-    /// The suffixes of a backend that configures no others.
+    /// The default suffixes.
     pub const DEFAULT: QueueSuffixes<'static> = QueueSuffixes { dead: ".dead", hold: ".deferred" };
 }
 
@@ -110,11 +110,11 @@ impl QueueSuffixes<'_> {
     }
 }
 
-/// Checks queues that are to be declared together: each by itself, and no two in each other's way.
+/// Validates queues that are declared together: the settings of each queue, and conflicts between their names.
 ///
 /// # Errors
 ///
-/// [`Error::InvalidQueue`] for the first that can't be declared.
+/// [`Error::InvalidQueue`] for the first invalid queue.
 pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> Result<()> {
     let invalid = |config: &QueueConfig, why| Error::InvalidQueue { name: config.name.clone(), why };
     let mut seen: HashMap<&str, &QueueConfig> = HashMap::new();
