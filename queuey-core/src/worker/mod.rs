@@ -13,37 +13,47 @@ use crate::{
     observe::Observation,
     queue::QueueSet,
     retry::RetryPolicy,
+    worker::{
+        control::listener::hear,
+        health::{
+            heartbeat::{Life, next_beat},
+            liveness::Stage,
+        },
+        pause::reconciler::Pausing,
+        receive::Sources,
+        run::{executor::Crew, intake::take_in},
+        schedules::task::keep_schedules,
+        shared::Plan,
+        shutdown::{StopSignals, close, drain, next_request, until},
+    },
 };
 
+mod log;
+mod panic;
 mod report;
+mod stats;
 mod handlers;
-mod plan;
-mod receive;
-mod scheduler;
+mod backlog;
+mod slot_guard;
 mod delivery;
-mod crew;
-mod beside;
+mod receive;
+mod pause;
+mod schedules;
+mod control;
+mod health;
+mod shared;
+mod settle;
+mod run;
 mod shutdown;
 mod builder;
 
-pub use beside::control::host;
 pub use builder::WorkerBuilder;
-pub use delivery::attempt::within;
+pub use control::listener::host;
 pub use handlers::discovery::{Found, HandlerRegistration, Wanted};
-pub use plan::stats::{Counts, Stats};
 pub use report::RunReport;
+pub use run::attempt::within;
 pub use shutdown::WorkerHandle;
-
-use beside::{
-    control::hear,
-    leading::keep_schedules,
-    life::{Life, next_beat},
-    pausing::Pausing,
-};
-use crew::{Crew, intake::take_in};
-use plan::{Plan, vitals::Stage};
-use receive::Sources;
-use shutdown::{StopSignals, close, drain, next_request, until};
+pub use stats::{Counts, Stats};
 
 /// Consumes the queues of a set and runs its jobs. Built by [`Worker::builder`], ended by its [`WorkerHandle`].
 ///

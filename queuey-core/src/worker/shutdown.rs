@@ -12,12 +12,7 @@ use crate::{
     health::WorkerHealth,
     pause::{Asker, Pause},
     queue_name::QueueName,
-    worker::{
-        crew::Crew,
-        plan::{Plan, stats::Stats},
-        receive::Sources,
-        report::RunReport,
-    },
+    worker::{receive::Sources, report::RunReport, run::executor::Crew, shared::Plan, stats::Stats},
 };
 
 /// How long each step past the deadline may take: the aborted jobs to be gone, and their deliveries to be handed back.

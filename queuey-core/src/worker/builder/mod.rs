@@ -17,7 +17,7 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         Worker,
-        builder::parts::{Parts, Set},
+        builder::options::{Parts, Set},
         handlers::registry::Registered,
     },
 };
@@ -25,7 +25,7 @@ use crate::{
 mod warnings;
 mod bounds;
 mod prepare;
-mod parts;
+mod options;
 
 /// Collects handlers and settings; [`build`](Self::build) checks them, all at once.
 #[must_use = "a worker is made by `build()`"]

@@ -4,14 +4,11 @@ use crate::{
     backend::Backend,
     error::Result,
     queue::QueueConfig,
-    worker::{
-        handlers::registry::Registry,
-        plan::{QueuePlan, timetable::Timetable},
-    },
+    worker::{handlers::registry::Registry, schedules::table::Timetable, shared::QueuePlan},
 };
 
 /// Declares the queues, and makes sure that their jobs can wait and their schedules be kept.
-pub(super) async fn prepare(
+pub(super) async fn prepare_broker(
     backend: &dyn Backend,
     queues: &[QueuePlan],
     registry: &Registry,

@@ -10,7 +10,7 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         handlers::registry::Registered,
-        plan::{DEFAULT_ACK_TIMEOUT, Plan, QueuePlan},
+        shared::{DEFAULT_ACK_TIMEOUT, Plan, QueuePlan},
     },
 };
 

@@ -3,3 +3,4 @@
 pub(crate) mod registry;
 pub(crate) mod discovery;
 pub(crate) mod job_names;
+pub(crate) mod unhandled;

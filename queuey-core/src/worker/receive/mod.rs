@@ -23,8 +23,8 @@ use crate::{
     backend::{Backend, Delivery, DeliveryStream},
     error::{Error, Result, with_sources},
     worker::{
-        plan::{Plan, QueuePlan},
         receive::old_queue::old_queue,
+        shared::{Plan, QueuePlan},
     },
 };
 

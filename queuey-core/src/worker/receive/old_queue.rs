@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use crate::{
     backend::{Backend, DeliveryStream},
     error::{Error, Result, with_sources},
-    worker::plan::Plan,
+    worker::shared::Plan,
 };
 
 /// How long until it is looked for again after it was consumed; twice as long each time in vain, up to the longest. A program that was

@@ -1,0 +1,287 @@
+//! Settings of a worker without the types of its queue set and its backend.
+
+use std::{
+    any::TypeId,
+    collections::{HashMap, HashSet},
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use tokio::task::spawn_blocking;
+use tracing::warn;
+
+use crate::{
+    BoxFuture,
+    backend::Backend,
+    cancellation::Cancellation,
+    control::control_name,
+    dead_letter::ErasedHook,
+    error::{BuildError, Error, Origin, Result},
+    extract::States,
+    health::BackendProbe,
+    job::JobRegistration,
+    layer::ErasedLayer,
+    observe::{Observers, Scope},
+    propagator::Propagation,
+    queue::{QueueConfig, QueueSet},
+    recurring::Scheduled,
+    retry::RetryPolicy,
+    worker::{
+        builder::{
+            bounds::{check_room, check_waits},
+            prepare::prepare_broker,
+            warnings::warn_of_what_will_hurt,
+        },
+        control::control_log::Control,
+        handlers::{
+            discovery::{discover, undiscovered},
+            job_names::check_job_names,
+            registry::{Registered, Registry},
+            unhandled::Unhandled,
+        },
+        health::{heartbeat::touch_within, liveness::Vitals},
+        pause::state::Pauses,
+        schedules::table::timetables,
+        shared::{Plan, QueuePlan},
+    },
+};
+
+/// Less than the 30 s after which container platforms kill a process.
+const DEFAULT_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// Longer than most deploys take.
+const DEFAULT_HANDLER_WAIT: Duration = Duration::from_secs(15 * 60);
+
+/// The queue set of a worker as values.
+pub(super) struct Set {
+    id: TypeId,
+    /// All queues of the set, consumed or not.
+    names: Vec<&'static str>,
+    has_queue: fn(&str) -> bool,
+    consumed: Vec<(&'static str, QueueConfig)>,
+}
+
+impl Set {
+    /// Describes the set `Q`. A worker consumes all of its queues if `consumed` is `None`.
+    pub(super) fn of<Q: QueueSet>(consumed: Option<&[Q]>) -> Self {
+        let consumed = consumed.unwrap_or(Q::all()).iter();
+        Set {
+            id: TypeId::of::<Q>(),
+            names: Q::all().iter().map(QueueSet::name).collect(),
+            has_queue: |name| Q::from_name(name).is_some(),
+            consumed: consumed.map(|queue| (queue.name(), queue.config())).collect(),
+        }
+    }
+}
+
+/// Settings from the calls on a builder.
+pub(super) struct Parts {
+    pub(super) handlers: Vec<Registered>,
+    pub(super) discover_handlers: bool,
+    pub(super) states: States,
+    pub(super) scheduled: Vec<Scheduled>,
+    /// Mistakes in the calls so far. `build()` finds the others.
+    pub(super) mistakes: Vec<BuildError>,
+    pub(super) concurrency: Option<usize>,
+    pub(super) job_timeout: Option<Duration>,
+    pub(super) queue_overrides: HashMap<&'static str, RetryPolicy>,
+    pub(super) job_overrides: HashMap<&'static str, RetryPolicy>,
+    pub(super) hook: Option<Box<dyn ErasedHook>>,
+    pub(super) layers: Vec<Arc<dyn ErasedLayer>>,
+    pub(super) observers: Observers,
+    pub(super) propagation: Propagation,
+    pub(super) shutdown_timeout: Duration,
+    pub(super) close_backend: bool,
+    pub(super) heartbeat_file: Option<PathBuf>,
+    pub(super) handler_wait: Duration,
+    pub(super) control: bool,
+    pub(super) require_all_handlers: bool,
+}
+
+impl Default for Parts {
+    fn default() -> Self {
+        Parts {
+            handlers: Vec::new(),
+            discover_handlers: false,
+            states: States::default(),
+            scheduled: Vec::new(),
+            mistakes: Vec::new(),
+            concurrency: None,
+            job_timeout: None,
+            queue_overrides: HashMap::new(),
+            job_overrides: HashMap::new(),
+            hook: None,
+            layers: Vec::new(),
+            observers: Observers::default(),
+            propagation: Propagation::default(),
+            shutdown_timeout: DEFAULT_SHUTDOWN_TIMEOUT,
+            close_backend: false,
+            heartbeat_file: None,
+            handler_wait: DEFAULT_HANDLER_WAIT,
+            control: false,
+            require_all_handlers: false,
+        }
+    }
+}
+
+impl Parts {
+    /// Checks everything, prepares the broker, and returns the plan of the worker.
+    ///
+    /// The future is boxed, so that it is compiled here and not again for each queue set of a program.
+    pub(super) fn build(
+        mut self,
+        set: Set,
+        backend: Arc<dyn Backend>,
+        probe: BackendProbe,
+    ) -> BoxFuture<'static, Result<Plan>> {
+        Box::pin(async move {
+            if self.handlers.is_empty() && !self.discover_handlers {
+                return Err(Error::NoHandler);
+            }
+            let mut mistakes = std::mem::take(&mut self.mistakes);
+            let queues = self.queue_plans(set.consumed, &mut mistakes);
+            let registry = self.registry(set.id, &queues, &mut mistakes);
+            check_job_names(set.id, &set.has_queue, &registry, &mut mistakes);
+            let aside = if self.discover_handlers { HashMap::new() } else { undiscovered(set.id) };
+            let mut unhandled = unhandled(set.id, &queues, &registry, &aside, &mistakes);
+            if self.require_all_handlers {
+                mistakes.append(&mut unhandled);
+            }
+            let given = std::mem::take(&mut self.scheduled);
+            let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
+            let timetables = timetables(set.id, &names, &registry, given, &mut mistakes);
+            check_waits(&queues, &registry, &mut mistakes);
+            check_room(&registry, self.concurrency, self.job_timeout, &mut mistakes);
+            mistakes.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
+            if !mistakes.is_empty() {
+                return Err(Error::Build(mistakes));
+            }
+            let log = if self.control { Some(control_log(&set.names)?) } else { None };
+            // Logged only without mistakes, because a mistake may be the reason for a missing handler.
+            unhandled.iter().for_each(|missing| {
+                warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
+            });
+            prepare_broker(&*backend, &queues, &registry, &timetables).await?;
+            let prefetched = || queues.iter().map(|queue| usize::from(queue.config.prefetch)).sum();
+            let concurrency = self.concurrency.unwrap_or_else(prefetched).max(1);
+            let pauses = Pauses::new(queues.len());
+            let control = match log {
+                Some(log) => Some(Control::prepare(&*backend, log).await),
+                None => None,
+            };
+            let plan = Plan {
+                queues,
+                timetables,
+                registry,
+                layers: self.layers.into(),
+                hook: self.hook,
+                observers: self.observers,
+                propagation: self.propagation,
+                pauses,
+                control,
+                concurrency,
+                shutdown_timeout: self.shutdown_timeout,
+                close_backend: self.close_backend,
+                shutdown: Arc::default(),
+                stop_now: Cancellation::default(),
+                report: OnceLock::new(),
+                vitals: Vitals::new(probe, self.heartbeat_file),
+                unhandled: Unhandled::new(self.handler_wait),
+            };
+            warn_of_what_will_hurt(&plan, &self.queue_overrides);
+            Ok(plan)
+        })
+    }
+
+    /// Returns the consumed queues, each once.
+    fn queue_plans(
+        &self,
+        consumed: Vec<(&'static str, QueueConfig)>,
+        mistakes: &mut Vec<BuildError>,
+    ) -> Vec<QueuePlan> {
+        if consumed.is_empty() {
+            mistakes.push(BuildError::NoQueues);
+        }
+        let mut seen = HashSet::new();
+        let consumed = consumed.into_iter().filter(|(name, _)| seen.insert(*name));
+        consumed.map(|(name, config)| QueuePlan::new(name, config, &self.observers)).collect()
+    }
+
+    /// Registers the handlers, and applies the overrides to their retry policies and timeouts.
+    fn registry(&mut self, set: TypeId, queues: &[QueuePlan], mistakes: &mut Vec<BuildError>) -> Registry {
+        let mut handlers = std::mem::take(&mut self.handlers);
+        if self.discover_handlers {
+            let is_consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
+            handlers.extend(discover(set, &handlers, &self.states, &is_consumed, mistakes));
+        }
+        for handler in &mut handlers {
+            if let Some(policy) = self.queue_overrides.get(handler.queue) {
+                handler.policy = policy.clone();
+            }
+            if let Some(policy) = self.job_overrides.get(handler.job) {
+                handler.policy = policy.clone();
+            }
+            // `check_room` reports a job timeout of zero once, not for each job.
+            handler.timeout = handler.timeout.or(self.job_timeout.filter(|limit| !limit.is_zero()));
+        }
+        if !self.observers.is_empty() {
+            for handler in &mut handlers {
+                let scope = Scope::Job { queue: handler.queue, job_type: handler.job };
+                handler.observers = self.observers.within(scope);
+            }
+        }
+        let registry = Registry::collect(handlers, mistakes);
+        let unused = self.job_overrides.keys().filter(|job| registry.find(job).is_none());
+        mistakes.extend(unused.map(|job| BuildError::UnusedOverride { job }));
+        registry
+    }
+}
+
+/// Time limit of the first write of the heartbeat file.
+const HEARTBEAT_FILE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Writes the heartbeat file for the first time. Returns `None` if there is no such file, or if it could be written.
+async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
+    let path = path?;
+    let of_task = path.clone();
+    let touching = spawn_blocking(move || touch_within(HEARTBEAT_FILE_TIMEOUT, of_task));
+    let touched = touching.await.unwrap_or_else(|error| Err(error.into()));
+    touched.err().map(|source| BuildError::HeartbeatFile { path, source })
+}
+
+/// Returns the name of the control log of a set.
+fn control_log(queues: &[&'static str]) -> Result<String> {
+    let name = control_name(queues.iter().copied());
+    if queues.contains(&name.as_str()) {
+        let why = "its set has its control log there: give the queue another name, or leave out `control`";
+        return Err(Error::InvalidQueue { name, why: why.to_owned() });
+    }
+    Ok(name)
+}
+
+/// Returns the known jobs of the consumed queues that have no handler. A job whose handler lacks a `State` is left out,
+/// because that is a mistake of its own. `aside` contains the places of the functions that only `discover_handlers`
+/// would register.
+fn unhandled(
+    set: TypeId,
+    queues: &[QueuePlan],
+    registry: &Registry,
+    aside: &HashMap<&'static str, Origin>,
+    mistakes: &[BuildError],
+) -> Vec<BuildError> {
+    let consumed = |name| queues.iter().any(|queue| queue.name == name);
+    let is_incomplete = |name| {
+        mistakes.iter().any(|mistake| matches!(mistake, BuildError::MissingState { job, .. } if *job == name))
+    };
+    JobRegistration::all(set)
+        .filter(|job| consumed(job.queue()) && registry.find(job.name).is_none())
+        .filter(|job| !is_incomplete(job.name))
+        .map(|job| BuildError::MissingHandler {
+            job: job.name,
+            queue: job.queue(),
+            place: job.place,
+            undiscovered: aside.get(job.name).copied(),
+        })
+        .collect()
+}

@@ -1,0 +1,4 @@
+//! Control messages for all workers of a queue set, and the task that applies them to this worker.
+
+pub(crate) mod control_log;
+pub(crate) mod listener;

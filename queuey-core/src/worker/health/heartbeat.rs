@@ -1,0 +1,130 @@
+//! A run while it lasts: its heartbeat file is touched, and its end is noted however it comes.
+
+use std::{
+    fs::OpenOptions,
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, mpsc},
+    thread,
+    time::{Duration, SystemTime},
+};
+
+use tokio::{
+    task::{JoinSet, spawn_blocking},
+    time::{Sleep, sleep},
+};
+use tracing::error;
+
+use crate::{
+    clock,
+    health::End,
+    worker::{health::liveness::Stage, shared::Plan},
+};
+
+/// How often an idle dispatcher comes round, and how often the heartbeat file is touched.
+const BEAT: Duration = Duration::from_secs(5);
+
+/// How often a run has a look at itself: a probe is to be right to the second.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// Held by a run.
+pub(crate) struct Life {
+    plan: Arc<Plan>,
+    /// They end with it. In tasks of their own, for starting and draining are life, too.
+    _tasks: JoinSet<()>,
+}
+
+impl Life {
+    pub(crate) fn begin(plan: &Arc<Plan>) -> Self {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(look(plan.clone()));
+        if plan.vitals.heartbeat_file.is_some() {
+            tasks.spawn(beat(plan.clone()));
+        }
+        Life { plan: plan.clone(), _tasks: tasks }
+    }
+}
+
+impl Drop for Life {
+    /// The heartbeat file stays: whoever reads it looks at its age anyway, for a crash removes nothing. Without it a process
+    /// that still has something to put in order would be taken for dead at once, and one that took its place under the same
+    /// path would lose its own.
+    fn drop(&mut self) {
+        let end = match self.plan.report.get() {
+            _ if std::thread::panicking() => End::Panicked,
+            Some(_) => End::Over,
+            None => End::Dropped,
+        };
+        self.plan.vitals.enter(Stage::Ended(end));
+        self.plan.vitals.ended.cancel();
+    }
+}
+
+/// Waits for the next heartbeat: the dispatcher then runs its loop even if it is idle, and the heartbeat file is
+/// touched.
+pub(crate) fn next_beat() -> Sleep {
+    sleep(clock::stretched(BEAT))
+}
+
+/// Keeps it known since when things are as they are, however seldom somebody asks.
+async fn look(plan: Arc<Plan>) {
+    loop {
+        plan.vitals.runtime_runs();
+        plan.health();
+        sleep(clock::stretched(LOOK)).await;
+    }
+}
+
+/// Touches the file for as long as the worker is live.
+async fn beat(plan: Arc<Plan>) {
+    let mut is_told = false;
+    loop {
+        if !plan.health().live {
+            next_beat().await;
+            continue;
+        }
+        let of_plan = plan.clone();
+        // A disk may hang.
+        let touched = spawn_blocking(move || of_plan.vitals.heartbeat_file.as_deref().map_or(Ok(()), touch));
+        if let Ok(Err(error)) = touched.await
+            && !std::mem::replace(&mut is_told, true)
+        {
+            let file = plan.vitals.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
+            error!(%file, %error, "the heartbeat file can't be touched: what looks at it will take this worker for dead");
+        }
+        next_beat().await;
+    }
+}
+
+/// Creates the file, or sets its modification time to now. The content stays.
+pub(crate) fn touch(file: &Path) -> io::Result<()> {
+    let file = OpenOptions::new().create(true).write(true).truncate(false).open(file)?;
+    file.set_modified(SystemTime::now())
+}
+
+/// Touches the file. Returns an error of kind `TimedOut` if the file system takes longer than `timeout`, as a network mount may.
+pub(crate) fn touch_within(timeout: Duration, file: PathBuf) -> io::Result<()> {
+    let (done, touched) = mpsc::channel();
+    // A runtime that ends waits for its blocking tasks, and not for this thread.
+    thread::Builder::new().spawn(move || done.send(touch(&file)))?;
+    let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {timeout:?}"));
+    touched.recv_timeout(timeout).unwrap_or_else(|_| Err(late()))
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_file_system_that_hangs_is_an_error() {
+        // Opening a pipe waits for its reader.
+        let pipe = std::env::temp_dir().join(format!("queuey-pipe-{}", std::process::id()));
+        assert!(Command::new("mkfifo").arg(&pipe).status().expect("there is `mkfifo`").success());
+        let error =
+            touch_within(Duration::from_millis(50), pipe.clone()).expect_err("the pipe has no reader");
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        std::fs::remove_file(pipe).expect("it is there");
+    }
+}

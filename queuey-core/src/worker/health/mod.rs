@@ -1,0 +1,5 @@
+//! Liveness and health of a worker, and the tasks that keep them up to date.
+
+pub(crate) mod liveness;
+pub(crate) mod monitor;
+pub(crate) mod heartbeat;

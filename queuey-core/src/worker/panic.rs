@@ -1,0 +1,24 @@
+//! Turns panics in the code of an application into messages.
+
+use std::{any::Any, panic::AssertUnwindSafe};
+
+/// Runs `f`; a panic becomes its message.
+pub(crate) fn guard<T>(f: impl FnOnce() -> T) -> Result<T, String> {
+    std::panic::catch_unwind(AssertUnwindSafe(f)).map_err(message)
+}
+
+/// The message of a panic.
+pub(crate) fn message(panic: Box<dyn Any + Send>) -> String {
+    let panic = match panic.downcast::<&'static str>() {
+        Ok(text) => return (*text).to_owned(),
+        Err(panic) => panic,
+    };
+    match panic.downcast::<String>() {
+        Ok(text) => *text,
+        Err(other) => {
+            // The payload's own destructor may panic in turn.
+            let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(other)));
+            "a value that is no string".to_owned()
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Paused queues: the requested pauses, and the reconciler that applies them.
+
+pub(crate) mod state;
+pub(crate) mod reconciler;

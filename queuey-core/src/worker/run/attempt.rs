@@ -1,0 +1,181 @@
+//! One attempt: the payload is read, the job is run, and whatever happens is an outcome.
+
+use std::{ops::Deref, panic::AssertUnwindSafe, time::Duration};
+
+use futures_util::FutureExt;
+use tokio::time::Instant;
+
+use crate::{
+    BoxFuture,
+    backend::Delivery,
+    clock,
+    context::{JobContext, Signals},
+    job_error::{JobError, JobErrorKind, JobResult},
+    layer::{Layers, Next},
+    observe::Failure,
+    retry::RetryPolicy,
+    worker::{
+        backlog::redelivery::redeliveries,
+        handlers::registry::{Decoded, Registered},
+        log::log,
+        panic::{guard, message},
+        settle::judge::Outcome,
+    },
+};
+
+/// A run that comes back this much after its limit did not get there by waiting.
+const BLOCKED: Duration = Duration::from_millis(100);
+
+/// An outcome, and the policy it is judged by.
+pub(crate) struct Attempt<'a> {
+    pub(crate) outcome: Outcome,
+    pub(crate) policy: Policy<'a>,
+}
+
+/// The policy that an attempt is judged by.
+pub(crate) enum Policy<'a> {
+    /// That of all jobs of its type.
+    OfType(&'a RetryPolicy),
+    /// One that the handler has for this very job. It is rare, and so it takes no room elsewhere.
+    Own(Box<RetryPolicy>),
+}
+
+impl Deref for Policy<'_> {
+    type Target = RetryPolicy;
+
+    fn deref(&self) -> &RetryPolicy {
+        match self {
+            Policy::OfType(policy) => policy,
+            Policy::Own(policy) => policy,
+        }
+    }
+}
+
+/// A job whose payload was read, and that runs when it is awaited: the handler within the layers.
+pub(crate) struct Ready<'a> {
+    run: BoxFuture<'static, JobResult>,
+    policy: Policy<'a>,
+}
+
+/// What came of reading a payload.
+pub(crate) enum Prepared<'a> {
+    /// It can be run.
+    Ready(Ready<'a>),
+    /// It can't be read, which is an outcome already.
+    Over(Attempt<'a>),
+}
+
+/// Reads the payload of a job that came from `queue`.
+pub(crate) fn prepare<'a>(
+    registered: &'a Registered,
+    queue: &'static str,
+    delivery: &dyn Delivery,
+    signals: Signals,
+    layers: &Layers,
+) -> Prepared<'a> {
+    let envelope = delivery.envelope();
+    let policy = Policy::OfType(&registered.policy);
+    let read = guard(|| {
+        let job = registered.handler.decode(&envelope.payload).map_err(|error| undecodable(&error))?;
+        let own_policy = job.retry_policy();
+        Ok((job, own_policy))
+    });
+    let (job, own_policy) = match read {
+        Ok(Ok(read)) => read,
+        Ok(Err(outcome)) => return Prepared::Over(Attempt { outcome, policy }),
+        Err(panic) => {
+            return Prepared::Over(Attempt { outcome: outcome_of(Err(JobError::panicked(panic))), policy });
+        }
+    };
+    let policy = own_policy.map_or(policy, |policy| Policy::Own(Box::new(policy)));
+    let mut ctx = JobContext::of(envelope, registered.job, queue, policy.max_attempts.max(1), signals);
+    ctx.redeliveries = redeliveries(delivery);
+    let run = match registered.timeout {
+        None if layers.is_empty() => job.run(ctx),
+        timeout => Next::new(layers.clone(), Box::new(move |ctx| bounded(job, ctx, timeout))).run(ctx),
+    };
+    Prepared::Ready(Ready { run, policy })
+}
+
+impl<'a> Ready<'a> {
+    /// Runs the job.
+    ///
+    /// Panics are caught wherever they come from: the handler, a layer, the text of an error, a destructor.
+    pub(crate) async fn run(self) -> Attempt<'a> {
+        let Ready { run, policy } = self;
+        let run = AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind();
+        let outcome = run.await.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(message(panic)))));
+        Attempt { outcome, policy }
+    }
+}
+
+/// The handler within its time limit, its panics turned into failures.
+fn bounded(
+    job: Box<dyn Decoded>,
+    ctx: JobContext,
+    timeout: Option<Duration>,
+) -> BoxFuture<'static, JobResult> {
+    Box::pin(async move {
+        // The handler's future is made, polled and dropped in here, so that a panic in any of it is caught.
+        let run = AssertUnwindSafe(async move {
+            match timeout {
+                None => job.run(ctx).await,
+                Some(limit) => within(limit, ctx, |ctx| job.run(ctx)).await,
+            }
+        });
+        run.catch_unwind().await.unwrap_or_else(|panic| Err(JobError::panicked(message(panic))))
+    })
+}
+
+/// A run within its time limit.
+pub async fn within<F>(limit: Duration, ctx: JobContext, run: impl FnOnce(JobContext) -> F) -> JobResult
+where
+    F: Future<Output = JobResult>,
+{
+    let (start, last_call, end) = (Instant::now(), last_call(limit), clock::after(limit));
+    let about = ctx.subject();
+    let run = run(ctx.last_call_at(Some(last_call)));
+    let result = tokio::time::timeout_at(end, run).await.unwrap_or_else(|_| Err(JobError::timed_out(limit)));
+    let took = start.elapsed();
+    // Only an await lets a run be cut off.
+    if took > limit.saturating_add(BLOCKED) {
+        log!(
+            warn,
+            about,
+            ?took,
+            ?limit,
+            "the handler blocked its thread past its limit: use `tokio::task::spawn_blocking`"
+        );
+    }
+    match result {
+        // It was told that its time is up. Handed back with no attempt spent, it would go round for ever.
+        Err(error) if error.kind() == JobErrorKind::Requeue && Instant::now() >= last_call => {
+            Err(JobError::gave_up_in_time(limit))
+        }
+        result => result,
+    }
+}
+
+/// When `cancelled()` fires before a run is cut off: in its last tenth, at most a second before.
+fn last_call(timeout: Duration) -> Instant {
+    clock::after(timeout - (timeout / 10).min(Duration::from_secs(1)))
+}
+
+fn undecodable(error: &serde_json::Error) -> Outcome {
+    let at = format!("the payload does not fit at line {} column {}", error.line(), error.column());
+    Outcome::Undecodable { reason: error.to_string(), at }
+}
+
+fn outcome_of(result: JobResult) -> Outcome {
+    match result {
+        Ok(()) => Outcome::Succeeded,
+        Err(error) => {
+            let failure = match &error {
+                error if error.is_panic() => Failure::Panic,
+                error if error.is_timeout() => Failure::Timeout,
+                _ => Failure::Error,
+            };
+            Outcome::Failed { kind: error.kind(), reason: error.reason(), failure }
+        }
+    }
+}
