@@ -15,23 +15,23 @@ use uuid::Uuid;
 use crate::{BoxFuture, backend::Delivery, cancellation::Cancellation, context::Run};
 
 /// Holds a delivery while its job runs.
-pub(crate) struct InHand {
+pub(crate) struct InFlight {
     pub(crate) job_id: Uuid,
     pub(crate) queue: usize,
     shutdown: Arc<Cancellation>,
     delivery: Mutex<Option<Box<dyn Delivery>>>,
     /// When its run began, where somebody wants to know.
-    since: OnceLock<Instant>,
+    started_at: OnceLock<Instant>,
     has_ended: AtomicBool,
     /// Wakes those who wait for the end.
     end: Notify,
 }
 
-impl InHand {
+impl InFlight {
     pub(crate) fn new(job_id: Uuid, queue: usize, shutdown: Arc<Cancellation>) -> Self {
-        let (delivery, since) = (Mutex::new(None), OnceLock::new());
+        let (delivery, started_at) = (Mutex::new(None), OnceLock::new());
         let (has_ended, end) = (AtomicBool::new(false), Notify::new());
-        InHand { job_id, queue, shutdown, delivery, since, has_ended, end }
+        InFlight { job_id, queue, shutdown, delivery, started_at, has_ended, end }
     }
 
     pub(crate) fn hold(&self, delivery: Box<dyn Delivery>) {
@@ -39,9 +39,9 @@ impl InHand {
     }
 
     /// Looks at it, if it is still there.
-    pub(crate) fn look(&self, look: impl FnOnce(&dyn Delivery)) {
+    pub(crate) fn inspect(&self, inspect: impl FnOnce(&dyn Delivery)) {
         if let Some(delivery) = &*self.lock() {
-            look(&**delivery);
+            inspect(&**delivery);
         }
     }
 
@@ -51,24 +51,24 @@ impl InHand {
     }
 
     /// The run begins; with the time, where somebody wants to know how long it takes.
-    pub(crate) fn run_begins(&self, now: Option<Instant>) {
+    pub(crate) fn mark_started(&self, now: Option<Instant>) {
         if let Some(now) = now {
-            let _ = self.since.set(now);
+            let _ = self.started_at.set(now);
         }
     }
 
     /// How long it has run, where it has and somebody wants to know.
-    pub(crate) fn ran(&self) -> Option<Duration> {
-        self.since.get().map(Instant::elapsed)
+    pub(crate) fn run_time(&self) -> Option<Duration> {
+        self.started_at.get().map(Instant::elapsed)
     }
 
     /// The same of a run that is not over yet.
-    pub(crate) fn runs_for(&self) -> Option<Duration> {
-        self.ran().filter(|_| !self.has_ended.load(SeqCst))
+    pub(crate) fn active_run_time(&self) -> Option<Duration> {
+        self.run_time().filter(|_| !self.has_ended.load(SeqCst))
     }
 
     /// The run is over, however it came to its end.
-    pub(crate) fn run_ended(&self) {
+    pub(crate) fn mark_ended(&self) {
         self.has_ended.store(true, SeqCst);
         self.end.notify_waiters();
     }
@@ -78,7 +78,7 @@ impl InHand {
     }
 }
 
-impl Run for InHand {
+impl Run for InFlight {
     fn stopped(&self) -> BoxFuture<'static, ()> {
         Box::pin(self.shutdown.cancelled())
     }

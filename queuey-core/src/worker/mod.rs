@@ -14,16 +14,16 @@ use crate::{
     queue::QueueSet,
     retry::RetryPolicy,
     worker::{
-        control::listener::hear,
+        control::listener::spawn_listener,
         health::{
-            heartbeat::{Life, next_beat},
+            heartbeat::{RunGuard, next_heartbeat},
             liveness::Stage,
         },
-        pause::reconciler::Pausing,
-        receive::Sources,
-        run::{executor::Crew, intake::take_in},
-        schedules::task::keep_schedules,
-        shared::Plan,
+        pause::reconciler::PauseReconciler,
+        receive::Consumers,
+        run::{executor::Executor, intake::take_in},
+        schedules::task::spawn_schedule_tasks,
+        shared::WorkerShared,
         shutdown::{StopSignals, close, drain, next_request, until},
     },
 };
@@ -102,7 +102,7 @@ pub use stats::{Counts, Stats};
 #[must_use = "a worker does nothing until it is run"]
 pub struct Worker<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<dyn Backend>,
-    plan: Arc<Plan>,
+    shared: Arc<WorkerShared>,
     types: PhantomData<fn(&B) -> Q>,
 }
 
@@ -114,7 +114,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
 
     /// What stops the worker and tells how it stands. It works before [`run`](Self::run) and after.
     pub fn handle(&self) -> WorkerHandle {
-        WorkerHandle(self.plan.clone())
+        WorkerHandle(self.shared.clone())
     }
 
     /// The retry policy of a job in this worker, after all overrides; `None` where it has no handler here. A handler may have
@@ -124,7 +124,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.plan.registry.find(J::NAME).map(|registered| &registered.policy)
+        self.shared.registry.find(J::NAME).map(|registered| &registered.policy)
     }
 
     /// Runs jobs until [`WorkerHandle::shutdown`], then drains within the `shutdown_timeout`: deliveries that have not
@@ -140,7 +140,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     ///
     /// Dropping the future aborts what runs; every delivery in hand goes back to its queue.
     pub async fn run(self) -> Result<RunReport> {
-        run(self.backend, self.plan).await
+        run(self.backend, self.shared).await
     }
 
     /// [`run`](Self::run), with the shutdown begun when `stop` resolves.
@@ -160,24 +160,27 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     ///
     /// See [`run`](Self::run); [`Error::Backend`] where the process can't listen to signals.
     pub async fn run_until_signal(self) -> Result<RunReport> {
-        run_until_signal(self.backend, self.plan).await
+        run_until_signal(self.backend, self.shared).await
     }
 }
 
 // The futures are boxed, so that the runtime is compiled here and not again for each queue set of a program.
 
 /// Runs a worker until it ends, and returns its report.
-fn run(backend: Arc<dyn Backend>, plan: Arc<Plan>) -> BoxFuture<'static, Result<RunReport>> {
+fn run(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>) -> BoxFuture<'static, Result<RunReport>> {
     Box::pin(async move {
-        let _life = Life::begin(&plan);
-        let (ended, report) = run_jobs(&backend, &plan).await;
-        let _ = plan.report.set(report.clone());
-        close(&*backend, &plan).await;
+        let _run_guard = RunGuard::begin(&shared);
+        let (ended, report) = run_jobs(&backend, &shared).await;
+        let _ = shared.report.set(report.clone());
+        close(&*backend, &shared).await;
         ended.map(|()| report)
     })
 }
 
-fn run_until_signal(backend: Arc<dyn Backend>, plan: Arc<Plan>) -> BoxFuture<'static, Result<RunReport>> {
+fn run_until_signal(
+    backend: Arc<dyn Backend>,
+    shared: Arc<WorkerShared>,
+) -> BoxFuture<'static, Result<RunReport>> {
     Box::pin(async move {
         let mut signals = StopSignals::listen()
             .map_err(|error| Error::backend(format!("the process can't listen to signals: {error}")))?;
@@ -186,88 +189,88 @@ fn run_until_signal(backend: Arc<dyn Backend>, plan: Arc<Plan>) -> BoxFuture<'st
             info!(
                 "signal received: worker shuts down; another signal, a second later or more, stops it at once"
             );
-            plan.shutdown.cancel();
+            shared.shutdown.cancel();
             next_request(&mut signals, Instant::now()).await;
             info!("second signal received: worker stops at once");
-            plan.stop_now.cancel();
+            shared.stop_now.cancel();
             std::future::pending().await
         };
         tokio::select! {
-            ended = run(backend, plan.clone()) => ended,
+            ended = run(backend, shared.clone()) => ended,
             never = signalled => never,
         }
     })
 }
 
 /// A run, told to those who observe whatever becomes of it.
-struct Observed<'a>(&'a Plan);
+struct RunObserver<'a>(&'a WorkerShared);
 
-impl<'a> Observed<'a> {
-    fn begin(plan: &'a Plan) -> Self {
-        plan.observers.tell(&Observation::Running { slots: plan.concurrency });
-        Observed(plan)
+impl<'a> RunObserver<'a> {
+    fn begin(shared: &'a WorkerShared) -> Self {
+        shared.observers.tell(&Observation::Running { slots: shared.concurrency });
+        RunObserver(shared)
     }
 }
 
-impl Drop for Observed<'_> {
+impl Drop for RunObserver<'_> {
     fn drop(&mut self) {
         self.0.observers.tell(&Observation::Stopped { slots: self.0.concurrency });
     }
 }
 
 /// Subscribes, works and drains.
-async fn run_jobs(backend: &Arc<dyn Backend>, plan: &Arc<Plan>) -> (Result<()>, RunReport) {
-    let mut crew = Crew::new(plan.clone());
-    let _observed = Observed::begin(plan);
-    let _hearing = hear(backend, plan).await;
-    let mut pausing = Pausing::begin(plan, &mut crew);
+async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Result<()>, RunReport) {
+    let mut executor = Executor::new(shared.clone());
+    let _observer = RunObserver::begin(shared);
+    let _listener = spawn_listener(backend, shared).await;
+    let mut reconciler = PauseReconciler::begin(shared, &mut executor);
     let opened = tokio::select! {
         biased;
-        () = plan.shutdown.cancelled() => return (Ok(()), RunReport::default()),
-        opened = Sources::open(backend, plan, |queue| pausing.is_paused(queue)) => opened,
+        () = shared.shutdown.cancelled() => return (Ok(()), RunReport::default()),
+        opened = Consumers::open(backend, shared, |queue| reconciler.is_paused(queue)) => opened,
     };
-    let mut sources = match opened {
-        Ok(sources) => sources,
+    let mut consumers = match opened {
+        Ok(consumers) => consumers,
         Err(error) => return (Err(error), RunReport::default()),
     };
-    info!(queues = ?plan.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = plan.concurrency, "worker runs");
-    plan.vitals.enter(Stage::Working);
-    let keepers = keep_schedules(backend, plan);
-    let stopped = work(backend, plan, &mut pausing, &mut sources, &mut crew).await;
+    info!(queues = ?shared.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.concurrency, "worker runs");
+    shared.liveness.set_stage(Stage::Working);
+    let schedule_tasks = spawn_schedule_tasks(backend, shared);
+    let stopped = work(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A worker that has lost a consumer comes to its end like any other.
-    plan.shutdown.cancel();
-    plan.vitals.enter(Stage::Draining);
-    let report = drain(&**backend, plan, sources, crew).await;
-    keepers.ended().await;
+    shared.shutdown.cancel();
+    shared.liveness.set_stage(Stage::Draining);
+    let report = drain(&**backend, shared, consumers, executor).await;
+    schedule_tasks.ended().await;
     (stopped, report)
 }
 
 /// Runs jobs until the shutdown begins or a consumer ends.
 async fn work(
     backend: &Arc<dyn Backend>,
-    plan: &Arc<Plan>,
-    pausing: &mut Pausing,
-    sources: &mut Sources,
-    crew: &mut Crew,
+    shared: &Arc<WorkerShared>,
+    reconciler: &mut PauseReconciler,
+    consumers: &mut Consumers,
+    executor: &mut Executor,
 ) -> Result<()> {
-    let shutdown = plan.shutdown.cancelled();
+    let shutdown = shared.shutdown.cancelled();
     tokio::pin!(shutdown);
     let mut taken = Vec::new();
-    let beat = next_beat();
+    let beat = next_heartbeat();
     tokio::pin!(beat);
-    while !plan.shutdown.is_cancelled() {
-        pausing.follow(backend, plan, sources, crew)?;
-        crew.start();
+    while !shared.shutdown.is_cancelled() {
+        reconciler.reconcile(backend, shared, consumers, executor)?;
+        executor.start();
         // Where everything is ready at once, others of the runtime still have their turn.
         tokio::task::coop::consume_budget().await;
         tokio::select! {
             biased;
             () = &mut shutdown => {}
-            () = crew.progress() => {}
-            () = pausing.due(plan) => {}
-            () = sources.next(&mut taken) => take_in(plan, crew, &mut taken)?,
+            () = executor.progress() => {}
+            () = reconciler.due(shared) => {}
+            () = consumers.next(&mut taken) => take_in(shared, executor, &mut taken)?,
             // An idle worker comes round, too.
-            () = &mut beat => beat.set(next_beat()),
+            () = &mut beat => beat.set(next_heartbeat()),
         }
     }
     Ok(())
@@ -275,6 +278,6 @@ async fn work(
 
 impl<Q, B: Backend + ?Sized> fmt::Debug for Worker<Q, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Worker").field("concurrency", &self.plan.concurrency).finish_non_exhaustive()
+        f.debug_struct("Worker").field("concurrency", &self.shared.concurrency).finish_non_exhaustive()
     }
 }

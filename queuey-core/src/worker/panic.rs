@@ -3,12 +3,12 @@
 use std::{any::Any, panic::AssertUnwindSafe};
 
 /// Runs `f`; a panic becomes its message.
-pub(crate) fn guard<T>(f: impl FnOnce() -> T) -> Result<T, String> {
-    std::panic::catch_unwind(AssertUnwindSafe(f)).map_err(message)
+pub(crate) fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, String> {
+    std::panic::catch_unwind(AssertUnwindSafe(f)).map_err(panic_message)
 }
 
 /// The message of a panic.
-pub(crate) fn message(panic: Box<dyn Any + Send>) -> String {
+pub(crate) fn panic_message(panic: Box<dyn Any + Send>) -> String {
     let panic = match panic.downcast::<&'static str>() {
         Ok(text) => return (*text).to_owned(),
         Err(panic) => panic,

@@ -19,12 +19,12 @@ use crate::{
     propagator::Propagation,
     queue::{QueueConfig, QueueKind},
     worker::{
-        control::control_log::Control,
-        handlers::{registry::Registry, unhandled::Unhandled},
-        health::liveness::Vitals,
+        control::control_log::ControlLog,
+        handlers::{registry::Registry, unhandled::UnhandledWarnings},
+        health::liveness::Liveness,
         pause::state::Pauses,
         report::RunReport,
-        schedules::table::Timetable,
+        schedules::table::QueueSchedules,
         stats::{Counters, Stats, snapshot},
     },
 };
@@ -33,10 +33,10 @@ use crate::{
 pub(crate) const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// A worker's settings, resolved and checked.
-pub(crate) struct Plan {
-    pub(crate) queues: Vec<QueuePlan>,
+pub(crate) struct WorkerShared {
+    pub(crate) queues: Vec<ConsumedQueue>,
     /// Of the queues that have schedules.
-    pub(crate) timetables: Vec<Timetable>,
+    pub(crate) schedules: Vec<QueueSchedules>,
     pub(crate) registry: Registry,
     pub(crate) layers: Layers,
     pub(crate) hook: Option<Box<dyn ErasedHook>>,
@@ -47,7 +47,7 @@ pub(crate) struct Plan {
     /// Which of the queues are paused.
     pub(crate) pauses: Pauses,
     /// How it hears of what all workers are told, where it does.
-    pub(crate) control: Option<Control>,
+    pub(crate) control: Option<ControlLog>,
     /// Jobs that run at once.
     pub(crate) concurrency: usize,
     pub(crate) shutdown_timeout: Duration,
@@ -59,16 +59,16 @@ pub(crate) struct Plan {
     /// What the run has left behind, once it is over.
     pub(crate) report: OnceLock<RunReport>,
     /// What tells whether it lives.
-    pub(crate) vitals: Vitals,
+    pub(crate) liveness: Liveness,
     /// Jobs that this worker has no handler for.
-    pub(crate) unhandled: Unhandled,
+    pub(crate) unhandled: UnhandledWarnings,
 }
 
 /// From here on a quorum queue takes a priority for a high one.
 const HIGH_ON_A_QUORUM_QUEUE: u8 = 5;
 
 /// A queue this worker consumes.
-pub(crate) struct QueuePlan {
+pub(crate) struct ConsumedQueue {
     pub(crate) name: &'static str,
     pub(crate) config: QueueConfig,
     pub(crate) counters: Counters,
@@ -76,30 +76,30 @@ pub(crate) struct QueuePlan {
     pub(crate) observers: Observers,
 }
 
-impl QueuePlan {
+impl ConsumedQueue {
     pub(crate) fn new(name: &'static str, config: QueueConfig, observers: &Observers) -> Self {
         let observers = observers.within(Scope::Queue(name));
-        QueuePlan { name, config, counters: Counters::default(), observers }
+        ConsumedQueue { name, config, counters: Counters::default(), observers }
     }
 
     /// Tells what is about no job that has a handler.
-    pub(crate) fn tell(&self, observation: &Observation<'_>) {
+    pub(crate) fn notify(&self, observation: &Observation<'_>) {
         self.counters.observe(observation);
         self.observers.tell(observation);
     }
 
     /// Tells that a delivery has come.
-    pub(crate) fn tell_of_delivery(&self, delivery: &dyn Delivery) {
+    pub(crate) fn notify_delivered(&self, delivery: &dyn Delivery) {
         if self.observers.is_empty() {
             return;
         }
         let wait = |late| (Operation::of_wait(delivery.envelope(), self.config.deferral_priority()), late);
         let late = delivery.overdue().filter(|_| !delivery.redelivered()).map(wait);
-        self.tell(&Observation::Delivered { queue: self.name, late });
+        self.notify(&Observation::Delivered { queue: self.name, late });
     }
 
     /// How long a delivery may wait unstarted before it is handed back: half of the broker's limit.
-    pub(crate) fn longest_wait(&self) -> Duration {
+    pub(crate) fn max_pending_time(&self) -> Duration {
         self.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT) / 2
     }
 
@@ -112,10 +112,10 @@ impl QueuePlan {
     }
 }
 
-impl Plan {
+impl WorkerShared {
     /// Waits until the broker has received all settlements. Errors are ignored: the broker then redelivers those jobs.
     pub(crate) fn flush(&self) -> BoxFuture<'static, ()> {
-        let Some(backend) = self.vitals.backend.upgrade() else { return Box::pin(async {}) };
+        let Some(backend) = self.liveness.backend.upgrade() else { return Box::pin(async {}) };
         let configs: Vec<QueueConfig> = self.queues.iter().map(|queue| queue.config.clone()).collect();
         Box::pin(async move {
             join_all(configs.iter().map(|config| backend.flush(config))).await;

@@ -12,7 +12,9 @@ use crate::{
     health::WorkerHealth,
     pause::{Asker, Pause},
     queue_name::QueueName,
-    worker::{receive::Sources, report::RunReport, run::executor::Crew, shared::Plan, stats::Stats},
+    worker::{
+        receive::Consumers, report::RunReport, run::executor::Executor, shared::WorkerShared, stats::Stats,
+    },
 };
 
 /// How long each step past the deadline may take: the aborted jobs to be gone, and their deliveries to be handed back.
@@ -31,7 +33,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Stops a worker and tells how it stands, from anywhere. Cheap to clone.
 #[derive(Clone)]
-pub struct WorkerHandle(pub(crate) Arc<Plan>);
+pub struct WorkerHandle(pub(crate) Arc<WorkerShared>);
 
 impl WorkerHandle {
     /// Begins the shutdown: no new job starts, running ones may finish. Repeating it changes nothing.
@@ -109,7 +111,7 @@ impl WorkerHandle {
     /// Resolves when the run is over, however it came to its end. It waits for one that has not begun, and for ever where the
     /// worker was dropped before it ran.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        self.0.vitals.ended.cancelled()
+        self.0.liveness.ended.cancelled()
     }
 
     /// What the worker has left behind, once its run has come to an end: also where that end is an error, which
@@ -126,22 +128,27 @@ impl std::fmt::Debug for WorkerHandle {
 }
 
 /// Brings everything to its end within the plan's `shutdown_timeout`, give or take the steps past it.
-pub(crate) async fn drain(backend: &dyn Backend, plan: &Plan, sources: Sources, mut crew: Crew) -> RunReport {
-    let deadline = clock::after(plan.shutdown_timeout);
+pub(crate) async fn drain(
+    backend: &dyn Backend,
+    shared: &WorkerShared,
+    consumers: Consumers,
+    mut executor: Executor,
+) -> RunReport {
+    let deadline = clock::after(shared.shutdown_timeout);
     // The consumers end first, so that nothing that is handed back comes straight in again.
-    drop(sources);
-    crew.hand_back_waiting();
+    drop(consumers);
+    executor.requeue_pending();
     info!("worker shuts down");
     let in_time = tokio::select! {
         biased;
-        () = crew.all_ended() => true,
+        () = executor.wait_until_idle() => true,
         () = tokio::time::sleep_until(deadline) => false,
-        () = plan.stop_now.cancelled() => false,
+        () = shared.stop_now.cancelled() => false,
     };
     if !in_time {
-        crew.abort(PATIENCE).await;
+        executor.abort(PATIENCE).await;
     }
-    let report = crew.into_report();
+    let report = executor.into_report();
     if !report.aborted.is_empty() {
         warn!(aborted = ?report.aborted, "jobs cut off: handed back");
     }
@@ -149,21 +156,21 @@ pub(crate) async fn drain(backend: &dyn Backend, plan: &Plan, sources: Sources, 
     let latest = deadline.max(Instant::now() + FLUSH_TIMEOUT);
     tokio::select! {
         biased;
-        () = flush(backend, plan, latest) => {}
-        () = told_to_hurry(plan) => error!("stopped before all that was settled was known to have reached the broker"),
+        () = flush(backend, shared, latest) => {}
+        () = told_to_hurry(shared) => error!("stopped before all that was settled was known to have reached the broker"),
     }
     report
 }
 
 /// Resolves a moment after the worker was told to stop at once.
-async fn told_to_hurry(plan: &Plan) {
-    plan.stop_now.cancelled().await;
+async fn told_to_hurry(shared: &WorkerShared) {
+    shared.stop_now.cancelled().await;
     tokio::time::sleep(PATIENCE).await;
 }
 
-async fn flush(backend: &dyn Backend, plan: &Plan, deadline: Instant) {
+async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) {
     let flushed = tokio::time::timeout_at(deadline, async {
-        for queue in &plan.queues {
+        for queue in &shared.queues {
             if let Err(error) = backend.flush(&queue.config).await {
                 error!(
                     queue = queue.name,
@@ -179,8 +186,8 @@ async fn flush(backend: &dyn Backend, plan: &Plan, deadline: Instant) {
 }
 
 /// Closes the backend, where the plan says so.
-pub(crate) async fn close(backend: &dyn Backend, plan: &Plan) {
-    if !plan.close_backend {
+pub(crate) async fn close(backend: &dyn Backend, shared: &WorkerShared) {
+    if !shared.close_backend {
         return;
     }
     match tokio::time::timeout(CLOSE_TIMEOUT, backend.close()).await {

@@ -8,105 +8,105 @@ use uuid::Uuid;
 use crate::worker::{backlog::slots::Slot, report::RunReport};
 
 /// Holds a slot; given back when it is dropped.
-pub(crate) struct Place {
+pub(crate) struct SlotGuard {
     slot: Option<Slot>,
-    freed: Arc<Freed>,
+    completions: Arc<CompletionQueue>,
 }
 
 /// How a job came to its end, and whether the worker had been told to stop by then.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ended {
-    pub(crate) end: End,
-    pub(crate) after_stop: bool,
+pub(crate) struct PipelineResult {
+    pub(crate) disposition: Disposition,
+    pub(crate) during_shutdown: bool,
 }
 
 /// What became of a delivery that was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum Disposition {
     /// It was settled, or lost while that was tried.
     Finished,
     /// It went back to its queue without a run.
     Returned,
     /// It had nothing in hand, or what it came to is void.
-    Void,
+    Aborted,
 }
 
 /// What came back, until the crew looks at it: never more than three things for each job.
 #[derive(Default)]
-pub(crate) struct Freed {
-    back: Mutex<Vec<Back>>,
-    some: Notify,
+pub(crate) struct CompletionQueue {
+    pending: Mutex<Vec<Completion>>,
+    notify: Notify,
 }
 
 /// What came back.
-pub(crate) enum Back {
+pub(crate) enum Completion {
     /// That there will be no copy of this job of this queue, which runs as it is: its slot comes later.
-    NotCopied(Uuid, usize),
+    NotRepublished(Uuid, usize),
     /// What ran in it has ended, or never began.
     Released(Slot),
     /// The redelivery that took it was replaced by a copy.
-    Copied(Slot),
+    Republished(Slot),
     /// The runner with this number is done with its job; `None` where it is gone, for it was cut off, or panicked.
-    Ended(usize, Option<Ended>),
+    RunnerDone(usize, Option<PipelineResult>),
 }
 
-impl Ended {
+impl PipelineResult {
     /// Counts what was in hand when the worker was told to stop.
-    pub(crate) fn count_in(self, report: &mut RunReport) {
-        match self.end {
-            End::Finished if self.after_stop => report.finished += 1,
-            End::Returned if self.after_stop => report.returned += 1,
+    pub(crate) fn add_to(self, report: &mut RunReport) {
+        match self.disposition {
+            Disposition::Finished if self.during_shutdown => report.finished += 1,
+            Disposition::Returned if self.during_shutdown => report.returned += 1,
             _ => {}
         }
     }
 }
 
-impl Place {
-    pub(crate) fn new(slot: Slot, freed: &Arc<Freed>) -> Self {
-        Place { slot: Some(slot), freed: freed.clone() }
+impl SlotGuard {
+    pub(crate) fn new(slot: Slot, completions: &Arc<CompletionQueue>) -> Self {
+        SlotGuard { slot: Some(slot), completions: completions.clone() }
     }
 
     /// Whether nothing else runs: this job may be the one that kills its worker.
-    pub(crate) fn is_alone(&self) -> bool {
-        self.slot.as_ref().is_some_and(Slot::is_alone)
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.slot.as_ref().is_some_and(Slot::is_isolated)
     }
 
     /// Says that no copy can be made, and keeps the slot for a run.
-    pub(crate) fn not_copied(&self) {
+    pub(crate) fn not_republished(&self) {
         if let Some(slot) = &self.slot {
-            self.freed.push(Back::NotCopied(slot.job_id, slot.queue));
+            self.completions.push(Completion::NotRepublished(slot.job_id, slot.queue));
         }
     }
 
     /// Gives the slot back after a copy was made.
-    pub(crate) fn copied(mut self) {
+    pub(crate) fn republished(mut self) {
         if let Some(slot) = self.slot.take() {
-            self.freed.push(Back::Copied(slot));
+            self.completions.push(Completion::Republished(slot));
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         if let Some(slot) = self.slot.take() {
-            self.freed.push(Back::Released(slot));
+            self.completions.push(Completion::Released(slot));
         }
     }
 }
 
-impl Freed {
-    pub(crate) fn push(&self, back: Back) {
-        self.back.lock().unwrap_or_else(PoisonError::into_inner).push(back);
-        self.some.notify_one();
+impl CompletionQueue {
+    pub(crate) fn push(&self, completion: Completion) {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner).push(completion);
+        self.notify.notify_one();
     }
 
     /// Moves all that came back into `into`, which is empty.
-    pub(crate) fn take(&self, into: &mut Vec<Back>) {
-        std::mem::swap(&mut *self.back.lock().unwrap_or_else(PoisonError::into_inner), into);
+    pub(crate) fn take(&self, into: &mut Vec<Completion>) {
+        std::mem::swap(&mut *self.pending.lock().unwrap_or_else(PoisonError::into_inner), into);
     }
 
     /// Resolves once something came back since the last time.
-    pub(crate) async fn some(&self) {
-        self.some.notified().await;
+    pub(crate) async fn notified(&self) {
+        self.notify.notified().await;
     }
 }

@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::VecDeque};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::worker::backlog::redelivery::Suspicion;
+use crate::worker::backlog::redelivery::PoisonRisk;
 
 /// The waiting room. `T` is what waits.
 pub(crate) struct Room<T> {
@@ -69,9 +69,9 @@ pub(crate) struct Arrival {
     pub(crate) limit: Option<usize>,
     /// The priority it came with, 0 on a queue that has none.
     pub(crate) priority: u8,
-    pub(crate) suspicion: Suspicion,
+    pub(crate) poison_risk: PoisonRisk,
     /// Whether it will be replaced by a copy when it starts.
-    pub(crate) is_copied: bool,
+    pub(crate) needs_republish: bool,
     /// When it has waited too long.
     pub(crate) overdue: Instant,
 }
@@ -101,7 +101,7 @@ impl<T> Room<T> {
         let entry = Entry { number: self.next_number, arrival, item };
         self.next_number += 1;
         let queue = &mut self.queues[arrival.queue];
-        if arrival.suspicion == Suspicion::Suspect {
+        if arrival.poison_risk == PoisonRisk::Suspect {
             queue.suspects.push_back(entry);
             if queue.suspects.len() == 1 {
                 self.suspect_turns.push_back(arrival.queue);
@@ -109,7 +109,7 @@ impl<T> Room<T> {
             return;
         }
         let rank = Rank { later: !first, priority: Reverse(arrival.priority) };
-        let counted = arrival.suspicion == Suspicion::Counted;
+        let counted = arrival.poison_risk == PoisonRisk::Counted;
         queue.lane(Lane { limit: arrival.limit, rank, counted }).push_back(entry);
         queue.waiting += 1;
         if queue.waiting == 1 {
@@ -143,7 +143,7 @@ impl<T> Room<T> {
             let suspects = &mut self.queues[turn].suspects;
             let at = suspects
                 .iter()
-                .position(|entry| !entry.arrival.is_copied && may_start(&entry.arrival))
+                .position(|entry| !entry.arrival.needs_republish && may_start(&entry.arrival))
                 .or_else(|| suspects.iter().position(|entry| may_start(&entry.arrival)));
             let taken = at.and_then(|at| suspects.remove(at));
             if !suspects.is_empty() {
@@ -310,14 +310,14 @@ mod tests {
             queue,
             limit: None,
             priority: 0,
-            suspicion: Suspicion::None,
-            is_copied: false,
+            poison_risk: PoisonRisk::None,
+            needs_republish: false,
             overdue: Instant::now() + Duration::from_secs(60),
         }
     }
 
     fn suspect(queue: usize) -> Arrival {
-        Arrival { suspicion: Suspicion::Suspect, ..arrival(queue) }
+        Arrival { poison_risk: PoisonRisk::Suspect, ..arrival(queue) }
     }
 
     fn drain(room: &mut Room<&'static str>) -> Vec<&'static str> {
@@ -397,7 +397,7 @@ mod tests {
     fn those_that_were_handed_out_before_are_found_behind_those_that_were_not() {
         let mut room = Room::new(1);
         room.enter(arrival(0), false, "fresh");
-        room.enter(Arrival { suspicion: Suspicion::Counted, ..arrival(0) }, false, "counted");
+        room.enter(Arrival { poison_risk: PoisonRisk::Counted, ..arrival(0) }, false, "counted");
         assert_eq!(room.next(|lane| lane.counted).map(|entry| entry.item), Some("counted"));
         assert!(room.next(|lane| lane.counted).is_none());
         assert_eq!(drain(&mut room), ["fresh"]);

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::backend::Delivery;
 
 /// How many hand-backs of its own a worker remembers.
-const OWN_HAND_BACKS: usize = 4096;
+const MAX_OWN_REQUEUES: usize = 4096;
 
 /// How often a job has been handed out without being settled before it may run alone: the first time may have been a
 /// deploy.
@@ -20,14 +20,14 @@ pub(crate) enum Admission {
     /// It runs.
     Run,
     /// A copy with a higher count takes its place, so that a crash is not forgotten.
-    Copy,
+    Republish,
     /// It came back this often, which is more than its limit.
     GiveUp { count: u32 },
 }
 
 /// How much a delivery is suspected of being the job that kills its workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Suspicion {
+pub(crate) enum PoisonRisk {
     /// It was never handed out before.
     None,
     /// It was, and so may others that were beside it.
@@ -38,9 +38,9 @@ pub(crate) enum Suspicion {
 
 /// What a delivery is owed, decided once when it arrives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct RedeliveryDecision {
     pub(crate) admission: Admission,
-    pub(crate) suspicion: Suspicion,
+    pub(crate) poison_risk: PoisonRisk,
 }
 
 /// How often a job came back unsettled, as far as that is written down: as the broker counts for this message, and as the envelope
@@ -49,24 +49,24 @@ pub(crate) fn redeliveries(delivery: &dyn Delivery) -> u32 {
     delivery.envelope().redeliveries.saturating_add(delivery.delivery_count().unwrap_or(0))
 }
 
-impl Standing {
+impl RedeliveryDecision {
     /// Decides by the queue's `redelivery_limit`. A hand-back `of_ours` is no redelivery: nothing ran.
-    pub(crate) fn of(delivery: &dyn Delivery, limit: Option<u32>, of_ours: bool) -> Self {
-        let redelivered = delivery.redelivered() && !of_ours;
+    pub(crate) fn of(delivery: &dyn Delivery, limit: Option<u32>, is_own_requeue: bool) -> Self {
+        let redelivered = delivery.redelivered() && !is_own_requeue;
         let is_unwritten = redelivered && delivery.delivery_count().is_none();
         let count = redeliveries(delivery).saturating_add(u32::from(is_unwritten));
         let admission = match limit {
             Some(limit) if count > limit => Admission::GiveUp { count },
-            Some(_) if is_unwritten => Admission::Copy,
+            Some(_) if is_unwritten => Admission::Republish,
             _ => Admission::Run,
         };
-        let suspicion = match limit {
+        let poison_risk = match limit {
             // Past the limit it does not run at all.
-            Some(limit) if count <= limit && count >= fewest_of_a_suspect(limit) => Suspicion::Suspect,
-            _ if count > 0 => Suspicion::Counted,
-            _ => Suspicion::None,
+            Some(limit) if count <= limit && count >= fewest_of_a_suspect(limit) => PoisonRisk::Suspect,
+            _ if count > 0 => PoisonRisk::Counted,
+            _ => PoisonRisk::None,
         };
-        Standing { admission, suspicion }
+        RedeliveryDecision { admission, poison_risk }
     }
 }
 
@@ -78,18 +78,18 @@ fn fewest_of_a_suspect(limit: u32) -> u32 {
 /// What this worker handed back unstarted: it comes back flagged as redelivered, though nothing has happened to it. The
 /// oldest are forgotten.
 #[derive(Debug, Default)]
-pub(crate) struct OwnHandBacks {
+pub(crate) struct OwnRequeues {
     jobs: HashSet<Uuid>,
     order: VecDeque<Uuid>,
 }
 
-impl OwnHandBacks {
+impl OwnRequeues {
     pub(crate) fn remember(&mut self, job_id: Uuid) {
         if !self.jobs.insert(job_id) {
             return;
         }
         self.order.push_back(job_id);
-        while self.order.len() > OWN_HAND_BACKS {
+        while self.order.len() > MAX_OWN_REQUEUES {
             if let Some(oldest) = self.order.pop_front() {
                 self.jobs.remove(&oldest);
             }
@@ -138,22 +138,22 @@ mod tests {
     #[test]
     fn a_redelivery_is_copied_isolated_from_half_its_limit_and_ended_past_it() {
         // W03: the first redelivery makes no suspect, whatever the limit.
-        use Admission::{Copy, GiveUp, Run};
-        use Suspicion::{Counted, None as Not, Suspect};
+        use Admission::{GiveUp, Republish, Run};
+        use PoisonRisk::{Counted, None as Not, Suspect};
         let table = [
             (0, false, None, Some(20), Run, Not),
-            (0, true, None, Some(20), Copy, Counted),
-            (8, true, None, Some(20), Copy, Counted),
-            (9, true, None, Some(20), Copy, Suspect),
+            (0, true, None, Some(20), Republish, Counted),
+            (8, true, None, Some(20), Republish, Counted),
+            (9, true, None, Some(20), Republish, Suspect),
             (10, false, None, Some(20), Run, Suspect),
-            (19, true, None, Some(20), Copy, Suspect),
+            (19, true, None, Some(20), Republish, Suspect),
             (20, false, None, Some(20), Run, Suspect),
             (20, true, None, Some(20), GiveUp { count: 21 }, Counted),
-            (0, true, None, Some(3), Copy, Counted),
-            (1, true, None, Some(3), Copy, Suspect),
-            (0, true, None, Some(2), Copy, Counted),
-            (1, true, None, Some(2), Copy, Suspect),
-            (0, true, None, Some(1), Copy, Counted),
+            (0, true, None, Some(3), Republish, Counted),
+            (1, true, None, Some(3), Republish, Suspect),
+            (0, true, None, Some(2), Republish, Counted),
+            (1, true, None, Some(2), Republish, Suspect),
+            (0, true, None, Some(1), Republish, Counted),
             (1, false, None, Some(1), Run, Counted),
             (1, true, None, Some(1), GiveUp { count: 2 }, Counted),
             (0, true, None, Some(0), GiveUp { count: 1 }, Counted),
@@ -164,27 +164,34 @@ mod tests {
             // A copy took the place of one that the broker had counted.
             (3, false, Some(0), Some(20), Run, Counted),
             (5, true, Some(16), Some(20), GiveUp { count: 21 }, Counted),
-            (u32::MAX, true, None, Some(u32::MAX), Copy, Suspect),
+            (u32::MAX, true, None, Some(u32::MAX), Republish, Suspect),
         ];
-        for (redeliveries, redelivered, counted, limit, admission, suspicion) in table {
+        for (redeliveries, redelivered, counted, limit, admission, poison_risk) in table {
             let delivery = given(redeliveries, redelivered, counted);
             let said = format!("{redeliveries} {redelivered} {counted:?} {limit:?}");
-            assert_eq!(Standing::of(&delivery, limit, false), Standing { admission, suspicion }, "{said}");
+            assert_eq!(
+                RedeliveryDecision::of(&delivery, limit, false),
+                RedeliveryDecision { admission, poison_risk },
+                "{said}"
+            );
         }
     }
 
     #[test]
     fn what_this_worker_handed_back_unstarted_is_not_counted_once() {
-        let mut own = OwnHandBacks::default();
+        let mut own = OwnRequeues::default();
         let delivery = given(1, true, None);
         own.remember(delivery.0.job_id);
-        let of_ours = own.take(&delivery);
-        let standing = Standing::of(&delivery, Some(2), of_ours);
-        assert_eq!(standing, Standing { admission: Admission::Run, suspicion: Suspicion::Counted });
+        let is_own_requeue = own.take(&delivery);
+        let decision = RedeliveryDecision::of(&delivery, Some(2), is_own_requeue);
+        assert_eq!(
+            decision,
+            RedeliveryDecision { admission: Admission::Run, poison_risk: PoisonRisk::Counted }
+        );
         assert!(!own.take(&delivery), "the next return may be another worker's crash");
-        for _ in 0..2 * OWN_HAND_BACKS {
+        for _ in 0..2 * MAX_OWN_REQUEUES {
             own.remember(Uuid::now_v7());
         }
-        assert_eq!((own.jobs.len(), own.order.len()), (OWN_HAND_BACKS, OWN_HAND_BACKS));
+        assert_eq!((own.jobs.len(), own.order.len()), (MAX_OWN_REQUEUES, MAX_OWN_REQUEUES));
     }
 }

@@ -1,7 +1,7 @@
 //! Which delivery starts next, and with what beside it. Pure: time is an argument, and the tasks around it carry out.
 //!
-//! Events come in by [`arrived`](Scheduler::arrived), [`released`](Scheduler::released), [`copied`](Scheduler::copied),
-//! [`not_copied`](Scheduler::not_copied) and [`tick`](Scheduler::tick); what follows is asked for with
+//! Events come in by [`arrived`](Scheduler::arrived), [`released`](Scheduler::released), [`republished`](Scheduler::republished),
+//! [`not_republished`](Scheduler::not_republished) and [`tick`](Scheduler::tick); what follows is asked for with
 //! [`next`](Scheduler::next) until there is nothing more, and with [`deadline`](Scheduler::deadline).
 
 use tokio::time::Instant;
@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::worker::backlog::{
     isolation::{Left, Patience, Turns},
     queues::{Arrival, Entry, Lane, Room},
-    redelivery::Suspicion,
+    redelivery::PoisonRisk,
     republish::{Copies, PATIENCE},
     slots::{Slot, Slots},
 };
@@ -42,7 +42,7 @@ pub(crate) struct Start<T> {
     pub(crate) item: T,
     pub(crate) slot: Slot,
     /// It waited in vain for what runs: the first to do so for a while.
-    pub(crate) in_vain: bool,
+    pub(crate) wait_timed_out: bool,
 }
 
 /// The slot of a suspect, kept until its copy has come: what would start in between would be counted with it.
@@ -94,12 +94,12 @@ impl<T> Scheduler<T> {
     }
 
     /// A redelivery runs without a copy: nobody has to wait for one.
-    pub(crate) fn not_copied(&mut self, job_id: Uuid) {
+    pub(crate) fn not_republished(&mut self, job_id: Uuid) {
         self.copies.unmade(job_id);
     }
 
     /// A redelivery was replaced by its copy.
-    pub(crate) fn copied(&mut self, slot: Slot, now: Instant) {
+    pub(crate) fn republished(&mut self, slot: Slot, now: Instant) {
         self.let_early_in(slot.job_id);
         self.copies.made(slot.job_id, now);
         if self.slots.is_still_alone(&slot) && self.queues[slot.queue].copies_come_first {
@@ -110,7 +110,7 @@ impl<T> Scheduler<T> {
     }
 
     fn give_back(&mut self, slot: Slot, now: Instant) {
-        if slot.is_alone() {
+        if slot.is_isolated() {
             self.turns.alone_ended(now);
         }
         self.slots.give_back(slot);
@@ -203,7 +203,7 @@ impl<T> Scheduler<T> {
             return None;
         }
         let Kept { slot, .. } = self.kept.take()?;
-        Some(Start { item: entry.item, slot, in_vain: false })
+        Some(Start { item: entry.item, slot, wait_timed_out: false })
     }
 
     fn give_up_kept(&mut self, now: Instant) {
@@ -272,24 +272,24 @@ impl<T> Scheduler<T> {
         }
         match self.turns.patience(now) {
             Patience::Waits => None,
-            Patience::Over => Some(Way::Beside { in_vain: false }),
-            Patience::JustOver => Some(Way::Beside { in_vain: true }),
+            Patience::Over => Some(Way::Beside { wait_timed_out: false }),
+            Patience::JustOver => Some(Way::Beside { wait_timed_out: true }),
         }
     }
 
     fn start(&mut self, Entry { arrival, item, .. }: Entry<T>, way: Way, now: Instant) -> Start<T> {
         match way {
-            Way::Other => self.turns.other_started(arrival.suspicion == Suspicion::Counted),
+            Way::Other => self.turns.other_started(arrival.poison_risk == PoisonRisk::Counted),
             Way::Alone => self.turns.alone(now),
             Way::Beside { .. } => self.turns.give_to_others(),
         }
-        if arrival.is_copied {
+        if arrival.needs_republish {
             let comes_first = self.queues[arrival.queue].copies_come_first;
-            let suspect = arrival.suspicion == Suspicion::Suspect;
+            let suspect = arrival.poison_risk == PoisonRisk::Suspect;
             self.copies.begun(arrival.job_id, arrival.queue, comes_first, suspect);
         }
         let slot = self.slots.take(arrival.job_id, arrival.queue, arrival.limit, way == Way::Alone);
-        Start { item, slot, in_vain: way == Way::Beside { in_vain: true } }
+        Start { item, slot, wait_timed_out: way == Way::Beside { wait_timed_out: true } }
     }
 }
 
@@ -301,7 +301,7 @@ enum Way {
     /// A suspect, with nothing beside it.
     Alone,
     /// A suspect, beside what it has waited for in vain, now or lately.
-    Beside { in_vain: bool },
+    Beside { wait_timed_out: bool },
 }
 
 fn items<T>(groups: Vec<Vec<Entry<T>>>) -> Vec<Vec<T>> {

@@ -86,7 +86,7 @@ impl Slots {
 
 impl Slot {
     /// Whether it was taken while nothing ran, for one that runs alone.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub(crate) fn is_isolated(&self) -> bool {
         self.alone
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use crate::{
     error::{BuildError, Error},
     queue::MAX_DELAY,
-    worker::{handlers::registry::Registry, shared::QueuePlan},
+    worker::{handlers::registry::Registry, shared::ConsumedQueue},
 };
 
 /// Refuses policies with waits that no backend can keep.
-pub(crate) fn check_waits(queues: &[QueuePlan], registry: &Registry, mistakes: &mut Vec<BuildError>) {
+pub(crate) fn check_waits(queues: &[ConsumedQueue], registry: &Registry, mistakes: &mut Vec<BuildError>) {
     let of_queues = queues.iter().map(|queue| (format!("queue `{}`", queue.name), &queue.config.retry));
     let of_jobs = registry.iter().map(|handler| (format!("job `{}`", handler.job), &handler.policy));
     for (what, policy) in of_queues.chain(of_jobs) {

@@ -18,7 +18,7 @@ use crate::{
     worker::{
         Worker,
         builder::options::{Parts, Set},
-        handlers::registry::Registered,
+        handlers::registry::RegisteredHandler,
     },
 };
 
@@ -49,7 +49,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         <H::Job as Job>::Queue: SameSet<Q>,
     {
         let origin = Origin { function: None, place: Location::caller().into() };
-        self.parts.handlers.push(Registered::new(handler, origin));
+        self.parts.handlers.push(RegisteredHandler::new(handler, origin));
         self
     }
 
@@ -208,8 +208,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     pub async fn build(self) -> Result<Worker<Q, B>> {
         let set = Set::of(self.queues.as_deref());
         let (backend, probe) = (erase(self.backend.clone()), BackendProbe::new(&self.backend));
-        let plan = self.parts.build(set, backend.clone(), probe).await?;
-        Ok(Worker { backend, plan: Arc::new(plan), types: PhantomData })
+        let shared = self.parts.build(set, backend.clone(), probe).await?;
+        Ok(Worker { backend, shared: Arc::new(shared), types: PhantomData })
     }
 }
 

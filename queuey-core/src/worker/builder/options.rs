@@ -33,17 +33,17 @@ use crate::{
             prepare::prepare_broker,
             warnings::warn_of_what_will_hurt,
         },
-        control::control_log::Control,
+        control::control_log::ControlLog,
         handlers::{
             discovery::{discover, undiscovered},
             job_names::check_job_names,
-            registry::{Registered, Registry},
-            unhandled::Unhandled,
+            registry::{RegisteredHandler, Registry},
+            unhandled::UnhandledWarnings,
         },
-        health::{heartbeat::touch_within, liveness::Vitals},
+        health::{heartbeat::touch_within, liveness::Liveness},
         pause::state::Pauses,
-        schedules::table::timetables,
-        shared::{Plan, QueuePlan},
+        schedules::table::collect_schedules,
+        shared::{ConsumedQueue, WorkerShared},
     },
 };
 
@@ -77,7 +77,7 @@ impl Set {
 
 /// Settings from the calls on a builder.
 pub(super) struct Parts {
-    pub(super) handlers: Vec<Registered>,
+    pub(super) handlers: Vec<RegisteredHandler>,
     pub(super) discover_handlers: bool,
     pub(super) states: States,
     pub(super) scheduled: Vec<Scheduled>,
@@ -134,13 +134,13 @@ impl Parts {
         set: Set,
         backend: Arc<dyn Backend>,
         probe: BackendProbe,
-    ) -> BoxFuture<'static, Result<Plan>> {
+    ) -> BoxFuture<'static, Result<WorkerShared>> {
         Box::pin(async move {
             if self.handlers.is_empty() && !self.discover_handlers {
                 return Err(Error::NoHandler);
             }
             let mut mistakes = std::mem::take(&mut self.mistakes);
-            let queues = self.queue_plans(set.consumed, &mut mistakes);
+            let queues = self.consumed_queues(set.consumed, &mut mistakes);
             let registry = self.registry(set.id, &queues, &mut mistakes);
             check_job_names(set.id, &set.has_queue, &registry, &mut mistakes);
             let aside = if self.discover_handlers { HashMap::new() } else { undiscovered(set.id) };
@@ -150,7 +150,7 @@ impl Parts {
             }
             let given = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
-            let timetables = timetables(set.id, &names, &registry, given, &mut mistakes);
+            let schedules = collect_schedules(set.id, &names, &registry, given, &mut mistakes);
             check_waits(&queues, &registry, &mut mistakes);
             check_room(&registry, self.concurrency, self.job_timeout, &mut mistakes);
             mistakes.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
@@ -162,17 +162,17 @@ impl Parts {
             unhandled.iter().for_each(|missing| {
                 warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
             });
-            prepare_broker(&*backend, &queues, &registry, &timetables).await?;
+            prepare_broker(&*backend, &queues, &registry, &schedules).await?;
             let prefetched = || queues.iter().map(|queue| usize::from(queue.config.prefetch)).sum();
             let concurrency = self.concurrency.unwrap_or_else(prefetched).max(1);
             let pauses = Pauses::new(queues.len());
             let control = match log {
-                Some(log) => Some(Control::prepare(&*backend, log).await),
+                Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
-            let plan = Plan {
+            let shared = WorkerShared {
                 queues,
-                timetables,
+                schedules,
                 registry,
                 layers: self.layers.into(),
                 hook: self.hook,
@@ -186,30 +186,35 @@ impl Parts {
                 shutdown: Arc::default(),
                 stop_now: Cancellation::default(),
                 report: OnceLock::new(),
-                vitals: Vitals::new(probe, self.heartbeat_file),
-                unhandled: Unhandled::new(self.handler_wait),
+                liveness: Liveness::new(probe, self.heartbeat_file),
+                unhandled: UnhandledWarnings::new(self.handler_wait),
             };
-            warn_of_what_will_hurt(&plan, &self.queue_overrides);
-            Ok(plan)
+            warn_of_what_will_hurt(&shared, &self.queue_overrides);
+            Ok(shared)
         })
     }
 
     /// Returns the consumed queues, each once.
-    fn queue_plans(
+    fn consumed_queues(
         &self,
         consumed: Vec<(&'static str, QueueConfig)>,
         mistakes: &mut Vec<BuildError>,
-    ) -> Vec<QueuePlan> {
+    ) -> Vec<ConsumedQueue> {
         if consumed.is_empty() {
             mistakes.push(BuildError::NoQueues);
         }
         let mut seen = HashSet::new();
         let consumed = consumed.into_iter().filter(|(name, _)| seen.insert(*name));
-        consumed.map(|(name, config)| QueuePlan::new(name, config, &self.observers)).collect()
+        consumed.map(|(name, config)| ConsumedQueue::new(name, config, &self.observers)).collect()
     }
 
     /// Registers the handlers, and applies the overrides to their retry policies and timeouts.
-    fn registry(&mut self, set: TypeId, queues: &[QueuePlan], mistakes: &mut Vec<BuildError>) -> Registry {
+    fn registry(
+        &mut self,
+        set: TypeId,
+        queues: &[ConsumedQueue],
+        mistakes: &mut Vec<BuildError>,
+    ) -> Registry {
         let mut handlers = std::mem::take(&mut self.handlers);
         if self.discover_handlers {
             let is_consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
@@ -265,7 +270,7 @@ fn control_log(queues: &[&'static str]) -> Result<String> {
 /// would register.
 fn unhandled(
     set: TypeId,
-    queues: &[QueuePlan],
+    queues: &[ConsumedQueue],
     registry: &Registry,
     aside: &HashMap<&'static str, Origin>,
     mistakes: &[BuildError],

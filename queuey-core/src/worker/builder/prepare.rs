@@ -4,21 +4,21 @@ use crate::{
     backend::Backend,
     error::Result,
     queue::QueueConfig,
-    worker::{handlers::registry::Registry, schedules::table::Timetable, shared::QueuePlan},
+    worker::{handlers::registry::Registry, schedules::table::QueueSchedules, shared::ConsumedQueue},
 };
 
 /// Declares the queues, and makes sure that their jobs can wait and their schedules be kept.
 pub(super) async fn prepare_broker(
     backend: &dyn Backend,
-    queues: &[QueuePlan],
+    queues: &[ConsumedQueue],
     registry: &Registry,
-    timetables: &[Timetable],
+    schedules: &[QueueSchedules],
 ) -> Result<()> {
     queues.iter().try_for_each(|queue| queue.config.check_is_of(queue.name))?;
     let mut configs: Vec<QueueConfig> = queues.iter().map(|queue| queue.config.clone()).collect();
     backend.declare(&configs).await?;
-    if !timetables.is_empty() {
-        let scheduled: Vec<_> = timetables.iter().map(|one| configs[one.queue].clone()).collect();
+    if !schedules.is_empty() {
+        let scheduled: Vec<_> = schedules.iter().map(|one| configs[one.queue].clone()).collect();
         backend.prepare_schedules(&scheduled).await?;
     }
     // A handler can defer its job and retry it after a time, whatever the policy says; without one all is dead letters.

@@ -15,16 +15,16 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How a worker hears of what all are told.
 #[derive(Debug)]
-pub(crate) struct Control {
+pub(crate) struct ControlLog {
     /// Which worker it is.
     pub(crate) id: String,
     /// The control log; `None` where there can't be one, and markers tell which queues are paused.
     pub(crate) log: Option<String>,
 }
 
-impl Control {
+impl ControlLog {
     pub(crate) fn new(log: Option<String>) -> Self {
-        Control { id: format!("{:08x}", fastrand::u32(..)), log }
+        ControlLog { id: format!("{:08x}", fastrand::u32(..)), log }
     }
 
     /// Makes the control log of a set, where there can be one. Of one that is only away for now, as each is for a moment after the
@@ -33,7 +33,7 @@ impl Control {
         match timeout(PATIENCE, backend.prepare_control(&log)).await {
             Err(_)
             | Ok(Ok(()) | Err(Error::Unavailable { .. } | Error::NotConnected | Error::Blocked { .. })) => {
-                Control::new(Some(log))
+                ControlLog::new(Some(log))
             }
             Ok(Err(error)) => {
                 let error = with_sources(&error);
@@ -42,7 +42,7 @@ impl Control {
                     error,
                     "there can be no control log: this worker looks for markers, and tells nobody of a rate limit"
                 );
-                Control::new(None)
+                ControlLog::new(None)
             }
         }
     }

@@ -17,7 +17,7 @@ use crate::{
     error::with_sources,
     pause::{Asker, Pause},
     recurring::Firing,
-    worker::shared::Plan,
+    worker::shared::WorkerShared,
 };
 
 /// How long a worker waits to know what is paused before it begins all the same.
@@ -33,40 +33,50 @@ const LOOK: Duration = Duration::from_secs(10);
 const ANSWER: Duration = Duration::from_millis(500);
 
 /// The task that hears. It ends with the run.
-pub(crate) struct Hearing(JoinHandle<()>);
+pub(crate) struct ListenerTask(JoinHandle<()>);
 
-impl Drop for Hearing {
+impl Drop for ListenerTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// Begins to hear, and waits until it is known what is paused: of that nothing is to start.
-pub(crate) async fn hear(backend: &Arc<dyn Backend>, plan: &Arc<Plan>) -> Option<Hearing> {
-    let control = plan.control.as_ref()?;
+pub(crate) async fn spawn_listener(
+    backend: &Arc<dyn Backend>,
+    shared: &Arc<WorkerShared>,
+) -> Option<ListenerTask> {
+    let control = shared.control.as_ref()?;
     let (known, is_known) = oneshot::channel();
-    let hearing = Hearing(match &control.log {
-        Some(log) => tokio::spawn(obey(backend.clone(), plan.clone(), log.clone(), known)),
-        None => tokio::spawn(look(backend.clone(), plan.clone(), known)),
+    let task = ListenerTask(match &control.log {
+        Some(log) => tokio::spawn(follow_log(backend.clone(), shared.clone(), log.clone(), known)),
+        None => tokio::spawn(poll_markers(backend.clone(), shared.clone(), known)),
     });
     tokio::select! {
         _ = is_known => {}
-        () = plan.shutdown.cancelled() => {}
+        () = shared.shutdown.cancelled() => {}
         () = tokio::time::sleep(PATIENCE) => warn!("it is not known which queues are paused: begun all the same"),
     }
-    Some(hearing)
+    Some(task)
 }
 
 /// Hears the control log, and joins it again whenever the place is lost.
-async fn obey(backend: Arc<dyn Backend>, plan: Arc<Plan>, log: String, known: oneshot::Sender<()>) {
+async fn follow_log(
+    backend: Arc<dyn Backend>,
+    shared: Arc<WorkerShared>,
+    log: String,
+    known: oneshot::Sender<()>,
+) {
     let (mut known, mut state, mut pause) = (Some(known), ControlState::default(), PAUSES.0);
     loop {
         match Member::join(&*backend, &log, state.clone()).await {
             Ok(member) => {
-                plan.obey(&state, member.state());
+                shared.apply_shared_pauses(&state, member.state());
                 known.take().map(|known| known.send(()));
                 pause = PAUSES.0;
-                state = Ears { plan: &plan, member, wanted: BTreeMap::new(), told: 0 }.hear().await;
+                state = ControlListener { shared: &shared, member, wanted: BTreeMap::new(), told: 0 }
+                    .listen()
+                    .await;
             }
             Err(error) => {
                 warn!(log, error = with_sources(&error), "the control log can't be heard: tried again");
@@ -78,14 +88,14 @@ async fn obey(backend: Arc<dyn Backend>, plan: Arc<Plan>, log: String, known: on
 }
 
 /// Looks for markers, where there can be no log.
-async fn look(backend: Arc<dyn Backend>, plan: Arc<Plan>, known: oneshot::Sender<()>) {
+async fn poll_markers(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, known: oneshot::Sender<()>) {
     let (mut known, mut state) = (Some(known), ControlState::default());
     // Queues whose marker can't be checked. Each gets one warning until a check succeeds.
     let mut unchecked = BTreeSet::new();
     loop {
         let mut paused = Vec::new();
-        let old = plan.queues.iter().filter_map(|queue| queue.config.drains.as_deref());
-        for queue in plan.queues.iter().map(|queue| queue.name).chain(old) {
+        let old = shared.queues.iter().filter_map(|queue| queue.config.drains.as_deref());
+        for queue in shared.queues.iter().map(|queue| queue.name).chain(old) {
             let marked = backend.is_marked(queue).await;
             match &marked {
                 Ok(_) => _ = unchecked.remove(queue),
@@ -105,7 +115,7 @@ async fn look(backend: Arc<dyn Backend>, plan: Arc<Plan>, known: oneshot::Sender
         }
         let next =
             ControlState::default().changed(&Change::Pause(paused, Pause::new("a marker queue", "")), "", 0);
-        plan.obey(&state, &next);
+        shared.apply_shared_pauses(&state, &next);
         state = next;
         known.take().map(|known| known.send(()));
         tokio::time::sleep(LOOK).await;
@@ -113,8 +123,8 @@ async fn look(backend: Arc<dyn Backend>, plan: Arc<Plan>, known: oneshot::Sender
 }
 
 /// A worker that hears.
-struct Ears<'a> {
-    plan: &'a Plan,
+struct ControlListener<'a> {
+    shared: &'a WorkerShared,
     member: Member,
     /// The queues that jobs of this worker want to be paused everywhere, until that is known to all.
     wanted: BTreeMap<&'static str, Pause>,
@@ -122,9 +132,9 @@ struct Ears<'a> {
     told: u64,
 }
 
-impl Ears<'_> {
+impl ControlListener<'_> {
     /// Hears until the place is lost, and gives what held then.
-    async fn hear(mut self) -> ControlState {
+    async fn listen(mut self) -> ControlState {
         loop {
             self.tell().await;
             tokio::select! {
@@ -132,8 +142,8 @@ impl Ears<'_> {
                     Some(event) => self.heard(event).await,
                     None => return self.member.into_state(),
                 },
-                () = self.plan.pauses.limited() => {
-                    let limits = self.plan.pauses.take_limits().into_iter().zip(&self.plan.queues);
+                () = self.shared.pauses.limited() => {
+                    let limits = self.shared.pauses.take_limits().into_iter().zip(&self.shared.queues);
                     self.wanted.extend(limits.filter_map(|(pause, queue)| Some((queue.name, pause?))));
                 }
             }
@@ -159,30 +169,30 @@ impl Ears<'_> {
 
     async fn heard(&mut self, event: Event) {
         match event {
-            Event::Changed { before } => self.plan.obey(&before, self.member.state()),
+            Event::Changed { before } => self.shared.apply_shared_pauses(&before, self.member.state()),
             Event::Asked(Request::Report, Some(reply_to)) => {
-                let report = self.plan.report_of_worker().await;
+                let report = self.shared.report_of_worker().await;
                 self.member.answer(&reply_to, &report.to_bytes()).await;
             }
             Event::Asked(Request::Scheduled { queue, schedule, tick }, Some(reply_to)) => {
-                if let Some(job) = self.plan.scheduled_job(&queue, schedule, tick) {
+                if let Some(job) = self.shared.scheduled_job(&queue, schedule, tick) {
                     self.member.answer(&reply_to, &job.to_bytes()).await;
                 }
             }
             Event::Asked(Request::Drain(id), _)
-                if self.plan.control.as_ref().is_some_and(|own| own.id == id) =>
+                if self.shared.control.as_ref().is_some_and(|own| own.id == id) =>
             {
                 info!("an operator wants this worker to shut down");
-                self.plan.shutdown.cancel();
+                self.shared.shutdown.cancel();
             }
             Event::Asked(..) => {}
         }
     }
 }
 
-impl Plan {
+impl WorkerShared {
     /// Pauses what is to be paused now, and was not before.
-    fn obey(&self, before: &ControlState, now: &ControlState) {
+    fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
         for (place, queue) in self.queues.iter().enumerate() {
             // Who takes the place of a queue consumes it as well, and what is told of it is meant for both.
             let of = |state: &ControlState| {
@@ -205,7 +215,7 @@ impl Plan {
     /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or can't
     /// create the job.
     fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
-        let of_queue = self.timetables.iter().filter(|one| self.queues[one.queue].name == queue);
+        let of_queue = self.schedules.iter().filter(|one| self.queues[one.queue].name == queue);
         let scheduled = of_queue.filter_map(|one| one.find(&schedule)).next()?;
         let firing = Firing {
             schedule,
@@ -221,7 +231,7 @@ impl Plan {
     }
 
     async fn report_of_worker(&self) -> WorkerReport {
-        let oldest = timeout(ANSWER, self.pauses.oldest_run()).await.ok().flatten();
+        let oldest = timeout(ANSWER, self.pauses.longest_run_time()).await.ok().flatten();
         let (stats, mut paused) = (self.stats(), self.paused());
         let queues = stats.queues.iter().map(|(name, counts)| {
             let report = QueueReport {

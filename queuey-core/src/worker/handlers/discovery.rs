@@ -17,7 +17,7 @@ use crate::{
     handler::FnHandler,
     job::Job,
     job_error::JobResult,
-    worker::handlers::registry::Registered,
+    worker::handlers::registry::RegisteredHandler,
 };
 
 /// What `#[handler]` leaves behind for workers to find: that the function exists, where, and how it is made a handler.
@@ -90,16 +90,16 @@ impl Wanted<'_> {
         let mut handler = FnHandler::<J, F>::new(run);
         handler.timeout = self.timeout;
         handler.concurrency = self.concurrency;
-        Found(Some(Registered::new(handler, self.origin)))
+        Found(Some(RegisteredHandler::new(handler, self.origin)))
     }
 }
 
 /// A function as a handler, if its job is of the worker's set.
-pub struct Found(Option<Registered>);
+pub struct Found(Option<RegisteredHandler>);
 
 /// A handler, which may run if nothing is missing.
 struct Candidate {
-    handler: Registered,
+    handler: RegisteredHandler,
     missing: Vec<BuildError>,
 }
 
@@ -143,11 +143,11 @@ pub(crate) fn undiscovered(set: TypeId) -> HashMap<&'static str, Origin> {
 /// One that lacks a state is a mistake where its queue is consumed; a worker of other queues does without it.
 pub(crate) fn discover(
     set: TypeId,
-    added: &[Registered],
+    added: &[RegisteredHandler],
     states: &States,
     is_consumed: &dyn Fn(&str) -> bool,
     mistakes: &mut Vec<BuildError>,
-) -> Vec<Registered> {
+) -> Vec<RegisteredHandler> {
     let candidates = Candidate::all(set, states);
     if candidates.is_empty() {
         warn!(
@@ -163,7 +163,7 @@ fn one_for_each_job(
     candidates: impl Iterator<Item = Candidate>,
     is_consumed: &dyn Fn(&str) -> bool,
     mistakes: &mut Vec<BuildError>,
-) -> Vec<Registered> {
+) -> Vec<RegisteredHandler> {
     let (mut handlers, mut first_of) = (Vec::new(), HashMap::new());
     for Candidate { handler, missing } in candidates {
         let (job, second) = (handler.job, handler.origin);

@@ -19,7 +19,7 @@ use crate::{
 /// The handlers of a worker.
 #[derive(Default)]
 pub(crate) struct Registry {
-    handlers: Vec<Registered>,
+    handlers: Vec<RegisteredHandler>,
     /// Where the handler of a job is among them.
     by_job: HashMap<&'static str, usize>,
     /// How many jobs each limited handler runs at once.
@@ -27,7 +27,7 @@ pub(crate) struct Registry {
 }
 
 /// A handler, and what is known of its job.
-pub(crate) struct Registered {
+pub(crate) struct RegisteredHandler {
     pub(crate) job: &'static str,
     /// The queue the job is enqueued to.
     pub(crate) queue: &'static str,
@@ -49,7 +49,7 @@ pub(crate) struct Registered {
 
 impl Registry {
     /// Collects handlers; two for one job are a mistake.
-    pub(crate) fn collect(handlers: Vec<Registered>, mistakes: &mut Vec<BuildError>) -> Self {
+    pub(crate) fn collect(handlers: Vec<RegisteredHandler>, mistakes: &mut Vec<BuildError>) -> Self {
         let mut registry = Registry::default();
         for mut handler in handlers {
             if let Some(first) = registry.find(handler.job) {
@@ -67,20 +67,20 @@ impl Registry {
         registry
     }
 
-    pub(crate) fn find(&self, job: &str) -> Option<&Registered> {
-        self.place_of(job).map(|place| self.at(place))
+    pub(crate) fn find(&self, job: &str) -> Option<&RegisteredHandler> {
+        self.index_of(job).map(|place| self.at(place))
     }
 
     /// Where the handler of a job is found faster than by its name.
-    pub(crate) fn place_of(&self, job: &str) -> Option<usize> {
+    pub(crate) fn index_of(&self, job: &str) -> Option<usize> {
         self.by_job.get(job).copied()
     }
 
-    pub(crate) fn at(&self, place: usize) -> &Registered {
+    pub(crate) fn at(&self, place: usize) -> &RegisteredHandler {
         &self.handlers[place]
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Registered> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &RegisteredHandler> {
         self.handlers.iter()
     }
 
@@ -89,11 +89,11 @@ impl Registry {
     }
 }
 
-impl Registered {
+impl RegisteredHandler {
     /// Registers a handler with what its job says of itself; overrides come later.
     pub(crate) fn new<H: JobHandler>(handler: H, origin: Origin) -> Self {
         let queue = H::Job::QUEUE.config();
-        Registered {
+        RegisteredHandler {
             job: H::Job::NAME,
             queue: H::Job::QUEUE.name(),
             origin,

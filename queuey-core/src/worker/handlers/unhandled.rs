@@ -10,15 +10,15 @@ use std::{
 const MAX_WARNINGS: usize = 100;
 
 /// Time limit of jobs without a handler, and the types that were logged.
-pub(crate) struct Unhandled {
+pub(crate) struct UnhandledWarnings {
     /// Time after which such a job becomes a dead letter.
     pub(crate) limit: Duration,
     warned: Mutex<HashSet<String>>,
 }
 
-impl Unhandled {
+impl UnhandledWarnings {
     pub(crate) fn new(limit: Duration) -> Self {
-        Unhandled { limit, warned: Mutex::default() }
+        UnhandledWarnings { limit, warned: Mutex::default() }
     }
 
     /// Returns `true` for the first job of a type, until [`MAX_WARNINGS`] types are remembered.

@@ -18,7 +18,7 @@ use tracing::error;
 use crate::{
     clock,
     health::End,
-    worker::{health::liveness::Stage, shared::Plan},
+    worker::{health::liveness::Stage, shared::WorkerShared},
 };
 
 /// How often an idle dispatcher comes round, and how often the heartbeat file is touched.
@@ -28,71 +28,72 @@ const BEAT: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Held by a run.
-pub(crate) struct Life {
-    plan: Arc<Plan>,
+pub(crate) struct RunGuard {
+    shared: Arc<WorkerShared>,
     /// They end with it. In tasks of their own, for starting and draining are life, too.
     _tasks: JoinSet<()>,
 }
 
-impl Life {
-    pub(crate) fn begin(plan: &Arc<Plan>) -> Self {
+impl RunGuard {
+    pub(crate) fn begin(shared: &Arc<WorkerShared>) -> Self {
         let mut tasks = JoinSet::new();
-        tasks.spawn(look(plan.clone()));
-        if plan.vitals.heartbeat_file.is_some() {
-            tasks.spawn(beat(plan.clone()));
+        tasks.spawn(look(shared.clone()));
+        if shared.liveness.heartbeat_file.is_some() {
+            tasks.spawn(beat(shared.clone()));
         }
-        Life { plan: plan.clone(), _tasks: tasks }
+        RunGuard { shared: shared.clone(), _tasks: tasks }
     }
 }
 
-impl Drop for Life {
+impl Drop for RunGuard {
     /// The heartbeat file stays: whoever reads it looks at its age anyway, for a crash removes nothing. Without it a process
     /// that still has something to put in order would be taken for dead at once, and one that took its place under the same
     /// path would lose its own.
     fn drop(&mut self) {
-        let end = match self.plan.report.get() {
+        let end = match self.shared.report.get() {
             _ if std::thread::panicking() => End::Panicked,
             Some(_) => End::Over,
             None => End::Dropped,
         };
-        self.plan.vitals.enter(Stage::Ended(end));
-        self.plan.vitals.ended.cancel();
+        self.shared.liveness.set_stage(Stage::Ended(end));
+        self.shared.liveness.ended.cancel();
     }
 }
 
 /// Waits for the next heartbeat: the dispatcher then runs its loop even if it is idle, and the heartbeat file is
 /// touched.
-pub(crate) fn next_beat() -> Sleep {
+pub(crate) fn next_heartbeat() -> Sleep {
     sleep(clock::stretched(BEAT))
 }
 
 /// Keeps it known since when things are as they are, however seldom somebody asks.
-async fn look(plan: Arc<Plan>) {
+async fn look(shared: Arc<WorkerShared>) {
     loop {
-        plan.vitals.runtime_runs();
-        plan.health();
+        shared.liveness.record_runtime_progress();
+        shared.health();
         sleep(clock::stretched(LOOK)).await;
     }
 }
 
 /// Touches the file for as long as the worker is live.
-async fn beat(plan: Arc<Plan>) {
+async fn beat(shared: Arc<WorkerShared>) {
     let mut is_told = false;
     loop {
-        if !plan.health().live {
-            next_beat().await;
+        if !shared.health().live {
+            next_heartbeat().await;
             continue;
         }
-        let of_plan = plan.clone();
+        let task_shared = shared.clone();
         // A disk may hang.
-        let touched = spawn_blocking(move || of_plan.vitals.heartbeat_file.as_deref().map_or(Ok(()), touch));
+        let touched =
+            spawn_blocking(move || task_shared.liveness.heartbeat_file.as_deref().map_or(Ok(()), touch));
         if let Ok(Err(error)) = touched.await
             && !std::mem::replace(&mut is_told, true)
         {
-            let file = plan.vitals.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
+            let file = shared.liveness.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
             error!(%file, %error, "the heartbeat file can't be touched: what looks at it will take this worker for dead");
         }
-        next_beat().await;
+        next_heartbeat().await;
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The marks of a run, and what was seen of it before.
-pub(crate) struct Vitals {
+pub(crate) struct Liveness {
     pub(crate) backend: BackendProbe,
     /// What is touched while the worker is live.
     pub(crate) heartbeat_file: Option<PathBuf>,
@@ -31,7 +31,7 @@ pub(crate) struct Vitals {
     runtime_ran: Mutex<std::time::Instant>,
     stage: Mutex<(Stage, Instant)>,
     panicked: Mutex<Option<Instant>>,
-    memory: Mutex<Memory>,
+    history: Mutex<HealthHistory>,
 }
 
 /// Where the run is.
@@ -45,16 +45,16 @@ pub(crate) enum Stage {
 
 /// What the last looks found, for what only two of them can tell.
 #[derive(Default)]
-pub(crate) struct Memory {
+pub(crate) struct HealthHistory {
     pub(crate) full: Onset,
     /// In the order of the plan.
-    pub(crate) queues: Vec<QueueMemory>,
+    pub(crate) queues: Vec<QueueHealthHistory>,
     pub(crate) tallies: Tallies,
 }
 
 /// Since when a queue is as it is.
 #[derive(Default)]
-pub(crate) struct QueueMemory {
+pub(crate) struct QueueHealthHistory {
     pub(crate) suspended: Onset,
     pub(crate) unconsumed: Onset,
     pub(crate) held_up: Onset,
@@ -69,10 +69,10 @@ pub(crate) struct Tallies {
     taken: Option<Instant>,
 }
 
-impl Vitals {
+impl Liveness {
     pub(crate) fn new(backend: BackendProbe, heartbeat_file: Option<PathBuf>) -> Self {
         let built = Instant::now();
-        Vitals {
+        Liveness {
             backend,
             heartbeat_file,
             ended: Cancellation::default(),
@@ -81,23 +81,23 @@ impl Vitals {
             runtime_ran: Mutex::new(std::time::Instant::now()),
             stage: Mutex::new((Stage::Starting, built)),
             panicked: Mutex::new(None),
-            memory: Mutex::default(),
+            history: Mutex::default(),
         }
     }
 
     /// The dispatcher is at work.
-    pub(crate) fn came_round(&self, now: Instant) {
+    pub(crate) fn record_heartbeat(&self, now: Instant) {
         self.round.store(clock::millis(now.saturating_duration_since(self.built)), Relaxed);
     }
 
     /// How long ago that was.
-    pub(crate) fn last_round(&self, now: Instant) -> Duration {
+    pub(crate) fn heartbeat_age(&self, now: Instant) -> Duration {
         let last = Duration::from_millis(self.round.load(Relaxed));
         now.saturating_duration_since(self.built).saturating_sub(last)
     }
 
     /// Records that the runtime runs other tasks than jobs.
-    pub(crate) fn runtime_runs(&self) {
+    pub(crate) fn record_runtime_progress(&self) {
         *lock(&self.runtime_ran) = std::time::Instant::now();
     }
 
@@ -105,9 +105,9 @@ impl Vitals {
         *lock(&self.runtime_ran) > time
     }
 
-    pub(crate) fn enter(&self, stage: Stage) {
+    pub(crate) fn set_stage(&self, stage: Stage) {
         let now = Instant::now();
-        self.came_round(now);
+        self.record_heartbeat(now);
         *lock(&self.stage) = (stage, now);
     }
 
@@ -118,7 +118,7 @@ impl Vitals {
     }
 
     /// A task has panicked, and another takes its place.
-    pub(crate) fn task_panicked(&self) {
+    pub(crate) fn record_panic(&self) {
         *lock(&self.panicked) = Some(Instant::now());
     }
 
@@ -127,8 +127,8 @@ impl Vitals {
         lock(&self.panicked).map(|panicked| now.saturating_duration_since(panicked))
     }
 
-    pub(crate) fn memory(&self) -> MutexGuard<'_, Memory> {
-        lock(&self.memory)
+    pub(crate) fn history(&self) -> MutexGuard<'_, HealthHistory> {
+        lock(&self.history)
     }
 }
 

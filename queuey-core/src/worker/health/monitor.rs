@@ -9,40 +9,41 @@ use crate::{
     clock,
     health::{Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, WorkerHealth, judge},
     worker::{
-        health::liveness::{Memory, QueueMemory, Stage},
-        shared::Plan,
+        health::liveness::{HealthHistory, QueueHealthHistory, Stage},
+        shared::WorkerShared,
         stats::{Counts, Stats},
     },
 };
 
-impl Plan {
+impl WorkerShared {
     /// How the worker stands. Since when, it knows as well as it was asked often; a run asks itself.
     pub(crate) fn health(&self) -> WorkerHealth {
         let now = Instant::now();
-        let look = self.vitals.backend.look(now);
+        let look = self.liveness.backend.look(now);
         // Before the numbers are read: what is remembered of them must be older.
-        let mut memory = self.vitals.memory();
+        let mut history = self.liveness.history();
         let stats = self.stats();
         let is_full = stats.in_flight >= self.concurrency as u64;
-        let full = memory.full.of(is_full.then_some(()), now);
+        let full = history.full.of(is_full.then_some(()), now);
         let worker = WorkerFacts {
             phase: self.phase(now),
-            panicked: self.vitals.last_panic(now),
+            panicked: self.liveness.last_panic(now),
             slots: Slots { all: self.concurrency, taken: full.map(|(since, ())| since) },
-            queues: self.queue_facts(&mut memory, &stats, look.health.as_ref(), now),
+            queues: self.queue_facts(&mut history, &stats, look.health.as_ref(), now),
         };
-        drop(memory);
+        drop(history);
         let facts = Facts { worker: Some(worker), connection: look.connection, blocked: look.blocked };
         judge(&facts, clock::now())
     }
 
     fn phase(&self, now: Instant) -> Phase {
-        match self.vitals.stage(now) {
+        match self.liveness.stage(now) {
             (Stage::Starting, since) => Phase::Starting(since),
             (Stage::Working, _) => {
                 let stops = self.shutdown.is_cancelled();
                 // An idle dispatcher runs its loop less often if tokio's clock is paused.
-                let came_round = self.vitals.last_round(now).saturating_sub(clock::stretched(Duration::ZERO));
+                let came_round =
+                    self.liveness.heartbeat_age(now).saturating_sub(clock::stretched(Duration::ZERO));
                 Phase::Working { came_round, stops }
             }
             (Stage::Draining, since) => Phase::Draining(since, self.shutdown_timeout),
@@ -52,7 +53,7 @@ impl Plan {
 
     fn queue_facts(
         &self,
-        memory: &mut Memory,
+        history: &mut HealthHistory,
         stats: &Stats,
         health: Option<&Health>,
         now: Instant,
@@ -62,21 +63,21 @@ impl Plan {
             failed: counts.retried + counts.dead_total(),
         };
         let so_far: Vec<Recent> = self.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
-        let recent = memory.tallies.recent(&so_far, now);
+        let recent = history.tallies.recent(&so_far, now);
         // Before and after that it is not to consume anything.
-        let health = health.filter(|_| self.vitals.stage(now).0 == Stage::Working);
-        memory.queues.resize_with(self.queues.len(), QueueMemory::default);
-        let queues = self.queues.iter().zip(recent).zip(&mut memory.queues);
-        let facts = queues.zip(self.pauses.all()).map(|(((queue, recent), memory), pause)| {
+        let health = health.filter(|_| self.liveness.stage(now).0 == Stage::Working);
+        history.queues.resize_with(self.queues.len(), QueueHealthHistory::default);
+        let queues = self.queues.iter().zip(recent).zip(&mut history.queues);
+        let facts = queues.zip(self.pauses.all()).map(|(((queue, recent), history), pause)| {
             // A paused queue has no consumer, and is to have none.
-            let facts = memory.facts(queue.name, recent, health.filter(|_| pause.is_none()), now);
+            let facts = history.facts(queue.name, recent, health.filter(|_| pause.is_none()), now);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
         });
         facts.collect()
     }
 }
 
-impl QueueMemory {
+impl QueueHealthHistory {
     fn facts(
         &mut self,
         name: &'static str,

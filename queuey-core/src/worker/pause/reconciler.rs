@@ -12,15 +12,15 @@ use crate::{
     observe::Observation,
     pause::Pause,
     worker::{
-        receive::Sources,
-        run::{executor::Crew, intake::take_in},
-        shared::{Plan, QueuePlan},
+        receive::Consumers,
+        run::{executor::Executor, intake::take_in},
+        shared::{ConsumedQueue, WorkerShared},
     },
 };
 
 /// What has been made of the pauses so far. Nothing is paused any more once it is dropped, as far as observers are told.
-pub(crate) struct Pausing {
-    plan: Arc<Plan>,
+pub(crate) struct PauseReconciler {
+    shared: Arc<WorkerShared>,
     /// Up to which change.
     seen: u64,
     /// By what each queue is paused, in the order of the plan.
@@ -29,15 +29,15 @@ pub(crate) struct Pausing {
     over: Option<Instant>,
 }
 
-impl Pausing {
+impl PauseReconciler {
     /// Begins with what is paused already: of that nothing is to start.
-    pub(crate) fn begin(plan: &Arc<Plan>, crew: &mut Crew) -> Self {
-        let pauses = vec![None; plan.queues.len()];
-        let mut pausing = Pausing { plan: plan.clone(), seen: u64::MAX, pauses, over: None };
-        for queue in pausing.look(plan) {
-            pausing.pause(plan, queue, crew);
+    pub(crate) fn begin(shared: &Arc<WorkerShared>, executor: &mut Executor) -> Self {
+        let pauses = vec![None; shared.queues.len()];
+        let mut reconciler = PauseReconciler { shared: shared.clone(), seen: u64::MAX, pauses, over: None };
+        for queue in reconciler.look(shared) {
+            reconciler.pause(shared, queue, executor);
         }
-        pausing
+        reconciler
     }
 
     pub(crate) fn is_paused(&self, queue: usize) -> bool {
@@ -45,7 +45,7 @@ impl Pausing {
     }
 
     /// Resolves when there may be something to do.
-    pub(crate) async fn due(&self, plan: &Plan) {
+    pub(crate) async fn due(&self, shared: &WorkerShared) {
         let over = async {
             match self.over {
                 Some(over) => tokio::time::sleep_until(over).await,
@@ -53,77 +53,77 @@ impl Pausing {
             }
         };
         tokio::select! {
-            () = plan.pauses.changed() => {}
+            () = shared.pauses.changed() => {}
             () = over => {}
         }
     }
 
     /// Does what there is to do. It is asked in every turn, so that a busy worker pauses as soon as an idle one.
-    pub(crate) fn follow(
+    pub(crate) fn reconcile(
         &mut self,
         backend: &Arc<dyn Backend>,
-        plan: &Arc<Plan>,
-        sources: &mut Sources,
-        crew: &mut Crew,
+        shared: &Arc<WorkerShared>,
+        consumers: &mut Consumers,
+        executor: &mut Executor,
     ) -> Result<()> {
         let is_over = self.over.is_some_and(|over| over <= Instant::now());
-        if self.seen == plan.pauses.revision() && !is_over {
+        if self.seen == shared.pauses.revision() && !is_over {
             return Ok(());
         }
-        for question in plan.pauses.questions() {
-            let _ = question.send(crew.oldest_run());
+        for question in shared.pauses.questions() {
+            let _ = question.send(executor.longest_run_time());
         }
-        for queue in self.look(plan) {
+        for queue in self.look(shared) {
             if self.is_paused(queue) {
-                let (mut received, rest) = sources.close(queue);
+                let (mut received, rest) = consumers.close(queue);
                 // Nothing that came in is to start any more.
-                crew.pause(queue);
-                take_in(plan, crew, &mut received)?;
-                rest.into_iter().for_each(|rest| crew.return_rest(queue, rest));
-                self.pause(plan, queue, crew);
+                executor.pause(queue);
+                take_in(shared, executor, &mut received)?;
+                rest.into_iter().for_each(|rest| executor.republish_remaining(queue, rest));
+                self.pause(shared, queue, executor);
             } else {
-                let plan_of_queue = &plan.queues[queue];
-                info!(queue = plan_of_queue.name, "queue goes on");
-                plan_of_queue.tell(&Observation::Paused { queue: plan_of_queue.name, is_paused: false });
-                crew.go_on(queue);
-                sources.reopen(backend, plan, queue);
+                let consumed = &shared.queues[queue];
+                info!(queue = consumed.name, "queue goes on");
+                consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
+                executor.resume(queue);
+                consumers.reopen(backend, shared, queue);
             }
         }
         Ok(())
     }
 
     /// The queues whose pause has begun, changed or ended.
-    fn look(&mut self, plan: &Plan) -> Vec<usize> {
-        self.seen = plan.pauses.revision();
-        let before = std::mem::replace(&mut self.pauses, plan.pauses.all());
+    fn look(&mut self, shared: &WorkerShared) -> Vec<usize> {
+        self.seen = shared.pauses.revision();
+        let before = std::mem::replace(&mut self.pauses, shared.pauses.all());
         let now = clock::now_ms();
         let ends = self.pauses.iter().flatten().filter_map(|pause| pause.until_ms).min();
         self.over = ends.map(|end| clock::after(Duration::from_millis(end.saturating_sub(now))));
         (0..before.len()).filter(|queue| before[*queue] != self.pauses[*queue]).collect()
     }
 
-    fn pause(&self, plan: &Plan, queue: usize, crew: &mut Crew) {
+    fn pause(&self, shared: &WorkerShared, queue: usize, executor: &mut Executor) {
         let Some(pause) = &self.pauses[queue] else { return };
-        let (queue_plan, now) = (&plan.queues[queue], clock::now_ms());
-        info!(queue = queue_plan.name, "queue {}", pause.told(now));
-        queue_plan.tell(&Observation::Paused { queue: queue_plan.name, is_paused: true });
-        crew.pause(queue);
-        if !is_short(pause, queue_plan, now) {
-            crew.return_waiting(queue);
+        let (consumed, now) = (&shared.queues[queue], clock::now_ms());
+        info!(queue = consumed.name, "queue {}", pause.told(now));
+        consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: true });
+        executor.pause(queue);
+        if !is_short(pause, consumed, now) {
+            executor.republish_pending(queue);
         }
     }
 }
 
-impl Drop for Pausing {
+impl Drop for PauseReconciler {
     fn drop(&mut self) {
-        for (queue, _) in self.plan.queues.iter().zip(&self.pauses).filter(|(_, pause)| pause.is_some()) {
-            queue.tell(&Observation::Paused { queue: queue.name, is_paused: false });
+        for (queue, _) in self.shared.queues.iter().zip(&self.pauses).filter(|(_, pause)| pause.is_some()) {
+            queue.notify(&Observation::Paused { queue: queue.name, is_paused: false });
         }
     }
 }
 
 /// Whether what has not started can wait in the worker: for a quarter of the time in which the broker wants to hear of it.
-fn is_short(pause: &Pause, queue: &QueuePlan, now: u64) -> bool {
+fn is_short(pause: &Pause, queue: &ConsumedQueue, now: u64) -> bool {
     let left = |until: u64| Duration::from_millis(until.saturating_sub(now));
-    pause.until_ms.is_some_and(|until| left(until) < queue.longest_wait() / 2)
+    pause.until_ms.is_some_and(|until| left(until) < queue.max_pending_time() / 2)
 }

@@ -68,7 +68,7 @@ impl Pauses {
     }
 
     /// A job has met a limit that holds for the others of its queue as well.
-    pub(crate) fn limit(&self, queue: usize, delay: Duration, why: &str) {
+    pub(crate) fn pause_for_rate_limit(&self, queue: usize, delay: Duration, why: &str) {
         let (delay, now) = (delay.min(LONGEST_LIMIT), clock::now_ms());
         let until = now + clock::millis(delay);
         let pause = Pause::new("a rate limit", shortened(why)).until_ms(until).spread(delay);
@@ -91,7 +91,7 @@ impl Pauses {
     }
 
     /// Asks the worker how long its oldest run has been under way.
-    pub(crate) async fn oldest_run(&self) -> Option<Duration> {
+    pub(crate) async fn longest_run_time(&self) -> Option<Duration> {
         let (answer, answered) = oneshot::channel();
         lock(&self.questions).push(answer);
         self.tell();
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn a_long_reason_of_a_rate_limit_is_cut() {
         let pauses = Pauses::new(1);
-        pauses.limit(0, Duration::from_secs(60), &"x".repeat(100_000));
+        pauses.pause_for_rate_limit(0, Duration::from_secs(60), &"x".repeat(100_000));
         let pause = pauses.all().remove(0).expect("the queue is paused");
         assert!(pause.why.len() < 5_000, "{}", pause.why.len());
     }

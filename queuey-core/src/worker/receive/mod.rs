@@ -24,7 +24,7 @@ use crate::{
     error::{Error, Result, with_sources},
     worker::{
         receive::old_queue::old_queue,
-        shared::{Plan, QueuePlan},
+        shared::{ConsumedQueue, WorkerShared},
     },
 };
 
@@ -40,7 +40,7 @@ const TAKEN_AT_ONCE: usize = 64;
 const TAKEN_OF_ONE: usize = 16;
 
 /// How many times its prefetch of a queue may be being settled, beside what waits and runs.
-const MOST_SETTLING: usize = 3;
+const MAX_SETTLING_FACTOR: usize = 3;
 
 /// How long a subscription is waited for before the other queues go on without it.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
@@ -50,8 +50,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// The deliveries of all queues of a worker. Dropping it cancels the consumers.
-pub(crate) struct Sources {
-    all: SelectAll<ReadyChunks<Source>>,
+pub(crate) struct Consumers {
+    all: SelectAll<ReadyChunks<Consumer>>,
     /// In the order of the plan. What is in hand of a queue counts over all its consumers.
     prefetches: Vec<Arc<Prefetch>>,
     /// The same for the queues that they drain.
@@ -61,71 +61,71 @@ pub(crate) struct Sources {
 /// What came from a queue.
 pub(crate) struct Received {
     pub(crate) queue: usize,
-    pub(crate) ticket: Ticket,
+    pub(crate) permit: PrefetchPermit,
     /// `None` when the consumer has ended.
     pub(crate) item: Option<Result<Box<dyn Delivery>>>,
 }
 
-impl Sources {
+impl Consumers {
     /// Subscribes to every queue of the plan. One that can't be had for a while begins later than the others.
     /// Those that are `paused` wait until they are opened again.
     pub(crate) async fn open(
         backend: &Arc<dyn Backend>,
-        plan: &Arc<Plan>,
+        shared: &Arc<WorkerShared>,
         paused: impl Fn(usize) -> bool,
     ) -> Result<Self> {
-        let prefetches: Vec<Arc<Prefetch>> = plan.queues.iter().map(Prefetch::of).collect();
-        let queues: Vec<usize> = (0..plan.queues.len()).filter(|queue| !paused(*queue)).collect();
+        let prefetches: Vec<Arc<Prefetch>> = shared.queues.iter().map(Prefetch::of).collect();
+        let queues: Vec<usize> = (0..shared.queues.len()).filter(|queue| !paused(*queue)).collect();
         let opened = queues
             .iter()
             .copied()
-            .map(|queue| Source::open(backend.clone(), plan.clone(), queue, prefetches[queue].clone()));
+            .map(|queue| Consumer::open(backend.clone(), shared.clone(), queue, prefetches[queue].clone()));
         let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(OPENED_AT_ONCE);
-        let opened: Vec<Source> = opened.try_collect().await?;
-        let all = opened.into_iter().map(|source| source.ready_chunks(TAKEN_OF_ONE)).collect();
-        let old_prefetches = plan.queues.iter().map(Prefetch::of).collect();
-        let mut sources = Sources { all, prefetches, old_prefetches };
-        queues.into_iter().for_each(|queue| sources.open_old(backend, plan, queue));
-        Ok(sources)
+        let opened: Vec<Consumer> = opened.try_collect().await?;
+        let all = opened.into_iter().map(|consumer| consumer.ready_chunks(TAKEN_OF_ONE)).collect();
+        let old_prefetches = shared.queues.iter().map(Prefetch::of).collect();
+        let mut consumers = Consumers { all, prefetches, old_prefetches };
+        queues.into_iter().for_each(|queue| consumers.open_old(backend, shared, queue));
+        Ok(consumers)
     }
 
     /// Subscribes to the queue that this one drains, where there is one.
-    fn open_old(&mut self, backend: &Arc<dyn Backend>, plan: &Arc<Plan>, queue: usize) {
+    fn open_old(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
         let stop = CancellationToken::new();
-        let Some(stream) = old_queue(backend.clone(), plan.clone(), queue, stop.clone()) else { return };
-        let source = Source::new(queue, stream, self.old_prefetches[queue].clone(), stop);
-        self.all.push(source.ready_chunks(TAKEN_OF_ONE));
+        let Some(stream) = old_queue(backend.clone(), shared.clone(), queue, stop.clone()) else { return };
+        let consumer = Consumer::new(queue, stream, self.old_prefetches[queue].clone(), stop);
+        self.all.push(consumer.ready_chunks(TAKEN_OF_ONE));
     }
 
     /// Ends the consumer of a queue. Gives what has come before that, and what is about to come.
     pub(crate) fn close(&mut self, queue: usize) -> (Vec<Received>, Vec<DeliveryStream>) {
         let all = std::mem::take(&mut self.all).into_iter();
         let (closed, others): (Vec<_>, Vec<_>) =
-            all.partition(|source: &ReadyChunks<Source>| source.get_ref().queue == queue);
+            all.partition(|consumer: &ReadyChunks<Consumer>| consumer.get_ref().queue == queue);
         self.all = others.into_iter().collect();
         let (received, rest): (Vec<_>, _) =
-            closed.into_iter().map(|source| source.into_inner().stop()).unzip();
+            closed.into_iter().map(|consumer| consumer.into_inner().stop()).unzip();
         (received.into_iter().flatten().collect(), rest)
     }
 
     /// Subscribes to a queue again. It may have been deleted meanwhile, when nobody looked after it.
-    pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, plan: &Arc<Plan>, queue: usize) {
-        self.open_old(backend, plan, queue);
-        let (backend, plan, stop) = (backend.clone(), plan.clone(), CancellationToken::new());
-        let of_source = stop.clone();
+    pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
+        self.open_old(backend, shared, queue);
+        let (backend, shared, stop) = (backend.clone(), shared.clone(), CancellationToken::new());
+        let consumer_stop = stop.clone();
         let subscribing = async move {
-            if let Err(error) = backend.declare(std::slice::from_ref(&plan.queues[queue].config)).await {
+            if let Err(error) = backend.declare(std::slice::from_ref(&shared.queues[queue].config)).await {
                 warn!(
-                    queue = plan.queues[queue].name,
+                    queue = shared.queues[queue].name,
                     error = with_sources(&error),
                     "can't look after the queue"
                 );
             }
-            subscribe(backend, plan, queue, &of_source, Begins::Again).await
+            subscribe(backend, shared, queue, &consumer_stop, Begins::Again).await
         };
         let stream = Box::pin(subscribing.try_flatten_stream());
-        let source = Source::new(queue, stream, self.prefetches[queue].clone(), stop);
-        self.all.push(source.ready_chunks(TAKEN_OF_ONE));
+        let consumer = Consumer::new(queue, stream, self.prefetches[queue].clone(), stop);
+        self.all.push(consumer.ready_chunks(TAKEN_OF_ONE));
     }
 
     /// Adds to `taken` what has come, at least one.
@@ -155,12 +155,12 @@ enum Begins {
 /// Subscribes to a queue, as often as it takes while that may help.
 async fn subscribe(
     backend: Arc<dyn Backend>,
-    plan: Arc<Plan>,
+    shared: Arc<WorkerShared>,
     queue: usize,
     stop: &CancellationToken,
     begins: Begins,
 ) -> Result<DeliveryStream> {
-    let queue = &plan.queues[queue];
+    let queue = &shared.queues[queue];
     let mut pause = FIRST_PAUSE;
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
@@ -188,7 +188,7 @@ async fn subscribe(
     }
 }
 
-struct Source {
+struct Consumer {
     queue: usize,
     stream: DeliveryStream,
     prefetch: Arc<Prefetch>,
@@ -202,45 +202,45 @@ struct Source {
 /// How many deliveries of a queue wait and run, and how many are being settled. A backend bounds that too; this holds for
 /// those that don't.
 pub(crate) struct Prefetch {
-    most: usize,
-    in_hand: AtomicUsize,
+    limit: usize,
+    in_flight: AtomicUsize,
     settling: AtomicUsize,
-    freed: AtomicWaker,
+    waker: AtomicWaker,
 }
 
 /// A place in a queue's prefetch; given back when it is dropped.
-pub(crate) struct Ticket {
+pub(crate) struct PrefetchPermit {
     prefetch: Arc<Prefetch>,
     is_settling: bool,
 }
 
-impl Source {
+impl Consumer {
     async fn open(
         backend: Arc<dyn Backend>,
-        plan: Arc<Plan>,
+        shared: Arc<WorkerShared>,
         queue: usize,
         prefetch: Arc<Prefetch>,
     ) -> Result<Self> {
         let stop = CancellationToken::new();
-        let of_source = stop.clone();
+        let consumer_stop = stop.clone();
         let mut subscribing =
-            Box::pin(async move { subscribe(backend, plan, queue, &of_source, Begins::First).await });
+            Box::pin(async move { subscribe(backend, shared, queue, &consumer_stop, Begins::First).await });
         let stream = match tokio::time::timeout(LONGEST_WAIT, &mut subscribing).await {
             Ok(subscribed) => subscribed?,
             Err(_) => Box::pin(subscribing.try_flatten_stream()),
         };
-        Ok(Source::new(queue, stream, prefetch, stop))
+        Ok(Consumer::new(queue, stream, prefetch, stop))
     }
 
     fn new(queue: usize, stream: DeliveryStream, prefetch: Arc<Prefetch>, stop: CancellationToken) -> Self {
-        Source { queue, stream, prefetch, early: None, ended: false, stop }
+        Consumer { queue, stream, prefetch, early: None, ended: false, stop }
     }
 
     /// Ends it. Nothing is left to the broker, which would count it as a redelivery. That a consumer fails just now is no matter:
     /// there will be another.
     fn stop(mut self) -> (Vec<Received>, DeliveryStream) {
         let mut received = Vec::new();
-        while received.len() < self.prefetch.most
+        while received.len() < self.prefetch.limit
             && let Some(Some(one)) = self.next().now_or_never()
             && matches!(one.item, Some(Ok(_) | Err(Error::Malformed { .. })))
         {
@@ -253,16 +253,16 @@ impl Source {
     }
 
     fn received(&self, item: Option<Result<Box<dyn Delivery>>>) -> Received {
-        self.prefetch.in_hand.fetch_add(1, SeqCst);
+        self.prefetch.in_flight.fetch_add(1, SeqCst);
         Received {
             queue: self.queue,
-            ticket: Ticket { prefetch: self.prefetch.clone(), is_settling: false },
+            permit: PrefetchPermit { prefetch: self.prefetch.clone(), is_settling: false },
             item,
         }
     }
 }
 
-impl Stream for Source {
+impl Stream for Consumer {
     type Item = Received;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Received>> {
@@ -288,19 +288,19 @@ impl Stream for Source {
 }
 
 impl Prefetch {
-    fn of(queue: &QueuePlan) -> Arc<Self> {
+    fn of(queue: &ConsumedQueue) -> Arc<Self> {
         Arc::new(Prefetch {
-            most: queue.config.prefetch.into(),
-            in_hand: AtomicUsize::new(0),
+            limit: queue.config.prefetch.into(),
+            in_flight: AtomicUsize::new(0),
             settling: AtomicUsize::new(0),
-            freed: AtomicWaker::new(),
+            waker: AtomicWaker::new(),
         })
     }
 
     fn poll_free(&self, cx: &Context<'_>) -> Poll<()> {
-        let full = || self.in_hand.load(SeqCst) >= self.most;
+        let full = || self.in_flight.load(SeqCst) >= self.limit;
         if full() {
-            self.freed.register(cx.waker());
+            self.waker.register(cx.waker());
             // A ticket may have been given back in between.
             if full() {
                 return Poll::Pending;
@@ -311,32 +311,32 @@ impl Prefetch {
 }
 
 impl Prefetch {
-    fn leave(&self) {
-        if self.in_hand.fetch_sub(1, SeqCst) == self.most {
-            self.freed.wake();
+    fn release(&self) {
+        if self.in_flight.fetch_sub(1, SeqCst) == self.limit {
+            self.waker.wake();
         }
     }
 }
 
-impl Ticket {
+impl PrefetchPermit {
     /// The delivery is being settled. It leaves its place to another, as far as there is room for that: what can't be settled
     /// now must not keep the others from coming in.
-    pub(crate) fn settles(&mut self) {
-        if self.prefetch.settling.fetch_add(1, SeqCst) < self.prefetch.most * MOST_SETTLING {
+    pub(crate) fn begin_settling(&mut self) {
+        if self.prefetch.settling.fetch_add(1, SeqCst) < self.prefetch.limit * MAX_SETTLING_FACTOR {
             self.is_settling = true;
-            self.prefetch.leave();
+            self.prefetch.release();
         } else {
             self.prefetch.settling.fetch_sub(1, SeqCst);
         }
     }
 }
 
-impl Drop for Ticket {
+impl Drop for PrefetchPermit {
     fn drop(&mut self) {
         if self.is_settling {
             self.prefetch.settling.fetch_sub(1, SeqCst);
         } else {
-            self.prefetch.leave();
+            self.prefetch.release();
         }
     }
 }

@@ -16,9 +16,9 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         backlog::redelivery::redeliveries,
-        handlers::registry::{Decoded, Registered},
+        handlers::registry::{Decoded, RegisteredHandler},
         log::log,
-        panic::{guard, message},
+        panic::{catch_panic, panic_message},
         settle::judge::Outcome,
     },
 };
@@ -67,7 +67,7 @@ pub(crate) enum Prepared<'a> {
 
 /// Reads the payload of a job that came from `queue`.
 pub(crate) fn prepare<'a>(
-    registered: &'a Registered,
+    registered: &'a RegisteredHandler,
     queue: &'static str,
     delivery: &dyn Delivery,
     signals: Signals,
@@ -75,7 +75,7 @@ pub(crate) fn prepare<'a>(
 ) -> Prepared<'a> {
     let envelope = delivery.envelope();
     let policy = Policy::OfType(&registered.policy);
-    let read = guard(|| {
+    let read = catch_panic(|| {
         let job = registered.handler.decode(&envelope.payload).map_err(|error| undecodable(&error))?;
         let own_policy = job.retry_policy();
         Ok((job, own_policy))
@@ -104,7 +104,8 @@ impl<'a> Ready<'a> {
     pub(crate) async fn run(self) -> Attempt<'a> {
         let Ready { run, policy } = self;
         let run = AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind();
-        let outcome = run.await.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(message(panic)))));
+        let outcome =
+            run.await.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
         Attempt { outcome, policy }
     }
 }
@@ -123,7 +124,7 @@ fn bounded(
                 Some(limit) => within(limit, ctx, |ctx| job.run(ctx)).await,
             }
         });
-        run.catch_unwind().await.unwrap_or_else(|panic| Err(JobError::panicked(message(panic))))
+        run.catch_unwind().await.unwrap_or_else(|panic| Err(JobError::panicked(panic_message(panic))))
     })
 }
 

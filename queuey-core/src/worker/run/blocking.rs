@@ -7,23 +7,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::worker::{log::log, settle::context::Desk};
+use crate::worker::{log::log, settle::context::DeliveryContext};
 
 /// Time between two awaits after which a run counts as blocking.
 const MAX_POLL: Duration = Duration::from_secs(1);
 
 /// Runs a job, and logs a warning each time it has blocked the whole runtime. A job that blocks one of several threads
 /// causes no warning.
-pub(crate) async fn warn_of_blocking<T>(desk: Desk<'_>, run: impl Future<Output = T>) -> T {
+pub(crate) async fn warn_of_blocking<T>(context: DeliveryContext<'_>, run: impl Future<Output = T>) -> T {
     let mut run = pin!(run);
     poll_fn(|cx| {
         let began = Instant::now();
         let polled = run.as_mut().poll(cx);
         let took = began.elapsed();
-        if took >= MAX_POLL && !desk.plan.vitals.runtime_ran_since(began) {
+        if took >= MAX_POLL && !context.shared.liveness.runtime_ran_since(began) {
             log!(
                 warn,
-                desk.job,
+                context.job,
                 ?took,
                 "the handler blocked the runtime, so no other job could run: use `tokio::task::spawn_blocking`"
             );

@@ -17,126 +17,126 @@ use crate::{
     worker::{
         backlog::{
             queues::Arrival,
-            redelivery::{Admission, OwnHandBacks, Standing, Suspicion, redeliveries},
+            redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision, redeliveries},
             scheduler::{QueueShape, Scheduler, Start},
         },
-        delivery::InHand,
+        delivery::InFlight,
         log::log,
-        receive::Ticket,
+        receive::PrefetchPermit,
         report::RunReport,
-        run::{pipeline::Work, requeue::GoingBack, runner::Runner, timer::Timer, waiting::Waiting},
+        run::{pipeline::Work, requeue::RequeueTasks, runner::Runner, timer::Timer, waiting::Waiting},
         settle::{
-            context::Desk,
-            operations::{hand_back, report_malformed},
+            context::DeliveryContext,
+            operations::{report_malformed, requeue},
         },
-        shared::Plan,
-        slot_guard::{Back, Freed, Place},
+        shared::WorkerShared,
+        slot_guard::{Completion, CompletionQueue, SlotGuard},
     },
 };
 
 /// Everything a worker has under way, waiting deliveries included.
-pub(crate) struct Crew {
-    plan: Arc<Plan>,
+pub(crate) struct Executor {
+    shared: Arc<WorkerShared>,
     scheduler: Scheduler<Waiting>,
     /// How fast jobs of each queue may start, where that is bounded.
-    paces: Vec<Option<Pace>>,
-    own_hand_backs: OwnHandBacks,
-    freed: Arc<Freed>,
+    rate_limiters: Vec<Option<Pace>>,
+    own_requeues: OwnRequeues,
+    completions: Arc<CompletionQueue>,
     /// What came back and the scheduler is being told of; kept for its allocation.
-    back: Vec<Back>,
+    back: Vec<Completion>,
     timer: Timer,
     runners: Slab<Runner>,
     /// Those that have no job, the last one first: what it used is still warm.
     idle: Vec<usize>,
     /// What is under way without a slot: reports of messages that are no jobs, and what was cut off and goes back.
-    others: JoinSet<()>,
-    going_back: GoingBack,
+    side_tasks: JoinSet<()>,
+    requeue_tasks: RequeueTasks,
     /// What has become of the deliveries that were in hand when the stop came.
     report: RunReport,
 }
 
-impl Crew {
-    pub(crate) fn new(plan: Arc<Plan>) -> Self {
-        let shapes = plan.queues.iter().map(|queue| QueueShape {
+impl Executor {
+    pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
+        let shapes = shared.queues.iter().map(|queue| QueueShape {
             prefetch: queue.config.prefetch.into(),
             copies_come_first: queue.config.max_priority.is_some(),
         });
-        let pace = |rate| Pace::in_batches(rate, Instant::now());
-        Crew {
-            paces: plan.queues.iter().map(|queue| queue.config.rate.map(pace)).collect(),
-            scheduler: Scheduler::new(plan.concurrency, plan.registry.limits(), shapes.collect()),
-            own_hand_backs: OwnHandBacks::default(),
-            freed: Arc::default(),
+        let limiter = |rate| Pace::in_batches(rate, Instant::now());
+        Executor {
+            rate_limiters: shared.queues.iter().map(|queue| queue.config.rate.map(limiter)).collect(),
+            scheduler: Scheduler::new(shared.concurrency, shared.registry.limits(), shapes.collect()),
+            own_requeues: OwnRequeues::default(),
+            completions: Arc::default(),
             back: Vec::new(),
             timer: Timer::default(),
             runners: Slab::new(),
             idle: Vec::new(),
-            others: JoinSet::new(),
-            going_back: GoingBack::default(),
+            side_tasks: JoinSet::new(),
+            requeue_tasks: RequeueTasks::default(),
             report: RunReport::default(),
-            plan,
+            shared,
         }
     }
 
     /// Takes a delivery in; it waits for its turn.
-    pub(crate) fn enter(&mut self, queue: usize, ticket: Ticket, delivery: Box<dyn Delivery>) {
-        let plan = &self.plan.queues[queue];
-        let of_ours = self.own_hand_backs.take(&*delivery);
-        let Standing { admission, suspicion } =
-            Standing::of(&*delivery, plan.config.redelivery_limit, of_ours);
+    pub(crate) fn enter(&mut self, queue: usize, permit: PrefetchPermit, delivery: Box<dyn Delivery>) {
+        let shared = &self.shared.queues[queue];
+        let is_own_requeue = self.own_requeues.take(&*delivery);
+        let RedeliveryDecision { admission, poison_risk } =
+            RedeliveryDecision::of(&*delivery, shared.config.redelivery_limit, is_own_requeue);
         let envelope = delivery.envelope();
-        plan.tell_of_delivery(&*delivery);
+        shared.notify_delivered(&*delivery);
         // What has no handler here does not run at all.
-        let registry = &self.plan.registry;
-        let handler = registry.place_of(&envelope.job_type);
+        let registry = &self.shared.registry;
+        let handler = registry.index_of(&envelope.job_type);
         let registered = handler.map(|handler| registry.at(handler));
         let arrival = Arrival {
             job_id: envelope.job_id,
             queue,
             limit: registered.and_then(|registered| registered.limit),
-            priority: plan.rank(envelope.priority),
-            suspicion: registered.map_or(Suspicion::None, |_| suspicion),
-            is_copied: registered.is_some() && admission == Admission::Copy,
-            overdue: clock::after(plan.longest_wait()),
+            priority: shared.rank(envelope.priority),
+            poison_risk: registered.map_or(PoisonRisk::None, |_| poison_risk),
+            needs_republish: registered.is_some() && admission == Admission::Republish,
+            overdue: clock::after(shared.max_pending_time()),
         };
-        self.scheduler.arrived(arrival, Waiting { queue, handler, delivery, ticket, admission });
+        self.scheduler.arrived(arrival, Waiting { queue, handler, delivery, permit, admission });
     }
 
     /// Reports a message that is no job, in a task of its own: the hook may take its time.
-    pub(crate) fn report(&mut self, queue: usize, mut ticket: Ticket, malformed: Malformed) {
-        let plan = self.plan.clone();
-        ticket.settles();
-        self.others.spawn(async move {
-            let _ticket = ticket;
-            report_malformed(&plan, &plan.queues[queue], malformed).await;
+    pub(crate) fn report(&mut self, queue: usize, mut permit: PrefetchPermit, malformed: Malformed) {
+        let shared = self.shared.clone();
+        permit.begin_settling();
+        self.side_tasks.spawn(async move {
+            let _permit = permit;
+            report_malformed(&shared, &shared.queues[queue], malformed).await;
         });
     }
 
     /// Starts all that may start.
     pub(crate) fn start(&mut self) {
         let now = Instant::now();
-        self.plan.vitals.came_round(now);
-        self.take_back(now);
-        while let Some(start) = self.scheduler.next(now, |waiting| waiting.is_lost(&self.plan)) {
+        self.shared.liveness.record_heartbeat(now);
+        self.process_completions(now);
+        while let Some(start) = self.scheduler.next(now, |waiting| waiting.is_lost(&self.shared)) {
             if start.item.admission == Admission::Run {
-                self.keep_pace(start.item.queue, now);
+                self.apply_rate_limit(start.item.queue, now);
             }
             self.begin(start);
         }
     }
 
     /// Has a queue rest whose jobs start as fast as they may.
-    fn keep_pace(&mut self, queue: usize, now: Instant) {
-        let Some(pace) = &mut self.paces[queue] else { return };
-        pace.went(1, now);
-        if pace.next() > now {
-            self.scheduler.rest(queue, pace.next());
+    fn apply_rate_limit(&mut self, queue: usize, now: Instant) {
+        let Some(limiter) = &mut self.rate_limiters[queue] else { return };
+        limiter.went(1, now);
+        if limiter.next() > now {
+            self.scheduler.rest(queue, limiter.next());
         }
     }
 
     /// For how long the oldest run has been under way, as far as that is noted.
-    pub(crate) fn oldest_run(&self) -> Option<Duration> {
-        self.runners.iter().filter_map(|(_, runner)| runner.in_hand.as_ref()?.runs_for()).max()
+    pub(crate) fn longest_run_time(&self) -> Option<Duration> {
+        self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref()?.active_run_time()).max()
     }
 
     /// Starts nothing more of a queue. What waits for it waits on.
@@ -144,84 +144,84 @@ impl Crew {
         self.scheduler.close(queue, true);
     }
 
-    pub(crate) fn go_on(&mut self, queue: usize) {
+    pub(crate) fn resume(&mut self, queue: usize) {
         self.scheduler.close(queue, false);
     }
 
     /// Returns all that waits for a queue that is paused.
-    pub(crate) fn return_waiting(&mut self, queue: usize) {
+    pub(crate) fn republish_pending(&mut self, queue: usize) {
         let waiting = self.scheduler.take(queue);
         if !waiting.is_empty() {
-            self.return_group(queue, waiting);
+            self.republish_group(queue, waiting);
         }
     }
 
     /// Returns what still comes for a queue that is paused.
-    pub(crate) fn return_rest(&mut self, queue: usize, rest: DeliveryStream) {
-        self.going_back.give_back_rest(&self.plan, queue, rest);
+    pub(crate) fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream) {
+        self.requeue_tasks.republish_remaining(&self.shared, queue, rest);
     }
 
-    fn return_group(&mut self, queue: usize, group: Vec<Waiting>) {
-        let apart = |waiting: Waiting| ((waiting.delivery, waiting.admission), waiting.ticket);
-        let (deliveries, tickets) = group.into_iter().map(apart).unzip();
-        self.going_back.give_back(&self.plan, queue, deliveries, tickets);
+    fn republish_group(&mut self, queue: usize, group: Vec<Waiting>) {
+        let apart = |waiting: Waiting| ((waiting.delivery, waiting.admission), waiting.permit);
+        let (deliveries, permits) = group.into_iter().map(apart).unzip();
+        self.requeue_tasks.republish_all(&self.shared, queue, deliveries, permits);
     }
 
     /// Takes back what jobs have given back.
-    fn take_back(&mut self, now: Instant) {
+    fn process_completions(&mut self, now: Instant) {
         let mut back = std::mem::take(&mut self.back);
-        self.freed.take(&mut back);
+        self.completions.take(&mut back);
         for back in back.drain(..) {
             match back {
-                Back::Ended(runner, Some(ended)) => {
-                    self.runners[runner].rests();
+                Completion::RunnerDone(runner, Some(ended)) => {
+                    self.runners[runner].mark_idle();
                     self.idle.push(runner);
-                    ended.count_in(&mut self.report);
+                    ended.add_to(&mut self.report);
                 }
-                Back::Ended(runner, None) => {
+                Completion::RunnerDone(runner, None) => {
                     drop(self.runners.remove(runner));
                     // One that was cut off was so in a shutdown.
-                    if !self.plan.shutdown.is_cancelled() {
-                        self.plan.vitals.task_panicked();
+                    if !self.shared.shutdown.is_cancelled() {
+                        self.shared.liveness.record_panic();
                     }
                 }
-                Back::NotCopied(job_id, queue) => {
-                    self.scheduler.not_copied(job_id);
-                    self.keep_pace(queue, now);
+                Completion::NotRepublished(job_id, queue) => {
+                    self.scheduler.not_republished(job_id);
+                    self.apply_rate_limit(queue, now);
                 }
-                Back::Released(slot) => self.scheduler.released(slot, now),
-                Back::Copied(slot) => self.scheduler.copied(slot, now),
+                Completion::Released(slot) => self.scheduler.released(slot, now),
+                Completion::Republished(slot) => self.scheduler.republished(slot, now),
             }
         }
         self.back = back;
     }
 
-    fn begin(&mut self, Start { item, slot, in_vain }: Start<Waiting>) {
-        let Waiting { queue, handler, delivery, ticket, admission } = item;
-        let (envelope, queue_name) = (delivery.envelope(), self.plan.queues[queue].name);
+    fn begin(&mut self, Start { item, slot, wait_timed_out }: Start<Waiting>) {
+        let Waiting { queue, handler, delivery, permit, admission } = item;
+        let (envelope, queue_name) = (delivery.envelope(), self.shared.queues[queue].name);
         let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
-        if in_vain {
+        if wait_timed_out {
             warn!(
                 %job_id, job_type, queue = queue_name, attempt,
                 "others still run after a minute: jobs that were redelivered often are run beside them"
             );
         }
-        let traced = self.plan.propagation.process(|| self.starting(queue, handler, &*delivery));
-        let told_in = traced.clone().unwrap_or_else(Span::none);
+        let traced = self.shared.propagation.process(|| self.starting(queue, handler, &*delivery));
+        let trace_span = traced.clone().unwrap_or_else(Span::none);
         let span =
             traced.unwrap_or_else(|| info_span!("job", %job_id, job_type, queue = queue_name, attempt));
-        let in_hand = Arc::new(InHand::new(job_id, queue, self.plan.shutdown.clone()));
-        let place = Place::new(slot, &self.freed);
-        let work = Work { delivery, handler, in_hand, place, ticket, admission };
-        let runner = self.idle.pop().unwrap_or_else(|| self.runners.insert(Runner::new(self.plan.clone())));
-        self.runners[runner].told_in = told_in;
-        self.runners[runner].run(runner, work, span, &self.freed);
+        let in_flight = Arc::new(InFlight::new(job_id, queue, self.shared.shutdown.clone()));
+        let slot = SlotGuard::new(slot, &self.completions);
+        let work = Work { delivery, handler, in_flight, slot, permit, admission };
+        let runner = self.idle.pop().unwrap_or_else(|| self.runners.insert(Runner::new(self.shared.clone())));
+        self.runners[runner].trace_span = trace_span;
+        self.runners[runner].run(runner, work, span, &self.completions);
     }
 
     /// What a propagator is told of a delivery.
     fn starting<'a>(&self, queue: usize, handler: Option<usize>, delivery: &'a dyn Delivery) -> Starting<'a> {
-        let (queue, envelope) = (&self.plan.queues[queue], delivery.envelope());
-        let policy = handler.map_or(&queue.config.retry, |handler| &self.plan.registry.at(handler).policy);
+        let (queue, envelope) = (&self.shared.queues[queue], delivery.envelope());
+        let policy = handler.map_or(&queue.config.retry, |handler| &self.shared.registry.at(handler).policy);
         Starting {
             job: Subject::new(envelope, &envelope.job_type, queue.name),
             envelope,
@@ -234,42 +234,42 @@ impl Crew {
     pub(crate) async fn progress(&mut self) {
         tokio::select! {
             biased;
-            () = self.freed.some() => {}
-            Some(_) = self.others.join_next() => {}
-            () = self.going_back.join_next() => {}
-            () = self.timer.at(self.scheduler.deadline()) => self.tick(),
+            () = self.completions.notified() => {}
+            Some(_) = self.side_tasks.join_next() => {}
+            () = self.requeue_tasks.join_next() => {}
+            () = self.timer.at(self.scheduler.deadline()) => self.on_timer(),
         }
     }
 
-    fn tick(&mut self) {
+    fn on_timer(&mut self) {
         let now = Instant::now();
         if let Some(job_id) = self.scheduler.end_long_isolation(now) {
             self.warn_of_long_run(job_id);
         }
-        for group in self.scheduler.tick(now, |waiting| waiting.is_lost(&self.plan)) {
+        for group in self.scheduler.tick(now, |waiting| waiting.is_lost(&self.shared)) {
             if self.scheduler.is_closed(group[0].queue) {
-                self.return_group(group[0].queue, group);
+                self.republish_group(group[0].queue, group);
                 continue;
             }
-            let queue = self.plan.queues[group[0].queue].name;
+            let queue = self.shared.queues[group[0].queue].name;
             warn!(
                 queue,
                 deliveries = group.len(),
                 "deliveries waited too long for their turn: handed back; lower the prefetch or raise the concurrency"
             );
             for waiting in group.iter().filter(|waiting| waiting.admission == Admission::Run) {
-                self.own_hand_backs.remember(waiting.delivery.envelope().job_id);
+                self.own_requeues.remember(waiting.delivery.envelope().job_id);
             }
-            self.hand_back(group);
+            self.requeue_group(group);
         }
     }
 
     fn warn_of_long_run(&self, job_id: Uuid) {
-        let mut all = self.runners.iter().filter_map(|(_, runner)| runner.in_hand.as_ref());
-        let Some(in_hand) = all.find(|in_hand| in_hand.job_id == job_id) else { return };
-        in_hand.look(|delivery| {
+        let mut all = self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref());
+        let Some(in_flight) = all.find(|in_flight| in_flight.job_id == job_id) else { return };
+        in_flight.inspect(|delivery| {
             let envelope = delivery.envelope();
-            let job = Subject::new(envelope, &envelope.job_type, self.plan.queues[in_hand.queue].name);
+            let job = Subject::new(envelope, &envelope.job_type, self.shared.queues[in_flight.queue].name);
             log!(
                 warn,
                 job,
@@ -279,105 +279,106 @@ impl Crew {
     }
 
     /// Hands back all that waits.
-    pub(crate) fn hand_back_waiting(&mut self) {
+    pub(crate) fn requeue_pending(&mut self) {
         for group in self.scheduler.clear() {
-            self.hand_back(group);
+            self.requeue_group(group);
         }
     }
 
-    fn hand_back(&mut self, group: Vec<Waiting>) {
+    fn requeue_group(&mut self, group: Vec<Waiting>) {
         let queue = group[0].queue;
-        let (deliveries, tickets) =
-            group.into_iter().map(|waiting| (waiting.delivery, waiting.ticket)).unzip();
-        self.going_back.hand_back(&self.plan, queue, deliveries, tickets);
+        let (deliveries, permits) =
+            group.into_iter().map(|waiting| (waiting.delivery, waiting.permit)).unzip();
+        self.requeue_tasks.requeue_all(&self.shared, queue, deliveries, permits);
     }
 
     /// Resolves when nothing is under way any more.
-    pub(crate) async fn all_ended(&mut self) {
-        self.take_back(Instant::now());
-        while self.idle.len() < self.runners.len() || !self.others.is_empty() {
+    pub(crate) async fn wait_until_idle(&mut self) {
+        self.process_completions(Instant::now());
+        while self.idle.len() < self.runners.len() || !self.side_tasks.is_empty() {
             tokio::select! {
-                () = self.freed.some() => self.take_back(Instant::now()),
-                Some(_) = self.others.join_next() => {}
+                () = self.completions.notified() => self.process_completions(Instant::now()),
+                Some(_) = self.side_tasks.join_next() => {}
             }
         }
         while let Some(idle) = self.idle.pop() {
-            self.runners.remove(idle).dismiss().await;
+            self.runners.remove(idle).abort_and_join().await;
         }
-        self.going_back.all_ended().await;
+        self.requeue_tasks.wait_until_idle().await;
     }
 
     /// Cuts off what runs, and waits at most `patience` for it to be gone: a handler that blocks its thread stays. What has run
     /// to its end is being settled, and has as long for that.
-    pub(crate) async fn abort(&mut self, patience: Duration) {
+    pub(crate) async fn abort(&mut self, timeout: Duration) {
         // What has ended by itself is not cut off.
-        self.take_back(Instant::now());
-        let cut_off = self.take_what_runs();
-        self.report.aborted = cut_off.iter().map(|(job_id, _)| *job_id).collect();
-        let _ = tokio::time::timeout(patience, self.all_ended()).await;
-        self.take_back(Instant::now());
+        self.process_completions(Instant::now());
+        let aborted = self.abort_running();
+        self.report.aborted = aborted.iter().map(|(job_id, _)| *job_id).collect();
+        let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
+        self.process_completions(Instant::now());
         // What can't be settled even now goes back when its task is dropped.
-        self.others.abort_all();
+        self.side_tasks.abort_all();
         for (_, runner) in &self.runners {
             runner.abort();
-            let Some(in_hand) = &runner.in_hand else { continue };
-            if !self.report.aborted.contains(&in_hand.job_id) {
-                self.report.aborted.push(in_hand.job_id);
+            let Some(in_flight) = &runner.in_flight else { continue };
+            if !self.report.aborted.contains(&in_flight.job_id) {
+                self.report.aborted.push(in_flight.job_id);
             }
         }
-        for (_, returned) in cut_off {
-            self.others.spawn(returned);
+        for (_, returned) in aborted {
+            self.side_tasks.spawn(returned);
         }
-        let _ = tokio::time::timeout(patience, self.all_ended()).await;
+        let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
     }
 
     /// Takes the deliveries of all jobs that run, and aborts those. Whoever has the delivery decides: a run that comes to its
     /// end at this very moment comes to nothing, and one that came to it before goes on to be settled.
-    fn take_what_runs(&self) -> Vec<(Uuid, impl Future<Output = ()> + use<>)> {
+    fn abort_running(&self) -> Vec<(Uuid, impl Future<Output = ()> + use<>)> {
         let taken = self.runners.iter().filter_map(|(_, runner)| {
-            let in_hand = runner.in_hand.as_ref()?;
-            let delivery = in_hand.take()?;
+            let in_flight = runner.in_flight.as_ref()?;
+            let delivery = in_flight.take()?;
             runner.abort();
-            let back = hand_back_cut_off(self.plan.clone(), in_hand.clone(), delivery);
-            let back = back.instrument(runner.told_in.clone());
-            Some((in_hand.job_id, back))
+            let back = requeue_aborted(self.shared.clone(), in_flight.clone(), delivery);
+            let back = back.instrument(runner.trace_span.clone());
+            Some((in_flight.job_id, back))
         });
         taken.collect()
     }
 
     /// What has become of all that was in hand when the stop came.
     pub(crate) fn into_report(mut self) -> RunReport {
-        self.report.returned += self.going_back.returned();
+        self.report.returned += self.requeue_tasks.returned();
         std::mem::take(&mut self.report)
     }
 }
 
-async fn hand_back_cut_off(plan: Arc<Plan>, in_hand: Arc<InHand>, delivery: Box<dyn Delivery>) {
+async fn requeue_aborted(shared: Arc<WorkerShared>, in_flight: Arc<InFlight>, delivery: Box<dyn Delivery>) {
     let job_type = delivery.envelope().job_type.clone();
-    let desk = Desk::of_any(&plan, &plan.queues[in_hand.queue], &job_type, &*delivery);
-    hand_back(desk.after_run(in_hand.ran(), None), delivery, JobOutcome::Aborted).await;
+    let context =
+        DeliveryContext::for_job_type(&shared, &shared.queues[in_flight.queue], &job_type, &*delivery);
+    requeue(context.after_run(in_flight.run_time(), None), delivery, JobOutcome::Aborted).await;
 }
 
-impl Drop for Crew {
+impl Drop for Executor {
     /// A run that is dropped gives its deliveries up, those of handlers that can't be aborted too, and tells what
     /// handlers have spawned.
     fn drop(&mut self) {
-        self.plan.shutdown.cancel();
+        self.shared.shutdown.cancel();
         for (_, runner) in &self.runners {
             runner.abort();
-            let Some(in_hand) = &runner.in_hand else { continue };
-            if let Some(delivery) = in_hand.take() {
-                let _span = runner.told_in.enter();
-                let queue = &self.plan.queues[in_hand.queue];
-                Desk::of_any(&self.plan, queue, &delivery.envelope().job_type, &*delivery)
-                    .after_run(in_hand.ran(), None)
-                    .gone(&*delivery, JobOutcome::Aborted);
+            let Some(in_flight) = &runner.in_flight else { continue };
+            if let Some(delivery) = in_flight.take() {
+                let _span = runner.trace_span.enter();
+                let queue = &self.shared.queues[in_flight.queue];
+                DeliveryContext::for_job_type(&self.shared, queue, &delivery.envelope().job_type, &*delivery)
+                    .after_run(in_flight.run_time(), None)
+                    .notify_dropped(&*delivery, JobOutcome::Aborted);
             }
         }
         for Waiting { queue, delivery, .. } in self.scheduler.clear().into_iter().flatten() {
             let job_type = &delivery.envelope().job_type;
-            Desk::of_any(&self.plan, &self.plan.queues[queue], job_type, &*delivery)
-                .gone(&*delivery, JobOutcome::Requeued);
+            DeliveryContext::for_job_type(&self.shared, &self.shared.queues[queue], job_type, &*delivery)
+                .notify_dropped(&*delivery, JobOutcome::Requeued);
         }
     }
 }

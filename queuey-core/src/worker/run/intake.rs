@@ -5,29 +5,37 @@ use tracing::error;
 use crate::{
     dead_letter::Malformed,
     error::{Error, Result, with_sources},
-    worker::{receive::Received, run::executor::Crew, shared::Plan},
+    worker::{receive::Received, run::executor::Executor, shared::WorkerShared},
 };
 
 /// Takes in what came; what came beside the end of a consumer too.
-pub(crate) fn take_in(plan: &Plan, crew: &mut Crew, taken: &mut Vec<Received>) -> Result<()> {
+pub(crate) fn take_in(
+    shared: &WorkerShared,
+    executor: &mut Executor,
+    taken: &mut Vec<Received>,
+) -> Result<()> {
     let mut result = Ok(());
     for received in taken.drain(..) {
-        result = result.and(take_in_one(plan, crew, received));
+        result = result.and(take_in_one(shared, executor, received));
     }
     result
 }
 
-fn take_in_one(plan: &Plan, crew: &mut Crew, Received { queue, ticket, item }: Received) -> Result<()> {
+fn take_in_one(
+    shared: &WorkerShared,
+    executor: &mut Executor,
+    Received { queue, permit, item }: Received,
+) -> Result<()> {
     match item {
-        Some(Ok(delivery)) => crew.enter(queue, ticket, delivery),
+        Some(Ok(delivery)) => executor.enter(queue, permit, delivery),
         Some(Err(Error::Malformed { queue: name, reason, body })) => {
-            crew.report(queue, ticket, Malformed::new(name, reason, body.0));
+            executor.report(queue, permit, Malformed::new(name, reason, body.0));
         }
         Some(Err(error)) => {
-            error!(queue = plan.queues[queue].name, error = with_sources(&error), "consumer failed");
+            error!(queue = shared.queues[queue].name, error = with_sources(&error), "consumer failed");
             return Err(error);
         }
-        None => return Err(Error::ConsumerStopped(plan.queues[queue].name.to_owned())),
+        None => return Err(Error::ConsumerStopped(shared.queues[queue].name.to_owned())),
     }
     Ok(())
 }

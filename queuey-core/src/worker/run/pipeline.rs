@@ -18,104 +18,109 @@ use crate::{
     settlement::Settlement,
     worker::{
         backlog::redelivery::{Admission, redeliveries},
-        delivery::InHand,
-        handlers::registry::Registered,
+        delivery::InFlight,
+        handlers::registry::RegisteredHandler,
         log::log,
-        receive::Ticket,
+        receive::PrefetchPermit,
         run::{
             attempt::{Attempt, Prepared, prepare},
             blocking::warn_of_blocking,
         },
         settle::{
-            context::Desk,
+            context::DeliveryContext,
             judge::{Case, Outcome, Verdict, judge},
-            operations::{acknowledge, carry_out, hand_back_unstarted},
+            operations::{acknowledge, apply_verdict, requeue_unstarted},
         },
-        shared::{Plan, QueuePlan},
-        slot_guard::{End, Ended, Place},
+        shared::{ConsumedQueue, WorkerShared},
+        slot_guard::{Disposition, PipelineResult, SlotGuard},
     },
 };
 
 /// How long a suspect waits for what was settled before it to reach the broker.
-const LONGEST_FLUSH: Duration = Duration::from_secs(1);
+const ISOLATION_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// First and longest delay before a job without a handler is delivered again.
-const PAUSES_WITHOUT_HANDLER: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(320));
+const UNHANDLED_DELAY_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(320));
 
 /// A delivery that is to start, and what it holds while it is under way.
 pub(crate) struct Work {
     pub(crate) delivery: Box<dyn Delivery>,
     /// The place of its handler in the registry, if it has one.
     pub(crate) handler: Option<usize>,
-    pub(crate) in_hand: Arc<InHand>,
+    pub(crate) in_flight: Arc<InFlight>,
     /// Where it runs; given back before the delivery is settled.
-    pub(crate) place: Place,
+    pub(crate) slot: SlotGuard,
     /// Its part of the prefetch; given back when all is done.
-    pub(crate) ticket: Ticket,
+    pub(crate) permit: PrefetchPermit,
     pub(crate) admission: Admission,
 }
 
 /// Admits the delivery, runs the job, judges and settles.
-pub(crate) async fn dispatch(plan: &Plan, work: Work) -> Ended {
-    let end = from_start_to_end(plan, work).await;
-    Ended { end, after_stop: plan.shutdown.is_cancelled() }
+pub(crate) async fn dispatch(shared: &WorkerShared, work: Work) -> PipelineResult {
+    let disposition = from_start_to_end(shared, work).await;
+    PipelineResult { disposition, during_shutdown: shared.shutdown.is_cancelled() }
 }
 
 /// Whatever happens seldom is in a box of its own, so that a runner is small.
-async fn from_start_to_end(plan: &Plan, work: Work) -> End {
-    let Work { delivery, handler, in_hand, place, mut ticket, admission } = work;
-    let queue = &plan.queues[in_hand.queue];
+async fn from_start_to_end(shared: &WorkerShared, work: Work) -> Disposition {
+    let Work { delivery, handler, in_flight, slot, mut permit, admission } = work;
+    let queue = &shared.queues[in_flight.queue];
     // The stop may have come before the runner had its turn.
-    if plan.shutdown.is_cancelled() {
-        return Box::pin(returned(plan, queue, delivery, place)).await;
+    if shared.shutdown.is_cancelled() {
+        return Box::pin(returned(shared, queue, delivery, slot)).await;
     }
-    let Some(registered) = handler.map(|handler| plan.registry.at(handler)) else {
-        drop(place);
-        ticket.settles();
-        return Box::pin(unhandled(plan, queue, delivery)).await;
+    let Some(registered) = handler.map(|handler| shared.registry.at(handler)) else {
+        drop(slot);
+        permit.begin_settling();
+        return Box::pin(unhandled(shared, queue, delivery)).await;
     };
-    let desk = Desk::new(plan, queue, registered, &*delivery);
-    let (delivery, place) = match admission {
-        Admission::Run => (delivery, place),
-        Admission::Copy => match Box::pin(copied(desk, delivery, place)).await {
-            Admitted::Runs(delivery, place) => (delivery, place),
-            Admitted::Ends(end) => return end,
+    let context = DeliveryContext::new(shared, queue, registered, &*delivery);
+    let (delivery, slot) = match admission {
+        Admission::Run => (delivery, slot),
+        Admission::Republish => match Box::pin(copied(context, delivery, slot)).await {
+            Admitted::Runs(delivery, slot) => (delivery, slot),
+            Admitted::Ends(disposition) => return disposition,
         },
         Admission::GiveUp { count } => {
-            drop(place);
-            ticket.settles();
-            return Box::pin(given_up(desk, delivery, count)).await;
+            drop(slot);
+            permit.begin_settling();
+            return Box::pin(given_up(context, delivery, count)).await;
         }
     };
-    if place.is_alone() {
+    if slot.is_isolated() {
         // If it takes this process down, what the others did must not go with it.
-        let _ = Box::pin(tokio::time::timeout(LONGEST_FLUSH, plan.flush())).await;
+        let _ = Box::pin(tokio::time::timeout(ISOLATION_FLUSH_TIMEOUT, shared.flush())).await;
     }
-    let Some((attempt, delivery)) = attempted(desk, registered, &in_hand, delivery).await else {
-        return End::Void;
+    let Some((attempt, delivery)) = run_attempt(context, registered, &in_flight, delivery).await else {
+        return Disposition::Aborted;
     };
     if let Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } = &attempt.outcome {
-        plan.pauses.limit(in_hand.queue, *delay, reason);
+        shared.pauses.pause_for_rate_limit(in_flight.queue, *delay, reason);
     }
-    let desk = desk.after_run(in_hand.ran(), attempt.outcome.failure());
-    drop(place);
-    ticket.settles();
-    settled(desk, registered, delivery, attempt).await;
-    End::Finished
+    let context = context.after_run(in_flight.run_time(), attempt.outcome.failure());
+    drop(slot);
+    permit.begin_settling();
+    judge_and_settle(context, registered, delivery, attempt).await;
+    Disposition::Finished
 }
 
 /// Nothing starts after the stop.
-async fn returned(plan: &Plan, queue: &QueuePlan, delivery: Box<dyn Delivery>, place: Place) -> End {
-    drop(place);
-    hand_back_unstarted(plan, queue, delivery).await;
-    End::Returned
+async fn returned(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
+    delivery: Box<dyn Delivery>,
+    slot: SlotGuard,
+) -> Disposition {
+    drop(slot);
+    requeue_unstarted(shared, queue, delivery).await;
+    Disposition::Returned
 }
 
 /// Defers a job without a handler, because a deploy may be running. After the time limit the job becomes a dead letter.
-async fn unhandled(plan: &Plan, queue: &QueuePlan, delivery: Box<dyn Delivery>) -> End {
+async fn unhandled(shared: &WorkerShared, queue: &ConsumedQueue, delivery: Box<dyn Delivery>) -> Disposition {
     let envelope = delivery.envelope();
     let job_type = envelope.job_type.clone();
-    let desk = Desk::of_any(plan, queue, &job_type, &*delivery);
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
     let reason = format!("no handler for job `{job_type}` in this worker");
     let now = clock::now_ms();
     // The backlog behind which the job came back has other reasons than a missing handler, so its time does not count.
@@ -123,16 +128,16 @@ async fn unhandled(plan: &Plan, queue: &QueuePlan, delivery: Box<dyn Delivery>) 
     let since = envelope.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
     let waited = Duration::from_millis(now.saturating_sub(since));
     // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any worker.
-    let may_wait = !job_type.is_empty() && plan.registry.iter().any(|handler| handler.queue == queue.name);
-    let pause = pause_without_handler(waited, plan.unhandled.limit).filter(|_| may_wait);
+    let may_wait = !job_type.is_empty() && shared.registry.iter().any(|handler| handler.queue == queue.name);
+    let pause = unhandled_delay(waited, shared.unhandled.limit).filter(|_| may_wait);
     let verdict = match pause {
         Some(delay) => {
-            if plan.unhandled.is_new(&job_type) {
+            if shared.unhandled.is_new(&job_type) {
                 log!(
                     warn,
-                    desk.job,
+                    context.job,
                     "this worker has no handler for the job: it waits up to {} for a worker with a handler, and then becomes a dead letter",
-                    human(plan.unhandled.limit)
+                    human(shared.unhandled.limit)
                 );
             }
             let next = envelope.unhandled(since, queue.config.deferral_priority());
@@ -140,15 +145,15 @@ async fn unhandled(plan: &Plan, queue: &QueuePlan, delivery: Box<dyn Delivery>) 
         }
         None => Verdict::dead(DeadLetterCause::NoHandler, reason),
     };
-    carry_out(desk, delivery, verdict).await;
-    End::Finished
+    apply_verdict(context, delivery, verdict).await;
+    Disposition::Finished
 }
 
 /// Returns the next delay of a job that has waited for a handler for `waited`. The delay is about as long as the job
 /// has waited, in steps that double. Returns `None` if the job has waited for `limit`.
-fn pause_without_handler(waited: Duration, limit: Duration) -> Option<Duration> {
-    let mut pause = PAUSES_WITHOUT_HANDLER.0;
-    while pause * 2 <= waited && pause < PAUSES_WITHOUT_HANDLER.1 {
+fn unhandled_delay(waited: Duration, limit: Duration) -> Option<Duration> {
+    let mut pause = UNHANDLED_DELAY_RANGE.0;
+    while pause * 2 <= waited && pause < UNHANDLED_DELAY_RANGE.1 {
         pause *= 2;
     }
     (waited < limit).then_some(pause)
@@ -156,64 +161,64 @@ fn pause_without_handler(waited: Duration, limit: Duration) -> Option<Duration> 
 
 /// What became of a redelivery that was to be copied.
 enum Admitted {
-    Runs(Box<dyn Delivery>, Place),
-    Ends(End),
+    Runs(Box<dyn Delivery>, SlotGuard),
+    Ends(Disposition),
 }
 
-async fn given_up(desk: Desk<'_>, delivery: Box<dyn Delivery>, count: u32) -> End {
+async fn given_up(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, count: u32) -> Disposition {
     let reason = format!("delivered {count} times without being settled");
-    carry_out(desk, delivery, Verdict::dead(DeadLetterCause::Redelivered, reason)).await;
-    End::Finished
+    apply_verdict(context, delivery, Verdict::dead(DeadLetterCause::Redelivered, reason)).await;
+    Disposition::Finished
 }
 
 /// Replaces a redelivery by a copy that counts it. Where that can't be done now, the delivery itself is run.
-async fn copied(desk: Desk<'_>, delivery: Box<dyn Delivery>, place: Place) -> Admitted {
+async fn copied(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, slot: SlotGuard) -> Admitted {
     let next = delivery.envelope().redelivered();
-    let settling = desk.settles(&*delivery, JobOutcome::Redelivered, Some(Operation::Redeliver));
+    let settling = context.begin_settling(&*delivery, JobOutcome::Redelivered, Some(Operation::Redeliver));
     let copied = delivery.settle(Settlement::Redeliver { next }).await;
     settling.ended(&copied);
     let (error, delivery) = match copied {
         Ok(()) => {
-            place.copied();
-            return Admitted::Ends(End::Returned);
+            slot.republished();
+            return Admitted::Ends(Disposition::Returned);
         }
         Err(SettleError { error, delivery }) => (with_sources(&error), delivery),
     };
     let Some(delivery) = delivery else {
-        log!(warn, desk.job, error, "redelivery lost before it started");
-        return Admitted::Ends(End::Returned);
+        log!(warn, context.job, error, "redelivery lost before it started");
+        return Admitted::Ends(Disposition::Returned);
     };
-    if desk.plan.shutdown.is_cancelled() {
-        return Admitted::Ends(returned(desk.plan, desk.queue, delivery, place).await);
+    if context.shared.shutdown.is_cancelled() {
+        return Admitted::Ends(returned(context.shared, context.queue, delivery, slot).await);
     }
-    log!(warn, desk.job, error, "redelivery can't be counted now: run all the same");
-    place.not_copied();
-    Admitted::Runs(delivery, place)
+    log!(warn, context.job, error, "redelivery can't be counted now: run all the same");
+    slot.not_republished();
+    Admitted::Runs(delivery, slot)
 }
 
 /// Runs the job. A shutdown that took the delivery back has handed it back: then what the run came to is void.
-async fn attempted<'a>(
-    desk: Desk<'a>,
-    registered: &'a Registered,
-    in_hand: &Arc<InHand>,
+async fn run_attempt<'a>(
+    context: DeliveryContext<'a>,
+    registered: &'a RegisteredHandler,
+    in_flight: &Arc<InFlight>,
     delivery: Box<dyn Delivery>,
 ) -> Option<(Attempt<'a>, Box<dyn Delivery>)> {
-    let signals = Signals::new(in_hand.clone());
-    match prepare(registered, desk.queue.name, &*delivery, signals, &desk.plan.layers) {
+    let signals = Signals::new(in_flight.clone());
+    match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.layers) {
         Prepared::Over(attempt) => Some((attempt, delivery)),
         Prepared::Ready(ready) => {
-            let _running = Running::begin(desk, in_hand, waited(desk, &*delivery));
-            in_hand.hold(delivery);
-            let attempt = warn_of_blocking(desk, ready.run()).await;
-            Some((attempt, in_hand.take()?))
+            let _observer = AttemptObserver::begin(context, in_flight, start_latency(context, &*delivery));
+            in_flight.hold(delivery);
+            let attempt = warn_of_blocking(context, ready.run()).await;
+            Some((attempt, in_flight.take()?))
         }
     }
 }
 
 /// Judges an attempt and carries the verdict out.
-fn settled<'a>(
-    desk: Desk<'a>,
-    registered: &Registered,
+fn judge_and_settle<'a>(
+    context: DeliveryContext<'a>,
+    registered: &RegisteredHandler,
     delivery: Box<dyn Delivery>,
     Attempt { outcome, policy }: Attempt<'_>,
 ) -> impl Future<Output = ()> + Send + use<'a> {
@@ -222,21 +227,21 @@ fn settled<'a>(
         redeliveries: redeliveries(&*delivery),
         policy: &policy,
         max_deferrals: registered.max_deferrals,
-        deferral_priority: desk.queue.config.deferral_priority(),
-        stopping: desk.plan.shutdown.is_cancelled(),
+        deferral_priority: context.queue.config.deferral_priority(),
+        stopping: context.shared.shutdown.is_cancelled(),
         age: delivery.envelope().age(),
         random: fastrand::f64(),
     };
     match judge(outcome, case) {
-        Verdict { settlement: Settlement::Ack, .. } => Either::Left(acknowledge(desk, delivery)),
-        verdict => Either::Right(Box::pin(carry_out(desk.under(&policy), delivery, verdict))),
+        Verdict { settlement: Settlement::Ack, .. } => Either::Left(acknowledge(context, delivery)),
+        verdict => Either::Right(Box::pin(apply_verdict(context.with_policy(&policy), delivery, verdict))),
     }
 }
 
 /// How long the job could have run before now, where somebody wants to know and that can be told: since it came back from where
 /// it was held, or since its first run was due. What came back from a worker has waited there, too.
-fn waited(desk: Desk<'_>, delivery: &dyn Delivery) -> Option<Duration> {
-    if desk.observers.is_empty() && desk.plan.control.is_none() {
+fn start_latency(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> Option<Duration> {
+    if context.observers.is_empty() && context.shared.control.is_none() {
         return None;
     }
     let envelope = delivery.envelope();
@@ -246,23 +251,27 @@ fn waited(desk: Desk<'_>, delivery: &dyn Delivery) -> Option<Duration> {
 }
 
 /// A run from its start to its end, however it ends: told to all who observe, and to those who wait for it.
-struct Running<'a>(Desk<'a>, &'a InHand);
+struct AttemptObserver<'a>(DeliveryContext<'a>, &'a InFlight);
 
-impl<'a> Running<'a> {
-    fn begin(desk: Desk<'a>, in_hand: &'a InHand, waited: Option<Duration>) -> Self {
+impl<'a> AttemptObserver<'a> {
+    fn begin(context: DeliveryContext<'a>, in_flight: &'a InFlight, waited: Option<Duration>) -> Self {
         info!("job started");
-        let since = desk.observers.now().or_else(|| desk.plan.control.as_ref().map(|_| Instant::now()));
-        in_hand.run_begins(since);
-        desk.tell(&Observation::Started { job: desk.job, waited });
-        Running(desk, in_hand)
+        let since =
+            context.observers.now().or_else(|| context.shared.control.as_ref().map(|_| Instant::now()));
+        in_flight.mark_started(since);
+        context.notify(&Observation::Started { job: context.job, waited });
+        AttemptObserver(context, in_flight)
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for AttemptObserver<'_> {
     fn drop(&mut self) {
-        let Running(desk, in_hand) = self;
-        desk.tell(&Observation::Finished { job: desk.job, took: in_hand.ran().unwrap_or_default() });
-        in_hand.run_ended();
+        let AttemptObserver(context, in_flight) = self;
+        context.notify(&Observation::Finished {
+            job: context.job,
+            took: in_flight.run_time().unwrap_or_default(),
+        });
+        in_flight.mark_ended();
     }
 }
 
@@ -273,11 +282,11 @@ mod tests {
     #[test]
     fn a_job_without_a_handler_waits_in_growing_pauses_for_about_the_limit() {
         let (mut waited, mut pauses) = (Duration::ZERO, Vec::new());
-        while let Some(pause) = pause_without_handler(waited, Duration::from_secs(900)) {
+        while let Some(pause) = unhandled_delay(waited, Duration::from_secs(900)) {
             pauses.push(pause.as_secs());
             waited += pause;
         }
         assert_eq!(pauses, [5, 5, 10, 20, 40, 80, 160, 320, 320]);
-        assert_eq!(pause_without_handler(Duration::ZERO, Duration::ZERO), None);
+        assert_eq!(unhandled_delay(Duration::ZERO, Duration::ZERO), None);
     }
 }

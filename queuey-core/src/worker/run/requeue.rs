@@ -12,9 +12,9 @@ use crate::{
     backend::{Delivery, DeliveryStream},
     worker::{
         backlog::redelivery::Admission,
-        receive::Ticket,
-        settle::operations::{hand_back_unstarted, return_received, return_unstarted},
-        shared::Plan,
+        receive::PrefetchPermit,
+        settle::operations::{republish_received, republish_unstarted, requeue_unstarted},
+        shared::WorkerShared,
     },
 };
 
@@ -23,7 +23,7 @@ const LONGEST_END: Duration = Duration::from_secs(5);
 
 /// The groups that are on their way back.
 #[derive(Default)]
-pub(crate) struct GoingBack {
+pub(crate) struct RequeueTasks {
     tasks: JoinSet<bool>,
     /// How many deliveries each task hands back.
     groups: HashMap<Id, u64>,
@@ -31,45 +31,50 @@ pub(crate) struct GoingBack {
     returned: u64,
 }
 
-impl GoingBack {
+impl RequeueTasks {
     /// Hands back deliveries of one queue, in their order. None of them makes room in the prefetch before all have gone
     /// back, so that nothing from behind them comes in between.
-    pub(crate) fn hand_back(
+    pub(crate) fn requeue_all(
         &mut self,
-        plan: &Arc<Plan>,
+        shared: &Arc<WorkerShared>,
         queue: usize,
         deliveries: Vec<Box<dyn Delivery>>,
-        tickets: Vec<Ticket>,
+        permits: Vec<PrefetchPermit>,
     ) {
-        let (of_plan, count) = (plan.clone(), deliveries.len() as u64);
-        self.begin(plan, count, tickets, async move {
-            let back = |delivery| hand_back_unstarted(&of_plan, &of_plan.queues[queue], delivery);
+        let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
+        self.begin(shared, count, permits, async move {
+            let back = |delivery| requeue_unstarted(&task_shared, &task_shared.queues[queue], delivery);
             join_all(deliveries.into_iter().map(back)).await;
         });
     }
 
     /// Returns deliveries of a queue that is paused, in their order.
-    pub(crate) fn give_back(
+    pub(crate) fn republish_all(
         &mut self,
-        plan: &Arc<Plan>,
+        shared: &Arc<WorkerShared>,
         queue: usize,
         deliveries: Vec<(Box<dyn Delivery>, Admission)>,
-        tickets: Vec<Ticket>,
+        permits: Vec<PrefetchPermit>,
     ) {
-        let (of_plan, count) = (plan.clone(), deliveries.len() as u64);
-        self.begin(plan, count, tickets, async move {
+        let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
+        self.begin(shared, count, permits, async move {
             let back = |(delivery, admission)| {
-                return_unstarted(&of_plan, &of_plan.queues[queue], delivery, admission)
+                republish_unstarted(&task_shared, &task_shared.queues[queue], delivery, admission)
             };
             join_all(deliveries.into_iter().map(back)).await;
         });
     }
 
     /// Returns what comes for a queue that is paused until its consumer has ended.
-    pub(crate) fn give_back_rest(&mut self, plan: &Arc<Plan>, queue: usize, rest: DeliveryStream) {
-        let of_plan = plan.clone();
-        self.begin(plan, 0, Vec::new(), async move {
-            let back = |received| return_received(&of_plan, &of_plan.queues[queue], received);
+    pub(crate) fn republish_remaining(
+        &mut self,
+        shared: &Arc<WorkerShared>,
+        queue: usize,
+        rest: DeliveryStream,
+    ) {
+        let task_shared = shared.clone();
+        self.begin(shared, 0, Vec::new(), async move {
+            let back = |received| republish_received(&task_shared, &task_shared.queues[queue], received);
             // Where it does not end in time, the broker counts what it hands back.
             let _ = timeout(LONGEST_END, rest.for_each_concurrent(None, back)).await;
         });
@@ -77,16 +82,16 @@ impl GoingBack {
 
     fn begin(
         &mut self,
-        plan: &Arc<Plan>,
+        shared: &Arc<WorkerShared>,
         count: u64,
-        tickets: Vec<Ticket>,
+        permits: Vec<PrefetchPermit>,
         back: impl Future<Output = ()> + Send + 'static,
     ) {
-        let plan = plan.clone();
+        let shared = shared.clone();
         let task = self.tasks.spawn(async move {
-            let _tickets = tickets;
+            let _permits = permits;
             back.await;
-            plan.shutdown.is_cancelled()
+            shared.shutdown.is_cancelled()
         });
         self.groups.insert(task.id(), count);
     }
@@ -100,16 +105,16 @@ impl GoingBack {
     }
 
     /// Resolves when all have gone back.
-    pub(crate) async fn all_ended(&mut self) {
+    pub(crate) async fn wait_until_idle(&mut self) {
         while let Some(ended) = self.tasks.join_next_with_id().await {
             self.ended(ended);
         }
     }
 
     fn ended(&mut self, ended: Result<(Id, bool), JoinError>) {
-        let (id, after_stop) = ended.unwrap_or_else(|error| (error.id(), true));
+        let (id, during_shutdown) = ended.unwrap_or_else(|error| (error.id(), true));
         let count = self.groups.remove(&id).unwrap_or_default();
-        if after_stop {
+        if during_shutdown {
             self.returned += count;
         }
     }

@@ -11,10 +11,10 @@ use tokio::task::JoinHandle;
 use tracing::{Instrument, Span, error};
 
 use crate::worker::{
-    delivery::InHand,
+    delivery::InFlight,
     run::pipeline::{Work, dispatch},
-    shared::Plan,
-    slot_guard::{Back, Ended, Freed},
+    shared::WorkerShared,
+    slot_guard::{Completion, CompletionQueue, PipelineResult},
 };
 
 /// A task that waits for a job, or runs one. It ends with this value.
@@ -22,10 +22,10 @@ pub(crate) struct Runner {
     mailbox: Arc<Mailbox>,
     task: JoinHandle<()>,
     /// The delivery of its job.
-    pub(crate) in_hand: Option<Arc<InHand>>,
+    pub(crate) in_flight: Option<Arc<InFlight>>,
     /// Where what becomes of its job is told, if there is a propagator; else none. A job's context may outlive the job, and so
     /// must not keep it.
-    pub(crate) told_in: Span,
+    pub(crate) trace_span: Span,
 }
 
 /// Where a runner finds its next job.
@@ -39,40 +39,40 @@ struct Mailbox {
 struct Job {
     work: Work,
     span: Span,
-    done: Done,
+    done: RunnerGuard,
 }
 
 /// Tells the crew that a runner is done with its job, whatever becomes of it.
-struct Done {
+struct RunnerGuard {
     runner: usize,
-    freed: Arc<Freed>,
-    ended: Option<Ended>,
+    completions: Arc<CompletionQueue>,
+    ended: Option<PipelineResult>,
 }
 
 impl Runner {
-    pub(crate) fn new(plan: Arc<Plan>) -> Self {
+    pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
         let mailbox = Arc::<Mailbox>::default();
         let jobs = mailbox.clone();
         let task = tokio::spawn(async move {
             loop {
                 let Job { mut done, work, span } = jobs.next().await;
-                done.ended = Some(dispatch(&plan, work).instrument(span).await);
+                done.ended = Some(dispatch(&shared, work).instrument(span).await);
             }
         });
-        Runner { mailbox, task, in_hand: None, told_in: Span::none() }
+        Runner { mailbox, task, in_flight: None, trace_span: Span::none() }
     }
 
     /// Gives it a job; it has none. `number` is its own among the runners of the crew.
-    pub(crate) fn run(&mut self, number: usize, work: Work, span: Span, freed: &Arc<Freed>) {
-        self.in_hand = Some(work.in_hand.clone());
-        let done = Done { runner: number, freed: freed.clone(), ended: None };
+    pub(crate) fn run(&mut self, number: usize, work: Work, span: Span, completions: &Arc<CompletionQueue>) {
+        self.in_flight = Some(work.in_flight.clone());
+        let done = RunnerGuard { runner: number, completions: completions.clone(), ended: None };
         self.mailbox.put(Some(Job { work, span, done }));
         self.mailbox.waker.wake();
     }
 
     /// It has no job any more.
-    pub(crate) fn rests(&mut self) {
-        (self.in_hand, self.told_in) = (None, Span::none());
+    pub(crate) fn mark_idle(&mut self) {
+        (self.in_flight, self.trace_span) = (None, Span::none());
     }
 
     /// Ends it with its job, as soon as that lets go of its thread.
@@ -82,7 +82,7 @@ impl Runner {
     }
 
     /// Ends it, and resolves when it is gone.
-    pub(crate) async fn dismiss(mut self) {
+    pub(crate) async fn abort_and_join(mut self) {
         self.abort();
         // That it was aborted is no news.
         let _ = (&mut self.task).await;
@@ -110,11 +110,11 @@ impl Mailbox {
     }
 }
 
-impl Drop for Done {
+impl Drop for RunnerGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             error!("the worker itself panicked: the job goes back to its queue");
         }
-        self.freed.push(Back::Ended(self.runner, self.ended));
+        self.completions.push(Completion::RunnerDone(self.runner, self.ended));
     }
 }

@@ -9,14 +9,14 @@ use crate::{
 };
 
 /// The schedules of one queue, in two lists of the same order.
-pub(crate) struct Timetable {
+pub(crate) struct QueueSchedules {
     /// The place of the queue in the plan.
     pub(crate) queue: usize,
     pub(crate) rules: Arc<[Rule]>,
     pub(crate) scheduled: Vec<Scheduled>,
 }
 
-impl Timetable {
+impl QueueSchedules {
     /// The schedule of this name.
     pub(crate) fn find(&self, name: &str) -> Option<&Scheduled> {
         self.rules.iter().position(|rule| rule.name == name).map(|place| &self.scheduled[place])
@@ -24,13 +24,13 @@ impl Timetable {
 }
 
 /// Puts the schedules in order: those of the consumed jobs that are handled here, and all that the worker was given.
-pub(crate) fn timetables(
+pub(crate) fn collect_schedules(
     set: TypeId,
     queues: &[&'static str],
     registry: &Registry,
     given: Vec<Scheduled>,
     mistakes: &mut Vec<BuildError>,
-) -> Vec<Timetable> {
+) -> Vec<QueueSchedules> {
     let is_kept = |one: &Scheduled| registry.find(one.job).is_some() && queues.contains(&one.queue);
     let mut all: Vec<Scheduled> = ScheduleRegistration::all(set).filter(is_kept).collect();
     // The order of registrations is the linker's.
@@ -48,9 +48,9 @@ pub(crate) fn timetables(
     let of = |queue: usize| {
         let (rules, scheduled): (Vec<_>, Vec<_>) =
             rules.iter().filter(|(_, one)| one.queue == queues[queue]).cloned().unzip();
-        Timetable { queue, rules: rules.into(), scheduled }
+        QueueSchedules { queue, rules: rules.into(), scheduled }
     };
-    (0..queues.len()).map(of).filter(|timetable| !timetable.rules.is_empty()).collect()
+    (0..queues.len()).map(of).filter(|schedules| !schedules.rules.is_empty()).collect()
 }
 
 /// Each schedule with its rule. One name is one schedule, for its last firing is kept by it.

@@ -17,8 +17,8 @@ use crate::{
     observe::{Observation, Operation},
     recurring::{Action, Doubt, Firing, Leader, Next, Notice, Notices, Seat, Told},
     worker::{
-        schedules::table::Timetable,
-        shared::{DEFAULT_ACK_TIMEOUT, Plan, QueuePlan},
+        schedules::table::QueueSchedules,
+        shared::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, WorkerShared},
     },
 };
 
@@ -48,18 +48,18 @@ const CAUGHT_UP: Duration = Duration::from_secs(60);
 const LAST_MOMENT: Duration = Duration::from_millis(250);
 
 /// Those who keep the schedules of a worker, one for each queue. They end when it shuts down, or are dropped.
-pub(crate) struct Keepers(JoinSet<()>);
+pub(crate) struct ScheduleTasks(JoinSet<()>);
 
 /// Begins to keep the schedules of all queues.
-pub(crate) fn keep_schedules(backend: &Arc<dyn Backend>, plan: &Arc<Plan>) -> Keepers {
-    let mut keepers = JoinSet::new();
-    for place in 0..plan.timetables.len() {
-        keepers.spawn(keep(backend.clone(), plan.clone(), place));
+pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> ScheduleTasks {
+    let mut schedule_tasks = JoinSet::new();
+    for index in 0..shared.schedules.len() {
+        schedule_tasks.spawn(run_for_queue(backend.clone(), shared.clone(), index));
     }
-    Keepers(keepers)
+    ScheduleTasks(schedule_tasks)
 }
 
-impl Keepers {
+impl ScheduleTasks {
     /// Resolves when they have given up their places, or a moment later.
     pub(crate) async fn ended(mut self) {
         let _ =
@@ -67,20 +67,20 @@ impl Keepers {
     }
 }
 
-async fn keep(backend: Arc<dyn Backend>, plan: Arc<Plan>, place: usize) {
-    let timetable = &plan.timetables[place];
-    let queue = &plan.queues[timetable.queue];
+async fn run_for_queue(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, index: usize) {
+    let schedules = &shared.schedules[index];
+    let queue = &shared.queues[schedules.queue];
     let (mut known, mut pause) = (Known::default(), PAUSES.0);
-    while !plan.shutdown.is_cancelled() {
+    while !shared.shutdown.is_cancelled() {
         let taken = tokio::select! {
             taken = backend.take_seat(&queue.config) => taken,
-            () = plan.shutdown.cancelled() => return,
+            () = shared.shutdown.cancelled() => return,
         };
         match taken {
             Ok((seat, notices)) => {
                 let since = Instant::now();
-                let keeper = Keeper::new(&plan, timetable, queue, &*seat, known);
-                known = keeper.run(notices).await;
+                let task = ScheduleTask::new(&shared, schedules, queue, &*seat, known);
+                known = task.run(notices).await;
                 pause = if since.elapsed() > PAUSES.1 { PAUSES.0 } else { pause };
             }
             Err(error) => {
@@ -93,7 +93,7 @@ async fn keep(backend: Arc<dyn Backend>, plan: Arc<Plan>, place: usize) {
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSES.1),
-            () = plan.shutdown.cancelled() => {}
+            () = shared.shutdown.cancelled() => {}
         }
     }
 }
@@ -116,63 +116,64 @@ enum Asked {
 }
 
 /// Tells observers that a worker fires the schedules of a queue, and when it does no more, whatever ends that.
-struct Leading<'a>(&'a QueuePlan);
+struct LeadershipGuard<'a>(&'a ConsumedQueue);
 
-impl<'a> Leading<'a> {
-    fn begin(queue: &'a QueuePlan) -> Self {
-        queue.tell(&Observation::Leading { queue: queue.name, leads: true });
-        Leading(queue)
+impl<'a> LeadershipGuard<'a> {
+    fn begin(queue: &'a ConsumedQueue) -> Self {
+        queue.notify(&Observation::Leading { queue: queue.name, leads: true });
+        LeadershipGuard(queue)
     }
 }
 
-impl Drop for Leading<'_> {
+impl Drop for LeadershipGuard<'_> {
     fn drop(&mut self) {
-        self.0.tell(&Observation::Leading { queue: self.0.name, leads: false });
+        self.0.notify(&Observation::Leading { queue: self.0.name, leads: false });
     }
 }
 
 /// A worker in its place at the schedules of a queue.
-struct Keeper<'a> {
-    plan: &'a Plan,
-    timetable: &'a Timetable,
-    queue: &'a QueuePlan,
+struct ScheduleTask<'a> {
+    shared: &'a WorkerShared,
+    schedules: &'a QueueSchedules,
+    queue: &'a ConsumedQueue,
     seat: &'a dyn Seat,
     leader: Leader,
     asked: FuturesUnordered<BoxFuture<'a, (Asked, Told)>>,
     /// Jobs that were fired, or whose fate is unknown, until the broker has answered.
     unsure: Vec<(Firing, Box<Envelope>)>,
-    leading: Option<Leading<'a>>,
+    leadership: Option<LeadershipGuard<'a>>,
     /// When it was known last that the process runs.
     awake: Instant,
 }
 
-impl<'a> Keeper<'a> {
+impl<'a> ScheduleTask<'a> {
     fn new(
-        plan: &'a Plan,
-        timetable: &'a Timetable,
-        queue: &'a QueuePlan,
+        shared: &'a WorkerShared,
+        schedules: &'a QueueSchedules,
+        queue: &'a ConsumedQueue,
         seat: &'a dyn Seat,
         known: Known,
     ) -> Self {
         // Six times within what the broker allows a worker to hold something. Where the queue has a longer limit that is not the one
         // of its schedules.
-        let renewal = clock::millis(queue.longest_wait().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
-        let leader = Leader::new(timetable.rules.clone(), seat.name(), renewal, clock::passed_ms());
+        let renewal = clock::millis(queue.max_pending_time().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
+        let leader = Leader::new(schedules.rules.clone(), seat.name(), renewal, clock::passed_ms());
         let (asked, unsure) = (FuturesUnordered::new(), known.unsure);
         let awake = Instant::now();
-        let keeper = Keeper { plan, timetable, queue, seat, leader, asked, unsure, leading: None, awake };
+        let task =
+            ScheduleTask { shared, schedules, queue, seat, leader, asked, unsure, leadership: None, awake };
         if known.at + REMEMBERED_FOR > clock::passed_ms() {
-            known.firings.into_iter().for_each(|firing| keeper.tell(Notice::Fired(firing)));
+            known.firings.into_iter().for_each(|firing| task.tell(Notice::Fired(firing)));
         }
-        for (firing, job) in &keeper.unsure {
-            keeper.tell(Notice::Doubt { firing: firing.clone(), job: job.clone() });
+        for (firing, job) in &task.unsure {
+            task.tell(Notice::Doubt { firing: firing.clone(), job: job.clone() });
         }
-        keeper
+        task
     }
 
     /// Does what is to be done until the place is lost or the worker stops.
     async fn run(mut self, mut notices: Notices) -> Known {
-        let stop = self.plan.shutdown.cancelled();
+        let stop = self.shared.shutdown.cancelled();
         tokio::pin!(stop);
         while let Some(until) = self.act().await {
             let longest = if self.asked.is_empty() { clock::stretched(LOOK) } else { PULSE };
@@ -230,7 +231,7 @@ impl<'a> Keeper<'a> {
                 Next::Act(Action::Lead) => {
                     info!(queue = self.queue.name, "worker fires the schedules of the queue from now on");
                     let queue = self.queue;
-                    self.leading.get_or_insert_with(|| Leading::begin(queue));
+                    self.leadership.get_or_insert_with(|| LeadershipGuard::begin(queue));
                 }
                 Next::Act(Action::WarnOfZone { schedule, fired, own }) => {
                     let time = |ms| Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok();
@@ -254,7 +255,7 @@ impl<'a> Keeper<'a> {
     }
 
     fn fire(&mut self, firing: Firing) {
-        let Some(scheduled) = self.timetable.find(&firing.schedule) else { return self.leader.pass(&firing) };
+        let Some(scheduled) = self.schedules.find(&firing.schedule) else { return self.leader.pass(&firing) };
         let job = match scheduled.envelope(&firing) {
             Ok(job) => Box::new(job),
             Err(error) => {
@@ -309,7 +310,7 @@ impl<'a> Keeper<'a> {
         let (queue, schedule) = (self.queue.name, firing.schedule.as_str());
         let (operation, took) = (Operation::Fire, since.elapsed());
         let error = if let Told::Refused(error) = told { Some(error) } else { None };
-        self.queue.tell(&Observation::Published { queue, operation, took, error });
+        self.queue.notify(&Observation::Published { queue, operation, took, error });
         if let Some(error) = error {
             let error = with_sources(error);
             warn!(queue, schedule, tick = firing.tick, error, "a schedule can't be fired: tried again");
@@ -317,6 +318,6 @@ impl<'a> Keeper<'a> {
         }
         let late = Duration::from_millis(clock::passed_ms().saturating_sub(firing.tick));
         debug!(queue, schedule, tick = firing.tick, ?late, "schedule fired");
-        self.queue.tell(&Observation::Fired { queue, schedule, late, caught_up: late > CAUGHT_UP });
+        self.queue.notify(&Observation::Fired { queue, schedule, late, caught_up: late > CAUGHT_UP });
     }
 }

@@ -10,16 +10,16 @@ use crate::{
     retry::RetryPolicy,
     settlement::Settlement,
     worker::{
-        handlers::registry::Registered,
-        shared::{Plan, QueuePlan},
+        handlers::registry::RegisteredHandler,
+        shared::{ConsumedQueue, WorkerShared},
     },
 };
 
 /// Where a delivery is dealt with.
 #[derive(Clone, Copy)]
-pub(crate) struct Desk<'a> {
-    pub(crate) plan: &'a Plan,
-    pub(crate) queue: &'a QueuePlan,
+pub(crate) struct DeliveryContext<'a> {
+    pub(crate) shared: &'a WorkerShared,
+    pub(crate) queue: &'a ConsumedQueue,
     /// Which job it is.
     pub(crate) job: Subject<'a>,
     /// What the job's policy allows, for the dead letter.
@@ -32,8 +32,8 @@ pub(crate) struct Desk<'a> {
 }
 
 /// A settlement that is under way. Where its task is aborted, that is told as well.
-pub(crate) struct Settling<'a> {
-    desk: &'a Desk<'a>,
+pub(crate) struct SettlementObserver<'a> {
+    context: &'a DeliveryContext<'a>,
     /// What becomes of the delivery if it succeeds.
     outcome: JobOutcome,
     /// What is published for it.
@@ -45,16 +45,16 @@ pub(crate) struct Settling<'a> {
     has_ended: bool,
 }
 
-impl<'a> Desk<'a> {
+impl<'a> DeliveryContext<'a> {
     /// The desk of a job that has a handler.
     pub(crate) fn new(
-        plan: &'a Plan,
-        queue: &'a QueuePlan,
-        registered: &'a Registered,
+        shared: &'a WorkerShared,
+        queue: &'a ConsumedQueue,
+        registered: &'a RegisteredHandler,
         delivery: &dyn Delivery,
     ) -> Self {
-        Desk {
-            plan,
+        DeliveryContext {
+            shared,
             queue,
             job: Subject::new(delivery.envelope(), registered.job, queue.name),
             max_attempts: registered.policy.max_attempts.max(1),
@@ -66,49 +66,57 @@ impl<'a> Desk<'a> {
     }
 
     /// The desk of any job; `job_type` is its name, which outlives the delivery.
-    pub(crate) fn of_any(
-        plan: &'a Plan,
-        queue: &'a QueuePlan,
+    pub(crate) fn for_job_type(
+        shared: &'a WorkerShared,
+        queue: &'a ConsumedQueue,
         job_type: &'a str,
         delivery: &dyn Delivery,
     ) -> Self {
-        if let Some(registered) = plan.registry.find(job_type) {
-            return Self::new(plan, queue, registered, delivery);
+        if let Some(registered) = shared.registry.find(job_type) {
+            return Self::new(shared, queue, registered, delivery);
         }
         let job = Subject::new(delivery.envelope(), job_type, queue.name);
         let max_attempts = queue.config.retry.max_attempts;
-        Desk { plan, queue, job, max_attempts, observers: &queue.observers, ran: None, failure: None }
+        DeliveryContext {
+            shared,
+            queue,
+            job,
+            max_attempts,
+            observers: &queue.observers,
+            ran: None,
+            failure: None,
+        }
     }
 
     /// The same for a job under this policy.
-    pub(crate) fn under(self, policy: &RetryPolicy) -> Self {
-        Desk { max_attempts: policy.max_attempts.max(1), ..self }
+    pub(crate) fn with_policy(self, policy: &RetryPolicy) -> Self {
+        DeliveryContext { max_attempts: policy.max_attempts.max(1), ..self }
     }
 
     /// The same after a run.
     pub(crate) fn after_run(self, ran: Option<Duration>, failure: Option<Failure>) -> Self {
-        Desk { ran, failure, ..self }
+        DeliveryContext { ran, failure, ..self }
     }
 
     /// Tells all who hear: first those who count.
-    pub(crate) fn tell(&self, observation: &Observation<'_>) {
+    pub(crate) fn notify(&self, observation: &Observation<'_>) {
         self.queue.counters.observe(observation);
         self.observers.tell(observation);
     }
 
     /// Begins to settle.
-    pub(crate) fn settles(
+    pub(crate) fn begin_settling(
         &'a self,
         delivery: &dyn Delivery,
         outcome: JobOutcome,
         operation: Option<Operation>,
-    ) -> Settling<'a> {
+    ) -> SettlementObserver<'a> {
         let (since, age) = (self.observers.now(), self.age(delivery));
-        Settling { desk: self, outcome, operation, since, age, delay: None, has_ended: false }
+        SettlementObserver { context: self, outcome, operation, since, age, delay: None, has_ended: false }
     }
 
     /// Tells that the delivery is gone without having been settled.
-    pub(crate) fn gone(&self, delivery: &dyn Delivery, outcome: JobOutcome) {
+    pub(crate) fn notify_dropped(&self, delivery: &dyn Delivery, outcome: JobOutcome) {
         self.ended(outcome, Duration::ZERO, self.age(delivery), None);
     }
 
@@ -117,38 +125,43 @@ impl<'a> Desk<'a> {
     }
 
     fn ended(&self, outcome: JobOutcome, took: Duration, age: Duration, delay: Option<Duration>) {
-        let Desk { job, ran, failure, .. } = *self;
-        self.tell(&Observation::Settled { job, outcome, ran, failure, took, age, delay });
+        let DeliveryContext { job, ran, failure, .. } = *self;
+        self.notify(&Observation::Settled { job, outcome, ran, failure, took, age, delay });
     }
 }
 
-impl Settling<'_> {
+impl SettlementObserver<'_> {
     /// What came before it, such as a hook, does not count.
     pub(crate) fn begins(&mut self, settlement: &Settlement) {
         if let Settlement::Retry { delay, .. } | Settlement::Defer { delay, .. } = settlement {
             self.delay = Some(*delay);
         }
-        self.since = self.desk.observers.now();
+        self.since = self.context.observers.now();
     }
 
     /// Tells what came of it.
     pub(crate) fn ended(mut self, result: &Result<(), SettleError>) {
         self.has_ended = true;
-        let (desk, took) = (self.desk, self.took());
+        let (context, took) = (self.context, self.took());
         let (outcome, error) = match result {
             Ok(()) => (Some(self.outcome), None),
             Err(SettleError { error, delivery: None }) => (Some(JobOutcome::Lost), Some(error)),
             Err(SettleError { error, .. }) => (None, Some(error)),
         };
         if let Some(operation) = self.operation {
-            desk.observers.tell(&Observation::Published { queue: desk.queue.name, operation, took, error });
+            context.observers.tell(&Observation::Published {
+                queue: context.queue.name,
+                operation,
+                took,
+                error,
+            });
         }
         if let Some(error) = error {
-            desk.tell(&Observation::SettleFailed { job: desk.job, error });
+            context.notify(&Observation::SettleFailed { job: context.job, error });
         }
         if let Some(outcome) = outcome {
             let delay = self.delay.filter(|_| outcome == self.outcome);
-            desk.ended(outcome, took, self.age, delay);
+            context.ended(outcome, took, self.age, delay);
         }
     }
 
@@ -157,10 +170,10 @@ impl Settling<'_> {
     }
 }
 
-impl Drop for Settling<'_> {
+impl Drop for SettlementObserver<'_> {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.desk.ended(JobOutcome::Aborted, self.took(), self.age, None);
+            self.context.ended(JobOutcome::Aborted, self.took(), self.age, None);
         }
     }
 }

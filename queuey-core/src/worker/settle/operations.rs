@@ -13,11 +13,11 @@ use crate::{
     observe::{JobOutcome, Observation, Operation, Subject},
     settlement::Settlement,
     worker::{
-        backlog::redelivery::{Admission, Standing, redeliveries},
+        backlog::redelivery::{Admission, RedeliveryDecision, redeliveries},
         log::log,
-        panic::message,
-        settle::{context::Desk, judge::Verdict},
-        shared::{Plan, QueuePlan},
+        panic::panic_message,
+        settle::{context::DeliveryContext, judge::Verdict},
+        shared::{ConsumedQueue, WorkerShared},
     },
 };
 
@@ -31,64 +31,77 @@ const HAND_BACK_PAUSE: Duration = Duration::from_secs(5);
 const MANY_DEFERRALS: u32 = 100;
 
 /// Acknowledges the delivery of a job that is done. Most come to this, and so it is apart, and small.
-pub(crate) async fn acknowledge(desk: Desk<'_>, delivery: Box<dyn Delivery>) {
-    if !is_there(desk, &*delivery) {
+pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
+    if !is_there(context, &*delivery) {
         return;
     }
     info!("job succeeded");
-    let settling = desk.settles(&*delivery, JobOutcome::Succeeded, None);
+    let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
     let acknowledged = delivery.settle(Settlement::Ack).await;
     settling.ended(&acknowledged);
-    if let Some((error, delivery)) = left_over(desk, acknowledged) {
-        Box::pin(give_up(desk, delivery, error)).await;
+    if let Some((error, delivery)) = left_over(context, acknowledged) {
+        Box::pin(give_up(context, delivery, error)).await;
     }
 }
 
 /// Carries a verdict out. One that can never succeed becomes a dead letter; a hand-back has another way.
-pub(crate) async fn carry_out(desk: Desk<'_>, delivery: Box<dyn Delivery>, verdict: Verdict) {
+pub(crate) async fn apply_verdict(
+    context: DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    verdict: Verdict,
+) {
     let is_hand_back = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
-    let Some((error, delivery)) = settle(desk, delivery, verdict).await else { return };
+    let Some((error, delivery)) = settle(context, delivery, verdict).await else { return };
     if !is_hand_back {
-        return give_up(desk, delivery, error).await;
+        return give_up(context, delivery, error).await;
     }
     log!(
         warn,
-        desk.job,
+        context.job,
         error,
         "the job can't be published anew: the broker hands it out again, and counts that"
     );
-    hand_back(desk, delivery, JobOutcome::Requeued).await;
+    requeue(context, delivery, JobOutcome::Requeued).await;
 }
 
 /// Makes a dead letter of what nothing else can become of.
-async fn give_up(desk: Desk<'_>, delivery: Box<dyn Delivery>, error: String) {
+async fn give_up(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, error: String) {
     let reason = format!("what was to follow can never be published: {error}");
     let undeliverable = Verdict::dead(DeadLetterCause::Undeliverable, reason);
-    let Some((error, delivery)) = settle(desk, delivery, undeliverable).await else { return };
+    let Some((error, delivery)) = settle(context, delivery, undeliverable).await else { return };
     log!(
         error,
-        desk.job,
+        context.job,
         error,
         "the dead letter can't be published either: the job is handed back in a while"
     );
     tokio::select! {
         () = tokio::time::sleep(HAND_BACK_PAUSE) => {}
-        () = desk.plan.shutdown.cancelled() => {}
+        () = context.shared.shutdown.cancelled() => {}
     }
-    hand_back(desk, delivery, JobOutcome::Requeued).await;
+    requeue(context, delivery, JobOutcome::Requeued).await;
 }
 
 /// Hands a delivery back that did not start.
-pub(crate) async fn hand_back_unstarted(plan: &Plan, queue: &QueuePlan, delivery: Box<dyn Delivery>) {
+pub(crate) async fn requeue_unstarted(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
+    delivery: Box<dyn Delivery>,
+) {
     let job_type = delivery.envelope().job_type.clone();
-    hand_back(Desk::of_any(plan, queue, &job_type, &*delivery), delivery, JobOutcome::Requeued).await;
+    requeue(
+        DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery),
+        delivery,
+        JobOutcome::Requeued,
+    )
+    .await;
 }
 
 /// Gives a delivery back that did not start and is not wanted for a while. A copy takes its place, for the broker may count a
 /// hand-back as a redelivery; what it has counted before is written into the copy.
-pub(crate) async fn return_unstarted(
-    plan: &Plan,
-    queue: &QueuePlan,
+pub(crate) async fn republish_unstarted(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
     delivery: Box<dyn Delivery>,
     admission: Admission,
 ) {
@@ -98,29 +111,31 @@ pub(crate) async fn return_unstarted(
             next.redeliveries = redeliveries(&*delivery);
             next
         }
-        Admission::Copy => delivery.envelope().redelivered(),
-        _ => return hand_back_unstarted(plan, queue, delivery).await,
+        Admission::Republish => delivery.envelope().redelivered(),
+        _ => return requeue_unstarted(shared, queue, delivery).await,
     };
     let job_type = next.job_type.clone();
     let verdict =
         Verdict { settlement: Settlement::Redeliver { next }, reason: "its queue is paused".to_owned() };
-    carry_out(Desk::of_any(plan, queue, &job_type, &*delivery), delivery, verdict).await;
+    apply_verdict(DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery), delivery, verdict)
+        .await;
 }
 
 /// Gives back what a consumer had for a queue that is paused.
-pub(crate) async fn return_received(
-    plan: &Plan,
-    queue: &QueuePlan,
+pub(crate) async fn republish_received(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
     received: Result<Box<dyn Delivery>, Error>,
 ) {
     match received {
         Ok(delivery) => {
-            queue.tell_of_delivery(&*delivery);
-            let admission = Standing::of(&*delivery, queue.config.redelivery_limit, false).admission;
-            return_unstarted(plan, queue, delivery, admission).await;
+            queue.notify_delivered(&*delivery);
+            let admission =
+                RedeliveryDecision::of(&*delivery, queue.config.redelivery_limit, false).admission;
+            republish_unstarted(shared, queue, delivery, admission).await;
         }
         Err(Error::Malformed { queue: name, reason, body }) => {
-            report_malformed(plan, queue, Malformed::new(name, reason, body.0)).await;
+            report_malformed(shared, queue, Malformed::new(name, reason, body.0)).await;
         }
         // It has ended anyway.
         Err(_) => {}
@@ -128,14 +143,14 @@ pub(crate) async fn return_received(
 }
 
 /// Hands a delivery back as it is.
-pub(crate) async fn hand_back(desk: Desk<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
-    let settling = desk.settles(&*delivery, outcome, None);
+pub(crate) async fn requeue(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
+    let settling = context.begin_settling(&*delivery, outcome, None);
     let handed_back = delivery.settle(Settlement::Requeue).await;
     settling.ended(&handed_back);
     // Dropping a delivery that came back hands it back as well.
-    if let Some((error, delivery)) = left_over(desk, handed_back) {
-        warn_of_lost(desk, &error);
-        desk.gone(&*delivery, JobOutcome::Lost);
+    if let Some((error, delivery)) = left_over(context, handed_back) {
+        warn_of_lost(context, &error);
+        context.notify_dropped(&*delivery, JobOutcome::Lost);
     }
 }
 
@@ -143,51 +158,51 @@ pub(crate) async fn hand_back(desk: Desk<'_>, delivery: Box<dyn Delivery>, outco
 type Unsettled = Option<(String, Box<dyn Delivery>)>;
 
 /// Settles once. Gives the delivery back where another settlement may still succeed.
-async fn settle(desk: Desk<'_>, delivery: Box<dyn Delivery>, verdict: Verdict) -> Unsettled {
-    if !is_there(desk, &*delivery) {
+async fn settle(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, verdict: Verdict) -> Unsettled {
+    if !is_there(context, &*delivery) {
         return None;
     }
-    announce(desk.job, &verdict);
+    announce(context.job, &verdict);
     let (outcome, operation) = told(&verdict.settlement);
-    let mut settling = desk.settles(&*delivery, outcome, operation);
+    let mut settling = context.begin_settling(&*delivery, outcome, operation);
     if let Settlement::DeadLetter { cause, reason } = &verdict.settlement {
         let dead = DeadLetter {
             envelope: delivery.envelope().clone(),
             cause: *cause,
             reason: reason.clone(),
-            max_attempts: desk.max_attempts,
+            max_attempts: context.max_attempts,
         };
-        tell_of_dead_letter(desk, dead).await;
+        call_dead_letter_hook(context, dead).await;
     }
     settling.begins(&verdict.settlement);
     let settled = delivery.settle(verdict.settlement).await;
     settling.ended(&settled);
-    left_over(desk, settled)
+    left_over(context, settled)
 }
 
-fn is_there(desk: Desk<'_>, delivery: &dyn Delivery) -> bool {
+fn is_there(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
     let is_lost = delivery.is_lost();
     if is_lost {
-        warn_of_lost(desk, "its channel is gone");
-        desk.gone(delivery, JobOutcome::Lost);
+        warn_of_lost(context, "its channel is gone");
+        context.notify_dropped(delivery, JobOutcome::Lost);
     }
     !is_lost
 }
 
-fn left_over(desk: Desk<'_>, settled: Result<(), SettleError>) -> Unsettled {
+fn left_over(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Unsettled {
     let SettleError { error, delivery } = settled.err()?;
     let error = with_sources(&error);
     if delivery.is_none() {
-        warn_of_lost(desk, &error);
+        warn_of_lost(context, &error);
     }
     delivery.map(|delivery| (error, delivery))
 }
 
 /// One warning a job. That a connection was lost, with all that was under way on it, is the backend's to say.
-fn warn_of_lost(desk: Desk<'_>, error: &str) {
+fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
     log!(
         warn,
-        desk.job,
+        context.job,
         error,
         "delivery lost before it was settled: the broker will hand the job out again"
     );
@@ -232,22 +247,22 @@ fn announce(about: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
     }
 }
 
-async fn tell_of_dead_letter(desk: Desk<'_>, dead: DeadLetter) {
-    if let Some(hook) = &desk.plan.hook
+async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
+    if let Some(hook) = &context.shared.hook
         && let Some(trouble) = guarded(|| hook.dead_letter(dead)).await
     {
-        desk.observers.tell(&Observation::HookFailed { queue: desk.queue.name });
-        log!(error, desk.job, "dead-letter hook {trouble}: gone on without it");
+        context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
+        log!(error, context.job, "dead-letter hook {trouble}: gone on without it");
     }
 }
 
 /// Reports a message that is no job.
-pub(crate) async fn report_malformed(plan: &Plan, queue: &QueuePlan, malformed: Malformed) {
-    queue.tell(&Observation::Malformed { queue: queue.name });
+pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueue, malformed: Malformed) {
+    queue.notify(&Observation::Malformed { queue: queue.name });
     // The reason quotes the message, so it is left to the hook and the dead letter.
     let bytes = malformed.body.len();
     error!(queue = queue.name, bytes, "message is no job: put aside as a dead letter, with the reason");
-    if let Some(hook) = &plan.hook
+    if let Some(hook) = &shared.hook
         && let Some(trouble) = guarded(|| hook.malformed(malformed)).await
     {
         queue.observers.tell(&Observation::HookFailed { queue: queue.name });
@@ -261,6 +276,6 @@ async fn guarded<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String
     match run.catch_unwind().await {
         Ok(Ok(())) => None,
         Ok(Err(_)) => Some("took longer than 30 s".to_owned()),
-        Err(panic) => Some(format!("panicked ({})", shortened(&message(panic)))),
+        Err(panic) => Some(format!("panicked ({})", shortened(&panic_message(panic)))),
     }
 }

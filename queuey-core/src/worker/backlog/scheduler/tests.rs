@@ -25,8 +25,8 @@ enum Event {
         queue: usize,
         limit: Option<usize>,
         priority: u8,
-        suspicion: Suspicion,
-        is_copied: bool,
+        poison_risk: PoisonRisk,
+        needs_republish: bool,
     },
     /// A run ends; one that is replaced by a copy was published.
     Ends {
@@ -49,12 +49,12 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    use Suspicion::{Counted, None, Suspect};
-    let suspicion = prop_oneof![4 => Just(None), 2 => Just(Counted), 2 => Just(Suspect)];
-    let arrives = (0..3_usize, prop::option::of(0..2_usize), 0..3_u8, suspicion, any::<bool>()).prop_map(
-        |(queue, limit, priority, suspicion, is_copied)| {
-            let is_copied = is_copied && suspicion != None;
-            Event::Arrives { queue, limit, priority, suspicion, is_copied }
+    use PoisonRisk::{Counted, None, Suspect};
+    let poison_risk = prop_oneof![4 => Just(None), 2 => Just(Counted), 2 => Just(Suspect)];
+    let arrives = (0..3_usize, prop::option::of(0..2_usize), 0..3_u8, poison_risk, any::<bool>()).prop_map(
+        |(queue, limit, priority, poison_risk, needs_republish)| {
+            let needs_republish = needs_republish && poison_risk != None;
+            Event::Arrives { queue, limit, priority, poison_risk, needs_republish }
         },
     );
     prop_oneof![
@@ -109,10 +109,13 @@ impl Model {
 
     fn happen(&mut self, event: &Event) {
         match *event {
-            Event::Arrives { queue, limit, priority, suspicion, is_copied } => {
+            Event::Arrives { queue, limit, priority, poison_risk, needs_republish } => {
                 let overdue = self.now + Duration::from_secs(900);
                 let job_id = Uuid::now_v7();
-                self.arrive(Arrival { job_id, queue, limit, priority, suspicion, is_copied, overdue }, false);
+                self.arrive(
+                    Arrival { job_id, queue, limit, priority, poison_risk, needs_republish, overdue },
+                    false,
+                );
             }
             Event::Ends { which } => self.end(which),
             Event::CannotCopy { which } => self.cannot_copy(which),
@@ -137,8 +140,8 @@ impl Model {
     fn cannot_copy(&mut self, which: usize) {
         let count = self.running.len().max(1);
         let Some((slot, job)) = self.running.get_mut(which % count) else { return };
-        if std::mem::take(&mut job.arrival.is_copied) {
-            self.scheduler.not_copied(slot.job_id);
+        if std::mem::take(&mut job.arrival.needs_republish) {
+            self.scheduler.not_republished(slot.job_id);
         }
     }
 
@@ -147,13 +150,13 @@ impl Model {
             return;
         }
         let (slot, job) = self.running.remove(which % self.running.len());
-        if !job.arrival.is_copied {
+        if !job.arrival.needs_republish {
             return self.scheduler.released(slot, self.now);
         }
-        if self.is_alone(&slot) && job.arrival.queue < 2 {
+        if self.is_isolated(&slot) && job.arrival.queue < 2 {
             self.kept = Some(job.arrival.job_id);
         }
-        self.scheduler.copied(slot, self.now);
+        self.scheduler.republished(slot, self.now);
         self.published.push(job);
     }
 
@@ -164,13 +167,13 @@ impl Model {
         let job = self.published.remove(which % self.published.len());
         let overdue = self.now + Duration::from_secs(900);
         let first = self.scheduler.copies.is_expected(job.arrival.job_id);
-        self.arrive(Arrival { is_copied: false, overdue, ..job.arrival }, first);
+        self.arrive(Arrival { needs_republish: false, overdue, ..job.arrival }, first);
     }
 
     fn pass(&mut self, time: Duration) {
         self.now += time;
         if let Some(job_id) = self.scheduler.end_long_isolation(self.now) {
-            assert!(self.running.iter().any(|(slot, _)| slot.is_alone() && slot.job_id == job_id));
+            assert!(self.running.iter().any(|(slot, _)| slot.is_isolated() && slot.job_id == job_id));
             self.not_alone = Some(job_id);
         }
         let groups = self.scheduler.tick(self.now, |job| job.lost.get());
@@ -202,8 +205,8 @@ impl Model {
         }
     }
 
-    fn is_alone(&self, slot: &Slot) -> bool {
-        slot.is_alone() && self.not_alone != Some(slot.job_id)
+    fn is_isolated(&self, slot: &Slot) -> bool {
+        slot.is_isolated() && self.not_alone != Some(slot.job_id)
     }
 
     fn allows(&self, limit: Option<usize>) -> bool {
@@ -216,28 +219,28 @@ impl Model {
         assert!(!job.lost.get());
         assert!(self.waiting.iter().any(|waiting| waiting.number == job.number), "started twice: {job:?}");
         if self.kept == Some(job.arrival.job_id) {
-            assert!(self.running.is_empty() && start.slot.is_alone());
+            assert!(self.running.is_empty() && start.slot.is_isolated());
             self.kept = None;
             return;
         }
         assert!(self.kept.is_none(), "started in the slot of another: {job:?}");
         assert!(self.running.len() < self.concurrency);
-        assert!(!self.running.iter().any(|(slot, _)| self.is_alone(slot)), "beside one that runs alone");
+        assert!(!self.running.iter().any(|(slot, _)| self.is_isolated(slot)), "beside one that runs alone");
         assert!(self.allows(job.arrival.limit), "past its handler's limit");
-        let is_suspect = job.arrival.suspicion == Suspicion::Suspect;
-        assert_eq!(start.slot.is_alone(), is_suspect && self.running.is_empty());
+        let is_suspect = job.arrival.poison_risk == PoisonRisk::Suspect;
+        assert_eq!(start.slot.is_isolated(), is_suspect && self.running.is_empty());
         assert!(
-            !is_suspect || start.slot.is_alone() || self.now - self.start >= isolation::WAIT,
+            !is_suspect || start.slot.is_isolated() || self.now - self.start >= isolation::WAIT,
             "not alone"
         );
         let key = |job: &Job| {
             let rank = (!job.first, std::cmp::Reverse(job.arrival.priority));
             // Of the suspects, what is a copy already goes first.
-            (if is_suspect { Err(job.arrival.is_copied) } else { Ok(rank) }, job.number)
+            (if is_suspect { Err(job.arrival.needs_republish) } else { Ok(rank) }, job.number)
         };
         let before = self.waiting.iter().find(|other| {
             other.arrival.queue == job.arrival.queue
-                && other.arrival.suspicion == job.arrival.suspicion
+                && other.arrival.poison_risk == job.arrival.poison_risk
                 && !other.lost.get()
                 && self.allows(other.arrival.limit)
                 && key(other) < key(job)
@@ -246,8 +249,8 @@ impl Model {
     }
 
     fn check_that_nothing_else_may_start(&self) {
-        let suspects_wait = self.waiting.iter().any(|job| job.arrival.suspicion == Suspicion::Suspect);
-        let alone = self.running.iter().any(|(slot, _)| self.is_alone(slot));
+        let suspects_wait = self.waiting.iter().any(|job| job.arrival.poison_risk == PoisonRisk::Suspect);
+        let alone = self.running.iter().any(|(slot, _)| self.is_isolated(slot));
         if suspects_wait || alone || self.kept.is_some() || self.running.len() >= self.concurrency {
             return;
         }
@@ -317,13 +320,13 @@ proptest! {
         // W03: each start is followed through; nobody waits for more than the runs of a turn of the other side.
         let mut model = Model::new(concurrency, 100);
         let mut random = fastrand::Rng::with_seed(seed);
-        let mut kinds: Vec<_> = std::iter::repeat_n(Suspicion::Suspect, suspects)
-            .chain(std::iter::repeat_n(Suspicion::None, others))
+        let mut kinds: Vec<_> = std::iter::repeat_n(PoisonRisk::Suspect, suspects)
+            .chain(std::iter::repeat_n(PoisonRisk::None, others))
             .collect();
         random.shuffle(&mut kinds);
-        for (suspicion, queue) in kinds.into_iter().zip(&queues) {
+        for (poison_risk, queue) in kinds.into_iter().zip(&queues) {
             let (job_id, overdue) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
-            let arrival = Arrival { job_id, queue: *queue, limit: None, priority: 0, suspicion, is_copied: false, overdue };
+            let arrival = Arrival { job_id, queue: *queue, limit: None, priority: 0, poison_risk, needs_republish: false, overdue };
             model.arrive(arrival, false);
         }
         let mut order = VecDeque::new();
@@ -331,7 +334,7 @@ proptest! {
             let before = model.running.len();
             model.start_all();
             let new = model.running.iter().skip(before);
-            order.extend(new.map(|(_, job)| job.arrival.suspicion == Suspicion::Suspect));
+            order.extend(new.map(|(_, job)| job.arrival.poison_risk == PoisonRisk::Suspect));
             model.happen_without_starting();
         }
         let order = Vec::from(order);
@@ -348,8 +351,8 @@ proptest! {
         let mut model = Model::new(1, 100);
         for (queue, limit) in &arrivals {
             let (job_id, overdue) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
-            let suspicion = Suspicion::None;
-            model.arrive(Arrival { job_id, queue: *queue, limit: *limit, priority: 0, suspicion, is_copied: false, overdue }, false);
+            let poison_risk = PoisonRisk::None;
+            model.arrive(Arrival { job_id, queue: *queue, limit: *limit, priority: 0, poison_risk, needs_republish: false, overdue }, false);
         }
         let mut order = Vec::new();
         while let Some(Start { item, slot, .. }) = model.scheduler.next(model.now, |_| false) {
@@ -371,9 +374,9 @@ impl Model {
     }
 }
 
-fn arrival(queue: usize, suspicion: Suspicion, is_copied: bool) -> Arrival {
+fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arrival {
     let overdue = Instant::now() + Duration::from_secs(900);
-    Arrival { job_id: Uuid::now_v7(), queue, limit: None, priority: 0, suspicion, is_copied, overdue }
+    Arrival { job_id: Uuid::now_v7(), queue, limit: None, priority: 0, poison_risk, needs_republish, overdue }
 }
 
 #[test]
@@ -381,13 +384,13 @@ fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
     // W03
     for (queue, kept) in [(0, true), (2, false)] {
         let mut model = Model::new(4, 10);
-        model.arrive(arrival(queue, Suspicion::Suspect, true), false);
+        model.arrive(arrival(queue, PoisonRisk::Suspect, true), false);
         model.start_all();
-        model.arrive(arrival(1, Suspicion::None, false), false);
+        model.arrive(arrival(1, PoisonRisk::None, false), false);
         model.happen(&Event::Ends { which: 0 });
         assert_eq!(model.running.len(), usize::from(!kept), "queue {queue}");
         model.happen(&Event::Returns { which: 0 });
-        let runs_alone = model.running.iter().any(|(slot, _)| slot.is_alone());
+        let runs_alone = model.running.iter().any(|(slot, _)| slot.is_isolated());
         assert_eq!(runs_alone, kept, "queue {queue}");
         model.finish();
     }
@@ -396,30 +399,30 @@ fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
 #[test]
 fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
     let mut model = Model::new(4, 10);
-    let suspect = arrival(0, Suspicion::Suspect, true);
+    let suspect = arrival(0, PoisonRisk::Suspect, true);
     model.arrive(suspect, false);
     model.start_all();
-    model.arrive(Arrival { is_copied: false, ..suspect }, true);
-    model.arrive(arrival(0, Suspicion::None, false), false);
+    model.arrive(Arrival { needs_republish: false, ..suspect }, true);
+    model.arrive(arrival(0, PoisonRisk::None, false), false);
     model.start_all();
     assert_eq!(model.running.len(), 1, "the slot is taken until the redelivery is settled");
     let (slot, job) = model.running.remove(0);
     model.kept = Some(job.arrival.job_id);
-    model.scheduler.copied(slot, model.now);
+    model.scheduler.republished(slot, model.now);
     model.start_all();
-    assert!(model.running.len() == 1 && model.running[0].0.is_alone());
+    assert!(model.running.len() == 1 && model.running[0].0.is_isolated());
 }
 
 #[test]
 fn no_suspect_starts_while_the_copy_of_another_is_about_to_come() {
     let mut model = Model::new(4, 10);
-    model.arrive(arrival(0, Suspicion::Counted, true), false);
+    model.arrive(arrival(0, PoisonRisk::Counted, true), false);
     model.start_all();
-    model.arrive(arrival(1, Suspicion::Suspect, true), false);
+    model.arrive(arrival(1, PoisonRisk::Suspect, true), false);
     model.happen(&Event::Ends { which: 0 });
     assert!(model.running.is_empty(), "the copy would wait while the suspect runs, and be counted with it");
     model.happen(&Event::Returns { which: 0 });
-    assert_eq!(model.running[0].1.arrival.suspicion, Suspicion::Counted);
+    assert_eq!(model.running[0].1.arrival.poison_risk, PoisonRisk::Counted);
     model.finish();
 }
 
@@ -427,7 +430,7 @@ fn no_suspect_starts_while_the_copy_of_another_is_about_to_come() {
 fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_they_fill_the_prefetch() {
     for (prefetch, waiting, running) in [(4, 2, 0), (2, 2, 1)] {
         let mut model = Model::new(4, prefetch);
-        (0..=waiting).for_each(|_| model.arrive(arrival(2, Suspicion::Suspect, true), false));
+        (0..=waiting).for_each(|_| model.arrive(arrival(2, PoisonRisk::Suspect, true), false));
         model.start_all();
         model.happen(&Event::Ends { which: 0 });
         assert_eq!(model.running.len(), running, "prefetch {prefetch}");
@@ -439,11 +442,11 @@ fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_th
 fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
     // W15
     let mut model = Model::new(4, 10);
-    model.arrive(arrival(0, Suspicion::None, false), false);
+    model.arrive(arrival(0, PoisonRisk::None, false), false);
     model.start_all();
-    model.arrive(arrival(0, Suspicion::Suspect, true), false);
+    model.arrive(arrival(0, PoisonRisk::Suspect, true), false);
     model.start_all();
-    model.arrive(arrival(1, Suspicion::None, false), false);
+    model.arrive(arrival(1, PoisonRisk::None, false), false);
     model.start_all();
     assert_eq!(model.running.len(), 1, "the suspect waits for what runs");
     model.waiting[0].lost.set(true);
@@ -457,11 +460,18 @@ fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
 fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
     let (start, pause) = (Instant::now(), Duration::from_millis(100));
     let mut scheduler = Scheduler::new(4, &[], vec![QueueShape { prefetch: 100, copies_come_first: false }]);
-    for suspicion in std::iter::once(Suspicion::Suspect).chain([Suspicion::None; 50]) {
+    for poison_risk in std::iter::once(PoisonRisk::Suspect).chain([PoisonRisk::None; 50]) {
         let (job_id, overdue) = (Uuid::now_v7(), start + Duration::from_secs(900));
-        let arrival =
-            Arrival { job_id, queue: 0, limit: None, priority: 0, suspicion, is_copied: false, overdue };
-        scheduler.arrived(arrival, suspicion);
+        let arrival = Arrival {
+            job_id,
+            queue: 0,
+            limit: None,
+            priority: 0,
+            poison_risk,
+            needs_republish: false,
+            overdue,
+        };
+        scheduler.arrived(arrival, poison_risk);
     }
     let starts = (0..50).map(|round| {
         let now = start + pause * round;
@@ -471,5 +481,5 @@ fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
         scheduler.released(slot, now);
         item
     });
-    assert!(starts.take(20).any(|suspicion| suspicion == Suspicion::Suspect));
+    assert!(starts.take(20).any(|poison_risk| poison_risk == PoisonRisk::Suspect));
 }
