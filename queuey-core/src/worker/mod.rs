@@ -21,7 +21,7 @@ use crate::{
         },
         pause::reconciler::PauseReconciler,
         receive::Consumers,
-        run::{executor::Executor, intake::take_in},
+        run::executor::Executor,
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
         shutdown::{StopSignals, close, drain, next_request, until},
@@ -33,6 +33,7 @@ mod panic;
 mod report;
 mod stats;
 mod handlers;
+mod settings;
 mod backlog;
 mod slot_guard;
 mod delivery;
@@ -44,15 +45,16 @@ mod health;
 mod shared;
 mod settle;
 mod run;
+mod handle;
 mod shutdown;
 mod builder;
 
 pub use builder::WorkerBuilder;
-pub use control::listener::host;
+pub use control::state::host;
+pub use handle::WorkerHandle;
 pub use handlers::discovery::{Found, HandlerRegistration, Wanted};
 pub use report::RunReport;
 pub use run::attempt::within;
-pub use shutdown::WorkerHandle;
 pub use stats::{Counts, Stats};
 
 /// Consumes the queues of a set and runs its jobs. Built by [`Worker::builder`], ended by its [`WorkerHandle`].
@@ -107,11 +109,6 @@ pub struct Worker<Q, B: Backend + ?Sized = dyn Backend> {
 }
 
 impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
-    /// Begins to build a worker on a backend.
-    pub fn builder(backend: Arc<B>) -> WorkerBuilder<Q, B> {
-        WorkerBuilder::new(backend)
-    }
-
     /// What stops the worker and tells how it stands. It works before [`run`](Self::run) and after.
     pub fn handle(&self) -> WorkerHandle {
         WorkerHandle(self.shared.clone())
@@ -124,7 +121,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.shared.registry.find(J::NAME).map(|registered| &registered.policy)
+        self.shared.settings.registry.find(J::NAME).map(|registered| &registered.policy)
     }
 
     /// Runs jobs until [`WorkerHandle::shutdown`], then drains within the `shutdown_timeout`: deliveries that have not
@@ -169,9 +166,10 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
 /// Runs a worker until it ends, and returns its report.
 fn run(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>) -> BoxFuture<'static, Result<RunReport>> {
     Box::pin(async move {
-        let _run_guard = RunGuard::begin(&shared);
+        let mut run_guard = RunGuard::begin(&shared.health);
         let (ended, report) = run_jobs(&backend, &shared).await;
         let _ = shared.report.set(report.clone());
+        run_guard.mark_finished();
         close(&*backend, &shared).await;
         ended.map(|()| report)
     })
@@ -207,14 +205,14 @@ struct RunObserver<'a>(&'a WorkerShared);
 
 impl<'a> RunObserver<'a> {
     fn begin(shared: &'a WorkerShared) -> Self {
-        shared.observers.tell(&Observation::Running { slots: shared.concurrency });
+        shared.settings.observers.tell(&Observation::Running { slots: shared.settings.concurrency });
         RunObserver(shared)
     }
 }
 
 impl Drop for RunObserver<'_> {
     fn drop(&mut self) {
-        self.0.observers.tell(&Observation::Stopped { slots: self.0.concurrency });
+        self.0.settings.observers.tell(&Observation::Stopped { slots: self.0.settings.concurrency });
     }
 }
 
@@ -222,24 +220,28 @@ impl Drop for RunObserver<'_> {
 async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Result<()>, RunReport) {
     let mut executor = Executor::new(shared.clone());
     let _observer = RunObserver::begin(shared);
-    let _listener = spawn_listener(backend, shared).await;
-    let mut reconciler = PauseReconciler::begin(shared, &mut executor);
+    let _listener = match &shared.control {
+        Some(control) => Some(spawn_listener(backend, control).await),
+        None => None,
+    };
+    let mut reconciler =
+        PauseReconciler::begin(shared.settings.clone(), shared.pauses.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
         () = shared.shutdown.cancelled() => return (Ok(()), RunReport::default()),
-        opened = Consumers::open(backend, shared, |queue| reconciler.is_paused(queue)) => opened,
+        opened = Consumers::open(backend, &shared.settings, |queue| reconciler.is_paused(queue)) => opened,
     };
     let mut consumers = match opened {
         Ok(consumers) => consumers,
         Err(error) => return (Err(error), RunReport::default()),
     };
-    info!(queues = ?shared.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.concurrency, "worker runs");
-    shared.liveness.set_stage(Stage::Working);
-    let schedule_tasks = spawn_schedule_tasks(backend, shared);
+    info!(queues = ?shared.settings.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
+    shared.health.liveness.set_stage(Stage::Working);
+    let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules);
     let stopped = work(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A worker that has lost a consumer comes to its end like any other.
     shared.shutdown.cancel();
-    shared.liveness.set_stage(Stage::Draining);
+    shared.health.liveness.set_stage(Stage::Draining);
     let report = drain(&**backend, shared, consumers, executor).await;
     schedule_tasks.ended().await;
     (stopped, report)
@@ -259,7 +261,7 @@ async fn work(
     let beat = next_heartbeat();
     tokio::pin!(beat);
     while !shared.shutdown.is_cancelled() {
-        reconciler.reconcile(backend, shared, consumers, executor)?;
+        reconciler.reconcile(backend, consumers, executor)?;
         executor.start();
         // Where everything is ready at once, others of the runtime still have their turn.
         tokio::task::coop::consume_budget().await;
@@ -267,8 +269,8 @@ async fn work(
             biased;
             () = &mut shutdown => {}
             () = executor.progress() => {}
-            () = reconciler.due(shared) => {}
-            () = consumers.next(&mut taken) => take_in(shared, executor, &mut taken)?,
+            () = reconciler.due() => {}
+            () = consumers.next(&mut taken) => executor.accept_all(&mut taken)?,
             // An idle worker comes round, too.
             () = &mut beat => beat.set(next_heartbeat()),
         }
@@ -278,6 +280,8 @@ async fn work(
 
 impl<Q, B: Backend + ?Sized> fmt::Debug for Worker<Q, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Worker").field("concurrency", &self.shared.concurrency).finish_non_exhaustive()
+        f.debug_struct("Worker")
+            .field("concurrency", &self.shared.settings.concurrency)
+            .finish_non_exhaustive()
     }
 }

@@ -1,6 +1,6 @@
 //! How a worker comes to its end: signals in, one deadline for all of it, a report out.
 
-use std::{collections::BTreeMap, future::Future, io, sync::Arc, time::Duration};
+use std::{future::Future, io, time::Duration};
 
 use tokio::time::Instant;
 use tracing::{error, info, warn};
@@ -8,12 +8,10 @@ use tracing::{error, info, warn};
 use crate::{
     backend::Backend,
     clock,
-    error::{Error, Result, with_sources},
-    health::WorkerHealth,
-    pause::{Asker, Pause},
-    queue_name::QueueName,
+    error::with_sources,
     worker::{
-        receive::Consumers, report::RunReport, run::executor::Executor, shared::WorkerShared, stats::Stats,
+        handle::WorkerHandle, receive::Consumers, report::RunReport, run::executor::Executor,
+        shared::WorkerShared,
     },
 };
 
@@ -31,102 +29,6 @@ const SAME_REQUEST: Duration = Duration::from_secs(1);
 /// Time limit for closing a backend, so that a shutdown takes one second more than its own limit at most.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Stops a worker and tells how it stands, from anywhere. Cheap to clone.
-#[derive(Clone)]
-pub struct WorkerHandle(pub(crate) Arc<WorkerShared>);
-
-impl WorkerHandle {
-    /// Begins the shutdown: no new job starts, running ones may finish. Repeating it changes nothing.
-    pub fn shutdown(&self) {
-        self.0.shutdown.cancel();
-    }
-
-    /// Whether the shutdown has begun.
-    pub fn is_shutdown(&self) -> bool {
-        self.0.shutdown.is_cancelled()
-    }
-
-    /// Pauses a queue in this worker until somebody [resumes](Self::resume) it: its consumer ends, running jobs finish, and jobs wait
-    /// on their queue. They can be enqueued, and are held, as ever. What has not started goes back, with its counters unchanged.
-    ///
-    /// Repeating it changes nothing. For all workers there is [`control`](crate::WorkerBuilder::control).
-    ///
-    /// # Errors
-    ///
-    /// [`Error::NotConsumed`] for a queue that the worker does not consume.
-    pub fn pause(&self, queue: impl QueueName) -> Result<()> {
-        self.ask(queue.queue_name(), Some(Pause::new("the application", "")))
-    }
-
-    /// [`pause`](Self::pause) for a time. What has not started stays in the worker where that is less than a quarter of the time in
-    /// which the broker wants a delivery acknowledged (7m 30s by default).
-    ///
-    /// # Errors
-    ///
-    /// As [`pause`](Self::pause).
-    pub fn pause_for(&self, queue: impl QueueName, time: Duration) -> Result<()> {
-        let until = clock::now_ms().saturating_add(clock::millis(time));
-        self.ask(queue.queue_name(), Some(Pause::new("the application", "").until_ms(until)))
-    }
-
-    /// Goes on with a queue that was paused here, or because a job met a rate limit. Who paused it for all workers resumes it for all.
-    ///
-    /// # Errors
-    ///
-    /// As [`pause`](Self::pause).
-    pub fn resume(&self, queue: impl QueueName) -> Result<()> {
-        let place = self.place(queue.queue_name())?;
-        self.0.pauses.set(place, Asker::Job, None);
-        self.ask(queue.queue_name(), None)
-    }
-
-    /// The queues of this worker that are paused, whoever has paused them.
-    pub fn paused(&self) -> BTreeMap<&'static str, Pause> {
-        self.0.paused()
-    }
-
-    fn ask(&self, queue: &str, pause: Option<Pause>) -> Result<()> {
-        self.0.pauses.set(self.place(queue)?, Asker::Application, pause);
-        Ok(())
-    }
-
-    fn place(&self, queue: &str) -> Result<usize> {
-        let queues = &self.0.queues;
-        queues.iter().position(|one| one.name == queue).ok_or_else(|| {
-            let consumed: Vec<_> = queues.iter().map(|queue| format!("`{}`", queue.name)).collect();
-            Error::NotConsumed { queue: queue.to_owned(), consumed: consumed.join(", ") }
-        })
-    }
-
-    /// What the worker has done so far.
-    pub fn stats(&self) -> Stats {
-        self.0.stats()
-    }
-
-    /// How the worker stands, for a probe: answered from memory, so it can be asked at any rate.
-    pub fn health(&self) -> WorkerHealth {
-        self.0.health()
-    }
-
-    /// Resolves when the run is over, however it came to its end. It waits for one that has not begun, and for ever where the
-    /// worker was dropped before it ran.
-    pub fn ended(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        self.0.liveness.ended.cancelled()
-    }
-
-    /// What the worker has left behind, once its run has come to an end: also where that end is an error, which
-    /// [`run`](crate::Worker::run) gives instead. `None` before, and after a run that was dropped.
-    pub fn report(&self) -> Option<RunReport> {
-        self.0.report.get().cloned()
-    }
-}
-
-impl std::fmt::Debug for WorkerHandle {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("WorkerHandle").field("is_shutdown", &self.is_shutdown()).finish_non_exhaustive()
-    }
-}
-
 /// Brings everything to its end within the plan's `shutdown_timeout`, give or take the steps past it.
 pub(crate) async fn drain(
     backend: &dyn Backend,
@@ -134,7 +36,7 @@ pub(crate) async fn drain(
     consumers: Consumers,
     mut executor: Executor,
 ) -> RunReport {
-    let deadline = clock::after(shared.shutdown_timeout);
+    let deadline = clock::after(shared.settings.shutdown_timeout);
     // The consumers end first, so that nothing that is handed back comes straight in again.
     drop(consumers);
     executor.requeue_pending();
@@ -170,7 +72,7 @@ async fn told_to_hurry(shared: &WorkerShared) {
 
 async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) {
     let flushed = tokio::time::timeout_at(deadline, async {
-        for queue in &shared.queues {
+        for queue in &shared.settings.queues {
             if let Err(error) = backend.flush(&queue.config).await {
                 error!(
                     queue = queue.name,
@@ -187,7 +89,7 @@ async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) 
 
 /// Closes the backend, where the plan says so.
 pub(crate) async fn close(backend: &dyn Backend, shared: &WorkerShared) {
-    if !shared.close_backend {
+    if !shared.settings.close_backend {
         return;
     }
     match tokio::time::timeout(CLOSE_TIMEOUT, backend.close()).await {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::{
     error::{BuildError, Error},
     queue::MAX_DELAY,
-    worker::{handlers::registry::Registry, shared::ConsumedQueue},
+    worker::{handlers::registry::Registry, settings::ConsumedQueue},
 };
 
 /// Refuses policies with waits that no backend can keep.

@@ -27,6 +27,13 @@ mod bounds;
 mod prepare;
 mod options;
 
+impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
+    /// Begins to build a worker on a backend.
+    pub fn builder(backend: Arc<B>) -> WorkerBuilder<Q, B> {
+        WorkerBuilder::new(backend)
+    }
+}
+
 /// Collects handlers and settings; [`build`](Self::build) checks them, all at once.
 #[must_use = "a worker is made by `build()`"]
 pub struct WorkerBuilder<Q, B: Backend + ?Sized = dyn Backend> {

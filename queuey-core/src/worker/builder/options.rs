@@ -4,7 +4,7 @@ use std::{
     any::TypeId,
     collections::{HashMap, HashSet},
     path::PathBuf,
-    sync::{Arc, OnceLock},
+    sync::Arc,
     time::Duration,
 };
 
@@ -14,7 +14,6 @@ use tracing::warn;
 use crate::{
     BoxFuture,
     backend::Backend,
-    cancellation::Cancellation,
     control::control_name,
     dead_letter::ErasedHook,
     error::{BuildError, Error, Origin, Result},
@@ -38,12 +37,11 @@ use crate::{
             discovery::{discover, undiscovered},
             job_names::check_job_names,
             registry::{RegisteredHandler, Registry},
-            unhandled::UnhandledWarnings,
         },
-        health::{heartbeat::touch_within, liveness::Liveness},
-        pause::state::Pauses,
+        health::heartbeat::touch_within,
         schedules::table::collect_schedules,
-        shared::{ConsumedQueue, WorkerShared},
+        settings::{ConsumedQueue, Settings},
+        shared::WorkerShared,
     },
 };
 
@@ -126,7 +124,7 @@ impl Default for Parts {
 }
 
 impl Parts {
-    /// Checks everything, prepares the broker, and returns the plan of the worker.
+    /// Checks everything, prepares the broker, and returns the shared parts of the worker.
     ///
     /// The future is boxed, so that it is compiled here and not again for each queue set of a program.
     pub(super) fn build(
@@ -165,32 +163,25 @@ impl Parts {
             prepare_broker(&*backend, &queues, &registry, &schedules).await?;
             let prefetched = || queues.iter().map(|queue| usize::from(queue.config.prefetch)).sum();
             let concurrency = self.concurrency.unwrap_or_else(prefetched).max(1);
-            let pauses = Pauses::new(queues.len());
             let control = match log {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
-            let shared = WorkerShared {
+            let settings = Settings {
                 queues,
-                schedules,
                 registry,
                 layers: self.layers.into(),
-                hook: self.hook,
+                dead_letter_hook: self.hook,
                 observers: self.observers,
                 propagation: self.propagation,
-                pauses,
-                control,
                 concurrency,
+                handler_wait: self.handler_wait,
+                heartbeat_file: self.heartbeat_file,
                 shutdown_timeout: self.shutdown_timeout,
                 close_backend: self.close_backend,
-                shutdown: Arc::default(),
-                stop_now: Cancellation::default(),
-                report: OnceLock::new(),
-                liveness: Liveness::new(probe, self.heartbeat_file),
-                unhandled: UnhandledWarnings::new(self.handler_wait),
             };
-            warn_of_what_will_hurt(&shared, &self.queue_overrides);
-            Ok(shared)
+            warn_of_what_will_hurt(&settings, &self.queue_overrides);
+            Ok(WorkerShared::new(settings, schedules, control, probe))
         })
     }
 

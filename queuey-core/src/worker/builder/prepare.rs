@@ -4,7 +4,7 @@ use crate::{
     backend::Backend,
     error::Result,
     queue::QueueConfig,
-    worker::{handlers::registry::Registry, schedules::table::QueueSchedules, shared::ConsumedQueue},
+    worker::{handlers::registry::Registry, schedules::table::QueueSchedules, settings::ConsumedQueue},
 };
 
 /// Declares the queues, and makes sure that their jobs can wait and their schedules be kept.

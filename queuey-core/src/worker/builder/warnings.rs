@@ -10,25 +10,25 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         handlers::registry::RegisteredHandler,
-        shared::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, WorkerShared},
+        settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, Settings},
     },
 };
 
 /// Warns of everything that is known before the first job comes.
-pub(crate) fn warn_of_what_will_hurt(shared: &WorkerShared, overrides: &HashMap<&'static str, RetryPolicy>) {
-    warn_of_idle_settings(shared, overrides);
-    warn_of_expiry(shared);
-    warn_of_timeouts(shared);
-    warn_of_final_failures(shared);
-    for queue in &shared.queues {
-        warn_of_limited_handlers(shared, queue);
+pub(crate) fn warn_of_what_will_hurt(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
+    warn_of_idle_settings(settings, overrides);
+    warn_of_expiry(settings);
+    warn_of_timeouts(settings);
+    warn_of_final_failures(settings);
+    for queue in &settings.queues {
+        warn_of_limited_handlers(settings, queue);
     }
 }
 
 /// Warns of what was said of queues that this worker does not consume.
-fn warn_of_idle_settings(shared: &WorkerShared, overrides: &HashMap<&'static str, RetryPolicy>) {
-    let consumed = |name: &str| shared.queues.iter().any(|queue| queue.name == name);
-    for handler in shared.registry.iter().filter(|handler| !consumed(handler.queue)) {
+fn warn_of_idle_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
+    let consumed = |name: &str| settings.queues.iter().any(|queue| queue.name == name);
+    for handler in settings.registry.iter().filter(|handler| !consumed(handler.queue)) {
         warn!(
             job = handler.job,
             queue = handler.queue,
@@ -40,8 +40,8 @@ fn warn_of_idle_settings(shared: &WorkerShared, overrides: &HashMap<&'static str
     }
 }
 
-fn warn_of_expiry(shared: &WorkerShared) {
-    for queue in &shared.queues {
+fn warn_of_expiry(settings: &Settings) {
+    for queue in &settings.queues {
         let is_kept = queue.config.dead_letter_expired || queue.config.kind == QueueKind::Quorum;
         if let (Some(ttl), false) = (queue.config.message_ttl, is_kept) {
             warn!(
@@ -54,12 +54,12 @@ fn warn_of_expiry(shared: &WorkerShared) {
 }
 
 /// Warns of runs that the broker may not wait for: a prefetched delivery waits for those before it.
-fn warn_of_timeouts(shared: &WorkerShared) {
-    let longest = shared.registry.iter().filter_map(|handler| handler.timeout).max();
+fn warn_of_timeouts(settings: &Settings) {
+    let longest = settings.registry.iter().filter_map(|handler| handler.timeout).max();
     let Some(longest) = longest else { return };
-    for queue in &shared.queues {
+    for queue in &settings.queues {
         let limit = queue.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT);
-        let rounds = usize::from(queue.config.prefetch).div_ceil(shared.concurrency);
+        let rounds = usize::from(queue.config.prefetch).div_ceil(settings.concurrency);
         let in_a_row = longest.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
         if in_a_row > limit {
             warn!(
@@ -73,12 +73,12 @@ fn warn_of_timeouts(shared: &WorkerShared) {
 }
 
 /// Warns of queues whose jobs are never tried again because nobody said anything of it.
-fn warn_of_final_failures(shared: &WorkerShared) {
+fn warn_of_final_failures(settings: &Settings) {
     let is_unsaid = |queue: &&ConsumedQueue| {
-        let mut policies = handlers(shared, queue).map(|handler| &handler.policy).peekable();
+        let mut policies = handlers(settings, queue).map(|handler| &handler.policy).peekable();
         policies.peek().is_some() && policies.all(|policy| *policy == RetryPolicy::none())
     };
-    let queues: Vec<_> = shared.queues.iter().filter(is_unsaid).map(|queue| queue.name).collect();
+    let queues: Vec<_> = settings.queues.iter().filter(is_unsaid).map(|queue| queue.name).collect();
     if !queues.is_empty() {
         warn!(
             ?queues,
@@ -89,10 +89,10 @@ fn warn_of_final_failures(shared: &WorkerShared) {
 
 /// Warns of a handler whose jobs can fill the prefetch of their queue while they wait for one another: nothing else of that
 /// queue comes in then.
-fn warn_of_limited_handlers(shared: &WorkerShared, queue: &ConsumedQueue) {
+fn warn_of_limited_handlers(settings: &Settings, queue: &ConsumedQueue) {
     let prefetch = usize::from(queue.config.prefetch);
-    let has_others = handlers(shared, queue).nth(1).is_some();
-    for handler in handlers(shared, queue).filter(|_| has_others) {
+    let has_others = handlers(settings, queue).nth(1).is_some();
+    for handler in handlers(settings, queue).filter(|_| has_others) {
         if let Some(concurrency) = handler.concurrency.filter(|most| *most < prefetch) {
             warn!(
                 job = handler.job,
@@ -106,9 +106,9 @@ fn warn_of_limited_handlers(shared: &WorkerShared, queue: &ConsumedQueue) {
 }
 
 fn handlers<'a>(
-    shared: &'a WorkerShared,
+    settings: &'a Settings,
     queue: &ConsumedQueue,
 ) -> impl Iterator<Item = &'a RegisteredHandler> {
     let name = queue.name;
-    shared.registry.iter().filter(move |handler| handler.queue == name)
+    settings.registry.iter().filter(move |handler| handler.queue == name)
 }

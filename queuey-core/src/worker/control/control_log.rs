@@ -17,14 +17,14 @@ const PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct ControlLog {
     /// Which worker it is.
-    pub(crate) id: String,
+    pub(crate) worker_id: String,
     /// The control log; `None` where there can't be one, and markers tell which queues are paused.
-    pub(crate) log: Option<String>,
+    pub(crate) name: Option<String>,
 }
 
 impl ControlLog {
-    pub(crate) fn new(log: Option<String>) -> Self {
-        ControlLog { id: format!("{:08x}", fastrand::u32(..)), log }
+    pub(crate) fn new(name: Option<String>) -> Self {
+        ControlLog { worker_id: format!("{:08x}", fastrand::u32(..)), name }
     }
 
     /// Makes the control log of a set, where there can be one. Of one that is only away for now, as each is for a moment after the

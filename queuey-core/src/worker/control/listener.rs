@@ -6,18 +6,16 @@ use std::{
     time::Duration,
 };
 
-use tokio::{sync::oneshot, task::JoinHandle, time::timeout};
+use tokio::{sync::oneshot, task::JoinHandle};
 use tracing::{info, warn};
 
 use crate::{
     backend::Backend,
     clock,
-    control::{Change, ControlState, Event, Member, QueueReport, Request, WorkerReport},
-    envelope::Envelope,
+    control::{Change, ControlState, Event, Member, Request},
     error::with_sources,
-    pause::{Asker, Pause},
-    recurring::Firing,
-    worker::shared::WorkerShared,
+    pause::Pause,
+    worker::control::state::Control,
 };
 
 /// How long a worker waits to know what is paused before it begins all the same.
@@ -29,9 +27,6 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_
 /// How often markers are looked for.
 const LOOK: Duration = Duration::from_secs(10);
 
-/// How long the worker may take to say how long its jobs have run.
-const ANSWER: Duration = Duration::from_millis(500);
-
 /// The task that hears. It ends with the run.
 pub(crate) struct ListenerTask(JoinHandle<()>);
 
@@ -42,28 +37,24 @@ impl Drop for ListenerTask {
 }
 
 /// Begins to hear, and waits until it is known what is paused: of that nothing is to start.
-pub(crate) async fn spawn_listener(
-    backend: &Arc<dyn Backend>,
-    shared: &Arc<WorkerShared>,
-) -> Option<ListenerTask> {
-    let control = shared.control.as_ref()?;
+pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Control>) -> ListenerTask {
     let (known, is_known) = oneshot::channel();
-    let task = ListenerTask(match &control.log {
-        Some(log) => tokio::spawn(follow_log(backend.clone(), shared.clone(), log.clone(), known)),
-        None => tokio::spawn(poll_markers(backend.clone(), shared.clone(), known)),
+    let task = ListenerTask(match &control.log.name {
+        Some(log) => tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), known)),
+        None => tokio::spawn(poll_markers(backend.clone(), control.clone(), known)),
     });
     tokio::select! {
         _ = is_known => {}
-        () = shared.shutdown.cancelled() => {}
+        () = control.shutdown.cancelled() => {}
         () = tokio::time::sleep(PATIENCE) => warn!("it is not known which queues are paused: begun all the same"),
     }
-    Some(task)
+    task
 }
 
 /// Hears the control log, and joins it again whenever the place is lost.
 async fn follow_log(
     backend: Arc<dyn Backend>,
-    shared: Arc<WorkerShared>,
+    control: Arc<Control>,
     log: String,
     known: oneshot::Sender<()>,
 ) {
@@ -71,10 +62,10 @@ async fn follow_log(
     loop {
         match Member::join(&*backend, &log, state.clone()).await {
             Ok(member) => {
-                shared.apply_shared_pauses(&state, member.state());
+                control.apply_shared_pauses(&state, member.state());
                 known.take().map(|known| known.send(()));
                 pause = PAUSES.0;
-                state = ControlListener { shared: &shared, member, wanted: BTreeMap::new(), told: 0 }
+                state = ControlListener { control: &control, member, wanted: BTreeMap::new(), told: 0 }
                     .listen()
                     .await;
             }
@@ -88,14 +79,14 @@ async fn follow_log(
 }
 
 /// Looks for markers, where there can be no log.
-async fn poll_markers(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, known: oneshot::Sender<()>) {
+async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, known: oneshot::Sender<()>) {
     let (mut known, mut state) = (Some(known), ControlState::default());
     // Queues whose marker can't be checked. Each gets one warning until a check succeeds.
     let mut unchecked = BTreeSet::new();
     loop {
         let mut paused = Vec::new();
-        let old = shared.queues.iter().filter_map(|queue| queue.config.drains.as_deref());
-        for queue in shared.queues.iter().map(|queue| queue.name).chain(old) {
+        let old = control.settings.queues.iter().filter_map(|queue| queue.config.drains.as_deref());
+        for queue in control.settings.queues.iter().map(|queue| queue.name).chain(old) {
             let marked = backend.is_marked(queue).await;
             match &marked {
                 Ok(_) => _ = unchecked.remove(queue),
@@ -115,7 +106,7 @@ async fn poll_markers(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, know
         }
         let next =
             ControlState::default().changed(&Change::Pause(paused, Pause::new("a marker queue", "")), "", 0);
-        shared.apply_shared_pauses(&state, &next);
+        control.apply_shared_pauses(&state, &next);
         state = next;
         known.take().map(|known| known.send(()));
         tokio::time::sleep(LOOK).await;
@@ -124,7 +115,7 @@ async fn poll_markers(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, know
 
 /// A worker that hears.
 struct ControlListener<'a> {
-    shared: &'a WorkerShared,
+    control: &'a Control,
     member: Member,
     /// The queues that jobs of this worker want to be paused everywhere, until that is known to all.
     wanted: BTreeMap<&'static str, Pause>,
@@ -142,8 +133,8 @@ impl ControlListener<'_> {
                     Some(event) => self.heard(event).await,
                     None => return self.member.into_state(),
                 },
-                () = self.shared.pauses.limited() => {
-                    let limits = self.shared.pauses.take_limits().into_iter().zip(&self.shared.queues);
+                () = self.control.pauses.limited() => {
+                    let limits = self.control.pauses.take_limits().into_iter().zip(&self.control.settings.queues);
                     self.wanted.extend(limits.filter_map(|(pause, queue)| Some((queue.name, pause?))));
                 }
             }
@@ -169,95 +160,21 @@ impl ControlListener<'_> {
 
     async fn heard(&mut self, event: Event) {
         match event {
-            Event::Changed { before } => self.shared.apply_shared_pauses(&before, self.member.state()),
+            Event::Changed { before } => self.control.apply_shared_pauses(&before, self.member.state()),
             Event::Asked(Request::Report, Some(reply_to)) => {
-                let report = self.shared.report_of_worker().await;
+                let report = self.control.report_of_worker().await;
                 self.member.answer(&reply_to, &report.to_bytes()).await;
             }
             Event::Asked(Request::Scheduled { queue, schedule, tick }, Some(reply_to)) => {
-                if let Some(job) = self.shared.scheduled_job(&queue, schedule, tick) {
+                if let Some(job) = self.control.schedules.scheduled_job(&queue, schedule, tick) {
                     self.member.answer(&reply_to, &job.to_bytes()).await;
                 }
             }
-            Event::Asked(Request::Drain(id), _)
-                if self.shared.control.as_ref().is_some_and(|own| own.id == id) =>
-            {
+            Event::Asked(Request::Drain(id), _) if self.control.log.worker_id == id => {
                 info!("an operator wants this worker to shut down");
-                self.shared.shutdown.cancel();
+                self.control.shutdown.cancel();
             }
             Event::Asked(..) => {}
         }
     }
-}
-
-impl WorkerShared {
-    /// Pauses what is to be paused now, and was not before.
-    fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
-        for (place, queue) in self.queues.iter().enumerate() {
-            // Who takes the place of a queue consumes it as well, and what is told of it is meant for both.
-            let of = |state: &ControlState| {
-                let names = [Some(queue.name), queue.config.drains.as_deref()].into_iter().flatten();
-                let pauses = names.filter_map(|name| state.paused.get(name));
-                pauses.reduce(|longest, other| if longest.outlasts(other) { longest } else { other }).cloned()
-            };
-            let (was, is) = (of(before), of(now));
-            if was == is {
-                continue;
-            }
-            self.pauses.set(place, Asker::Fleet, is.clone());
-            // Somebody has resumed it for all, and so for the one whose job had met the limit.
-            if is.is_none() && was.is_some_and(|was| was.lasts(clock::now_ms())) {
-                self.pauses.set(place, Asker::Job, None);
-            }
-        }
-    }
-
-    /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or can't
-    /// create the job.
-    fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
-        let of_queue = self.schedules.iter().filter(|one| self.queues[one.queue].name == queue);
-        let scheduled = of_queue.filter_map(|one| one.find(&schedule)).next()?;
-        let firing = Firing {
-            schedule,
-            tick,
-            generation: 0,
-            rule: String::new(),
-            by: String::new(),
-            unknown_since: None,
-        };
-        let job = scheduled.envelope(&firing);
-        job.inspect_err(|error| warn!(queue, error = with_sources(error), "a scheduled job can't be made"))
-            .ok()
-    }
-
-    async fn report_of_worker(&self) -> WorkerReport {
-        let oldest = timeout(ANSWER, self.pauses.longest_run_time()).await.ok().flatten();
-        let (stats, mut paused) = (self.stats(), self.paused());
-        let queues = stats.queues.iter().map(|(name, counts)| {
-            let report = QueueReport {
-                running: counts.in_flight,
-                succeeded: counts.succeeded,
-                failed: counts.retried + counts.dead_total(),
-                latency_ms: counts.latency.map(clock::millis),
-                paused: paused.remove(name),
-            };
-            ((*name).to_owned(), report)
-        });
-        WorkerReport {
-            id: self.control.as_ref().map(|control| control.id.clone()).unwrap_or_default(),
-            host: host(),
-            pid: std::process::id(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            slots: self.concurrency,
-            running: stats.in_flight,
-            oldest_ms: oldest.map(clock::millis),
-            drains: self.shutdown.is_cancelled(),
-            queues: queues.collect(),
-        }
-    }
-}
-
-/// The name of this machine.
-pub fn host() -> String {
-    hostname::get().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -18,7 +18,7 @@ use tracing::error;
 use crate::{
     clock,
     health::End,
-    worker::{health::liveness::Stage, shared::WorkerShared},
+    worker::health::{liveness::Stage, monitor::HealthMonitor},
 };
 
 /// How often an idle dispatcher comes round, and how often the heartbeat file is touched.
@@ -29,19 +29,26 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// Held by a run.
 pub(crate) struct RunGuard {
-    shared: Arc<WorkerShared>,
+    monitor: Arc<HealthMonitor>,
     /// They end with it. In tasks of their own, for starting and draining are life, too.
     _tasks: JoinSet<()>,
+    /// Kind of end that the drop records, unless the thread panics.
+    end: End,
 }
 
 impl RunGuard {
-    pub(crate) fn begin(shared: &Arc<WorkerShared>) -> Self {
+    pub(crate) fn begin(monitor: &Arc<HealthMonitor>) -> Self {
         let mut tasks = JoinSet::new();
-        tasks.spawn(look(shared.clone()));
-        if shared.liveness.heartbeat_file.is_some() {
-            tasks.spawn(beat(shared.clone()));
+        tasks.spawn(look(monitor.clone()));
+        if monitor.settings.heartbeat_file.is_some() {
+            tasks.spawn(beat(monitor.clone()));
         }
-        RunGuard { shared: shared.clone(), _tasks: tasks }
+        RunGuard { monitor: monitor.clone(), _tasks: tasks, end: End::Dropped }
+    }
+
+    /// Records that the run has reached its regular end.
+    pub(crate) fn mark_finished(&mut self) {
+        self.end = End::Over;
     }
 }
 
@@ -50,13 +57,9 @@ impl Drop for RunGuard {
     /// that still has something to put in order would be taken for dead at once, and one that took its place under the same
     /// path would lose its own.
     fn drop(&mut self) {
-        let end = match self.shared.report.get() {
-            _ if std::thread::panicking() => End::Panicked,
-            Some(_) => End::Over,
-            None => End::Dropped,
-        };
-        self.shared.liveness.set_stage(Stage::Ended(end));
-        self.shared.liveness.ended.cancel();
+        let end = if std::thread::panicking() { End::Panicked } else { self.end };
+        self.monitor.liveness.set_stage(Stage::Ended(end));
+        self.monitor.liveness.ended.cancel();
     }
 }
 
@@ -67,30 +70,30 @@ pub(crate) fn next_heartbeat() -> Sleep {
 }
 
 /// Keeps it known since when things are as they are, however seldom somebody asks.
-async fn look(shared: Arc<WorkerShared>) {
+async fn look(monitor: Arc<HealthMonitor>) {
     loop {
-        shared.liveness.record_runtime_progress();
-        shared.health();
+        monitor.liveness.record_runtime_progress();
+        monitor.check();
         sleep(clock::stretched(LOOK)).await;
     }
 }
 
 /// Touches the file for as long as the worker is live.
-async fn beat(shared: Arc<WorkerShared>) {
+async fn beat(monitor: Arc<HealthMonitor>) {
     let mut is_told = false;
     loop {
-        if !shared.health().live {
+        if !monitor.check().live {
             next_heartbeat().await;
             continue;
         }
-        let task_shared = shared.clone();
+        let task_monitor = monitor.clone();
         // A disk may hang.
         let touched =
-            spawn_blocking(move || task_shared.liveness.heartbeat_file.as_deref().map_or(Ok(()), touch));
+            spawn_blocking(move || task_monitor.settings.heartbeat_file.as_deref().map_or(Ok(()), touch));
         if let Ok(Err(error)) = touched.await
             && !std::mem::replace(&mut is_told, true)
         {
-            let file = shared.liveness.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
+            let file = monitor.settings.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
             error!(%file, %error, "the heartbeat file can't be touched: what looks at it will take this worker for dead");
         }
         next_heartbeat().await;

@@ -1,7 +1,6 @@
 //! What a run leaves behind so that it can be seen from outside whether it lives.
 
 use std::{
-    path::PathBuf,
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -20,8 +19,6 @@ use crate::{
 /// The marks of a run, and what was seen of it before.
 pub(crate) struct Liveness {
     pub(crate) backend: BackendProbe,
-    /// What is touched while the worker is live.
-    pub(crate) heartbeat_file: Option<PathBuf>,
     /// Fires when the run is over, however that comes.
     pub(crate) ended: Cancellation,
     built: Instant,
@@ -70,11 +67,10 @@ pub(crate) struct Tallies {
 }
 
 impl Liveness {
-    pub(crate) fn new(backend: BackendProbe, heartbeat_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(backend: BackendProbe) -> Self {
         let built = Instant::now();
         Liveness {
             backend,
-            heartbeat_file,
             ended: Cancellation::default(),
             built,
             round: AtomicU64::new(0),

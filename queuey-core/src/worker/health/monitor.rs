@@ -1,34 +1,53 @@
 //! Collects what is known of a worker, for a probe.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
 use crate::{
     backend::Health,
+    cancellation::Cancellation,
     clock,
-    health::{Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, WorkerHealth, judge},
+    health::{BackendProbe, Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, WorkerHealth, judge},
     worker::{
-        health::liveness::{HealthHistory, QueueHealthHistory, Stage},
-        shared::WorkerShared,
+        health::liveness::{HealthHistory, Liveness, QueueHealthHistory, Stage},
+        pause::state::Pauses,
+        settings::{Settings, read_counters},
         stats::{Counts, Stats},
     },
 };
 
-impl WorkerShared {
+/// Liveness of a worker, and the other state that a health check reads.
+pub(crate) struct HealthMonitor {
+    pub(crate) liveness: Liveness,
+    pub(super) settings: Arc<Settings>,
+    pauses: Arc<Pauses>,
+    shutdown: Arc<Cancellation>,
+}
+
+impl HealthMonitor {
+    pub(crate) fn new(
+        probe: BackendProbe,
+        settings: Arc<Settings>,
+        pauses: Arc<Pauses>,
+        shutdown: Arc<Cancellation>,
+    ) -> Self {
+        HealthMonitor { liveness: Liveness::new(probe), settings, pauses, shutdown }
+    }
+
     /// How the worker stands. Since when, it knows as well as it was asked often; a run asks itself.
-    pub(crate) fn health(&self) -> WorkerHealth {
+    pub(crate) fn check(&self) -> WorkerHealth {
         let now = Instant::now();
         let look = self.liveness.backend.look(now);
         // Before the numbers are read: what is remembered of them must be older.
         let mut history = self.liveness.history();
-        let stats = self.stats();
-        let is_full = stats.in_flight >= self.concurrency as u64;
+        let stats = read_counters(&self.settings.queues);
+        let is_full = stats.in_flight >= self.settings.concurrency as u64;
         let full = history.full.of(is_full.then_some(()), now);
         let worker = WorkerFacts {
             phase: self.phase(now),
             panicked: self.liveness.last_panic(now),
-            slots: Slots { all: self.concurrency, taken: full.map(|(since, ())| since) },
+            slots: Slots { all: self.settings.concurrency, taken: full.map(|(since, ())| since) },
             queues: self.queue_facts(&mut history, &stats, look.health.as_ref(), now),
         };
         drop(history);
@@ -46,7 +65,7 @@ impl WorkerShared {
                     self.liveness.heartbeat_age(now).saturating_sub(clock::stretched(Duration::ZERO));
                 Phase::Working { came_round, stops }
             }
-            (Stage::Draining, since) => Phase::Draining(since, self.shutdown_timeout),
+            (Stage::Draining, since) => Phase::Draining(since, self.settings.shutdown_timeout),
             (Stage::Ended(end), since) => Phase::Ended(since, end),
         }
     }
@@ -62,12 +81,13 @@ impl WorkerShared {
             succeeded: counts.succeeded + counts.discarded,
             failed: counts.retried + counts.dead_total(),
         };
-        let so_far: Vec<Recent> = self.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
+        let so_far: Vec<Recent> =
+            self.settings.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
         let recent = history.tallies.recent(&so_far, now);
         // Before and after that it is not to consume anything.
         let health = health.filter(|_| self.liveness.stage(now).0 == Stage::Working);
-        history.queues.resize_with(self.queues.len(), QueueHealthHistory::default);
-        let queues = self.queues.iter().zip(recent).zip(&mut history.queues);
+        history.queues.resize_with(self.settings.queues.len(), QueueHealthHistory::default);
+        let queues = self.settings.queues.iter().zip(recent).zip(&mut history.queues);
         let facts = queues.zip(self.pauses.all()).map(|(((queue, recent), history), pause)| {
             // A paused queue has no consumer, and is to have none.
             let facts = history.facts(queue.name, recent, health.filter(|_| pause.is_none()), now);

@@ -6,46 +6,73 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::{
-    backend::Backend,
+    backend::{Backend, DeliveryStream},
     clock,
     error::Result,
     observe::Observation,
     pause::Pause,
     worker::{
-        receive::Consumers,
-        run::{executor::Executor, intake::take_in},
-        shared::{ConsumedQueue, WorkerShared},
+        pause::state::Pauses,
+        receive::{Consumers, Received},
+        settings::{ConsumedQueue, Settings},
     },
 };
 
+/// Operations of the executor that a pause needs. It is a trait because the executor depends on this module: a job
+/// that hits a rate limit pauses its queue.
+pub(crate) trait Pausable {
+    /// Stops starting jobs of a queue. Its pending deliveries stay in the backlog.
+    fn pause(&mut self, queue: usize);
+
+    /// Lets jobs of a queue start again.
+    fn resume(&mut self, queue: usize);
+
+    /// Accepts the messages that a consumer had buffered when it was cancelled.
+    fn accept_buffered(&mut self, batch: &mut Vec<Received>) -> Result<()>;
+
+    /// Republishes all deliveries of a queue that wait in the backlog.
+    fn republish_pending(&mut self, queue: usize);
+
+    /// Republishes the deliveries that a cancelled consumer still receives.
+    fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream);
+
+    /// Returns the run time of the oldest running job. Returns `None` if no job runs, or if runs are untimed.
+    fn longest_run_time(&self) -> Option<Duration>;
+}
+
 /// What has been made of the pauses so far. Nothing is paused any more once it is dropped, as far as observers are told.
 pub(crate) struct PauseReconciler {
-    shared: Arc<WorkerShared>,
+    settings: Arc<Settings>,
+    requested: Arc<Pauses>,
     /// Up to which change.
     seen: u64,
     /// By what each queue is paused, in the order of the plan.
-    pauses: Vec<Option<Pause>>,
+    applied: Vec<Option<Pause>>,
     /// When the first of them may be over.
     over: Option<Instant>,
 }
 
 impl PauseReconciler {
     /// Begins with what is paused already: of that nothing is to start.
-    pub(crate) fn begin(shared: &Arc<WorkerShared>, executor: &mut Executor) -> Self {
-        let pauses = vec![None; shared.queues.len()];
-        let mut reconciler = PauseReconciler { shared: shared.clone(), seen: u64::MAX, pauses, over: None };
-        for queue in reconciler.look(shared) {
-            reconciler.pause(shared, queue, executor);
+    pub(crate) fn begin(
+        settings: Arc<Settings>,
+        requested: Arc<Pauses>,
+        executor: &mut impl Pausable,
+    ) -> Self {
+        let applied = vec![None; settings.queues.len()];
+        let mut reconciler = PauseReconciler { settings, requested, seen: u64::MAX, applied, over: None };
+        for queue in reconciler.look() {
+            reconciler.pause(queue, executor);
         }
         reconciler
     }
 
     pub(crate) fn is_paused(&self, queue: usize) -> bool {
-        self.pauses[queue].is_some()
+        self.applied[queue].is_some()
     }
 
     /// Resolves when there may be something to do.
-    pub(crate) async fn due(&self, shared: &WorkerShared) {
+    pub(crate) async fn due(&self) {
         let over = async {
             match self.over {
                 Some(over) => tokio::time::sleep_until(over).await,
@@ -53,7 +80,7 @@ impl PauseReconciler {
             }
         };
         tokio::select! {
-            () = shared.pauses.changed() => {}
+            () = self.requested.changed() => {}
             () = over => {}
         }
     }
@@ -62,49 +89,48 @@ impl PauseReconciler {
     pub(crate) fn reconcile(
         &mut self,
         backend: &Arc<dyn Backend>,
-        shared: &Arc<WorkerShared>,
         consumers: &mut Consumers,
-        executor: &mut Executor,
+        executor: &mut impl Pausable,
     ) -> Result<()> {
         let is_over = self.over.is_some_and(|over| over <= Instant::now());
-        if self.seen == shared.pauses.revision() && !is_over {
+        if self.seen == self.requested.revision() && !is_over {
             return Ok(());
         }
-        for question in shared.pauses.questions() {
+        for question in self.requested.questions() {
             let _ = question.send(executor.longest_run_time());
         }
-        for queue in self.look(shared) {
+        for queue in self.look() {
             if self.is_paused(queue) {
                 let (mut received, rest) = consumers.close(queue);
                 // Nothing that came in is to start any more.
                 executor.pause(queue);
-                take_in(shared, executor, &mut received)?;
+                executor.accept_buffered(&mut received)?;
                 rest.into_iter().for_each(|rest| executor.republish_remaining(queue, rest));
-                self.pause(shared, queue, executor);
+                self.pause(queue, executor);
             } else {
-                let consumed = &shared.queues[queue];
+                let consumed = &self.settings.queues[queue];
                 info!(queue = consumed.name, "queue goes on");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
                 executor.resume(queue);
-                consumers.reopen(backend, shared, queue);
+                consumers.reopen(backend, &self.settings, queue);
             }
         }
         Ok(())
     }
 
     /// The queues whose pause has begun, changed or ended.
-    fn look(&mut self, shared: &WorkerShared) -> Vec<usize> {
-        self.seen = shared.pauses.revision();
-        let before = std::mem::replace(&mut self.pauses, shared.pauses.all());
+    fn look(&mut self) -> Vec<usize> {
+        self.seen = self.requested.revision();
+        let before = std::mem::replace(&mut self.applied, self.requested.all());
         let now = clock::now_ms();
-        let ends = self.pauses.iter().flatten().filter_map(|pause| pause.until_ms).min();
+        let ends = self.applied.iter().flatten().filter_map(|pause| pause.until_ms).min();
         self.over = ends.map(|end| clock::after(Duration::from_millis(end.saturating_sub(now))));
-        (0..before.len()).filter(|queue| before[*queue] != self.pauses[*queue]).collect()
+        (0..before.len()).filter(|queue| before[*queue] != self.applied[*queue]).collect()
     }
 
-    fn pause(&self, shared: &WorkerShared, queue: usize, executor: &mut Executor) {
-        let Some(pause) = &self.pauses[queue] else { return };
-        let (consumed, now) = (&shared.queues[queue], clock::now_ms());
+    fn pause(&self, queue: usize, executor: &mut impl Pausable) {
+        let Some(pause) = &self.applied[queue] else { return };
+        let (consumed, now) = (&self.settings.queues[queue], clock::now_ms());
         info!(queue = consumed.name, "queue {}", pause.told(now));
         consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: true });
         executor.pause(queue);
@@ -116,7 +142,8 @@ impl PauseReconciler {
 
 impl Drop for PauseReconciler {
     fn drop(&mut self) {
-        for (queue, _) in self.shared.queues.iter().zip(&self.pauses).filter(|(_, pause)| pause.is_some()) {
+        for (queue, _) in self.settings.queues.iter().zip(&self.applied).filter(|(_, pause)| pause.is_some())
+        {
             queue.notify(&Observation::Paused { queue: queue.name, is_paused: false });
         }
     }

@@ -1,6 +1,7 @@
 //! Which queues of a worker are to be paused, for all who may say so and for those who carry it out.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering::SeqCst},
@@ -14,6 +15,7 @@ use crate::{
     clock,
     error::shortened,
     pause::{Asker, Pause, Wishes},
+    worker::settings::ConsumedQueue,
 };
 
 /// How long a job can have its queue paused. Whoever is told to wait for longer is told so again.
@@ -104,7 +106,7 @@ impl Pauses {
     }
 
     /// Whether anybody has paused something lately: most never do.
-    pub(crate) fn are_any(&self) -> bool {
+    fn are_any(&self) -> bool {
         self.lock().iter().any(|wishes| *wishes != Wishes::default())
     }
 
@@ -112,6 +114,14 @@ impl Pauses {
     pub(crate) fn all(&self) -> Vec<Option<Pause>> {
         let now = clock::now_ms();
         self.lock().iter().map(|wishes| wishes.holds(now).cloned()).collect()
+    }
+
+    /// Returns the pause of each paused queue, by the name of the queue.
+    pub(crate) fn by_name(&self, queues: &[ConsumedQueue]) -> BTreeMap<&'static str, Pause> {
+        if !self.are_any() {
+            return BTreeMap::new();
+        }
+        queues.iter().zip(self.all()).filter_map(|(queue, pause)| Some((queue.name, pause?))).collect()
     }
 
     pub(crate) fn revision(&self) -> u64 {

@@ -24,7 +24,7 @@ use crate::{
     error::{Error, Result, with_sources},
     worker::{
         receive::old_queue::old_queue,
-        shared::{ConsumedQueue, WorkerShared},
+        settings::{ConsumedQueue, Settings},
     },
 };
 
@@ -71,28 +71,28 @@ impl Consumers {
     /// Those that are `paused` wait until they are opened again.
     pub(crate) async fn open(
         backend: &Arc<dyn Backend>,
-        shared: &Arc<WorkerShared>,
+        settings: &Arc<Settings>,
         paused: impl Fn(usize) -> bool,
     ) -> Result<Self> {
-        let prefetches: Vec<Arc<Prefetch>> = shared.queues.iter().map(Prefetch::of).collect();
-        let queues: Vec<usize> = (0..shared.queues.len()).filter(|queue| !paused(*queue)).collect();
+        let prefetches: Vec<Arc<Prefetch>> = settings.queues.iter().map(Prefetch::of).collect();
+        let queues: Vec<usize> = (0..settings.queues.len()).filter(|queue| !paused(*queue)).collect();
         let opened = queues
             .iter()
             .copied()
-            .map(|queue| Consumer::open(backend.clone(), shared.clone(), queue, prefetches[queue].clone()));
+            .map(|queue| Consumer::open(backend.clone(), settings.clone(), queue, prefetches[queue].clone()));
         let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(OPENED_AT_ONCE);
         let opened: Vec<Consumer> = opened.try_collect().await?;
         let all = opened.into_iter().map(|consumer| consumer.ready_chunks(TAKEN_OF_ONE)).collect();
-        let old_prefetches = shared.queues.iter().map(Prefetch::of).collect();
+        let old_prefetches = settings.queues.iter().map(Prefetch::of).collect();
         let mut consumers = Consumers { all, prefetches, old_prefetches };
-        queues.into_iter().for_each(|queue| consumers.open_old(backend, shared, queue));
+        queues.into_iter().for_each(|queue| consumers.open_old(backend, settings, queue));
         Ok(consumers)
     }
 
     /// Subscribes to the queue that this one drains, where there is one.
-    fn open_old(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
+    fn open_old(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
         let stop = CancellationToken::new();
-        let Some(stream) = old_queue(backend.clone(), shared.clone(), queue, stop.clone()) else { return };
+        let Some(stream) = old_queue(backend.clone(), settings.clone(), queue, stop.clone()) else { return };
         let consumer = Consumer::new(queue, stream, self.old_prefetches[queue].clone(), stop);
         self.all.push(consumer.ready_chunks(TAKEN_OF_ONE));
     }
@@ -109,19 +109,19 @@ impl Consumers {
     }
 
     /// Subscribes to a queue again. It may have been deleted meanwhile, when nobody looked after it.
-    pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
-        self.open_old(backend, shared, queue);
-        let (backend, shared, stop) = (backend.clone(), shared.clone(), CancellationToken::new());
+    pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
+        self.open_old(backend, settings, queue);
+        let (backend, settings, stop) = (backend.clone(), settings.clone(), CancellationToken::new());
         let consumer_stop = stop.clone();
         let subscribing = async move {
-            if let Err(error) = backend.declare(std::slice::from_ref(&shared.queues[queue].config)).await {
+            if let Err(error) = backend.declare(std::slice::from_ref(&settings.queues[queue].config)).await {
                 warn!(
-                    queue = shared.queues[queue].name,
+                    queue = settings.queues[queue].name,
                     error = with_sources(&error),
                     "can't look after the queue"
                 );
             }
-            subscribe(backend, shared, queue, &consumer_stop, Begins::Again).await
+            subscribe(backend, settings, queue, &consumer_stop, Begins::Again).await
         };
         let stream = Box::pin(subscribing.try_flatten_stream());
         let consumer = Consumer::new(queue, stream, self.prefetches[queue].clone(), stop);
@@ -155,12 +155,12 @@ enum Begins {
 /// Subscribes to a queue, as often as it takes while that may help.
 async fn subscribe(
     backend: Arc<dyn Backend>,
-    shared: Arc<WorkerShared>,
+    settings: Arc<Settings>,
     queue: usize,
     stop: &CancellationToken,
     begins: Begins,
 ) -> Result<DeliveryStream> {
-    let queue = &shared.queues[queue];
+    let queue = &settings.queues[queue];
     let mut pause = FIRST_PAUSE;
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
@@ -217,14 +217,14 @@ pub(crate) struct PrefetchPermit {
 impl Consumer {
     async fn open(
         backend: Arc<dyn Backend>,
-        shared: Arc<WorkerShared>,
+        settings: Arc<Settings>,
         queue: usize,
         prefetch: Arc<Prefetch>,
     ) -> Result<Self> {
         let stop = CancellationToken::new();
         let consumer_stop = stop.clone();
         let mut subscribing =
-            Box::pin(async move { subscribe(backend, shared, queue, &consumer_stop, Begins::First).await });
+            Box::pin(async move { subscribe(backend, settings, queue, &consumer_stop, Begins::First).await });
         let stream = match tokio::time::timeout(LONGEST_WAIT, &mut subscribing).await {
             Ok(subscribed) => subscribed?,
             Err(_) => Box::pin(subscribing.try_flatten_stream()),

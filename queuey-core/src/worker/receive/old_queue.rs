@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use crate::{
     backend::{Backend, DeliveryStream},
     error::{Error, Result, with_sources},
-    worker::shared::WorkerShared,
+    worker::settings::Settings,
 };
 
 /// How long until it is looked for again after it was consumed; twice as long each time in vain, up to the longest. A program that was
@@ -21,16 +21,16 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// is what everybody waits for, and no end.
 pub(super) fn old_queue(
     backend: Arc<dyn Backend>,
-    shared: Arc<WorkerShared>,
+    settings: Arc<Settings>,
     queue: usize,
     stop: CancellationToken,
 ) -> Option<DeliveryStream> {
-    let old: Arc<str> = shared.queues[queue].config.drains.as_deref()?.into();
+    let old: Arc<str> = settings.queues[queue].config.drains.as_deref()?.into();
     let looks = stream::unfold(None, move |pause: Option<Duration>| {
-        let (backend, shared, old, stop) = (backend.clone(), shared.clone(), old.clone(), stop.clone());
+        let (backend, settings, old, stop) = (backend.clone(), settings.clone(), old.clone(), stop.clone());
         async move {
             stop.run_until_cancelled(tokio::time::sleep(pause.unwrap_or_default())).await?;
-            let config = &shared.queues[queue].config;
+            let config = &settings.queues[queue].config;
             Some(match backend.consume_old(config, &old, Box::pin(stop.cancelled_owned())).await {
                 Ok(deliveries) => {
                     info!(queue = config.name, %old, "the old queue is worked off");

@@ -20,7 +20,7 @@ pub(crate) async fn warn_of_blocking<T>(context: DeliveryContext<'_>, run: impl 
         let began = Instant::now();
         let polled = run.as_mut().poll(cx);
         let took = began.elapsed();
-        if took >= MAX_POLL && !context.shared.liveness.runtime_ran_since(began) {
+        if took >= MAX_POLL && !context.shared.health.liveness.runtime_ran_since(began) {
             log!(
                 warn,
                 context.job,

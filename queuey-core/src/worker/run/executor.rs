@@ -4,13 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use slab::Slab;
 use tokio::{task::JoinSet, time::Instant};
-use tracing::{Instrument, Span, info_span, warn};
+use tracing::{Instrument, Span, error, info_span, warn};
 use uuid::Uuid;
 
 use crate::{
     backend::{Delivery, DeliveryStream},
     clock,
     dead_letter::Malformed,
+    error::{Error, Result, with_sources},
     observe::{JobOutcome, Subject},
     propagator::Starting,
     rate::Pace,
@@ -22,7 +23,8 @@ use crate::{
         },
         delivery::InFlight,
         log::log,
-        receive::PrefetchPermit,
+        pause::reconciler::Pausable,
+        receive::{PrefetchPermit, Received},
         report::RunReport,
         run::{pipeline::Work, requeue::RequeueTasks, runner::Runner, timer::Timer, waiting::Waiting},
         settle::{
@@ -57,14 +59,23 @@ pub(crate) struct Executor {
 
 impl Executor {
     pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
-        let shapes = shared.queues.iter().map(|queue| QueueShape {
+        let shapes = shared.settings.queues.iter().map(|queue| QueueShape {
             prefetch: queue.config.prefetch.into(),
             copies_come_first: queue.config.max_priority.is_some(),
         });
         let limiter = |rate| Pace::in_batches(rate, Instant::now());
         Executor {
-            rate_limiters: shared.queues.iter().map(|queue| queue.config.rate.map(limiter)).collect(),
-            scheduler: Scheduler::new(shared.concurrency, shared.registry.limits(), shapes.collect()),
+            rate_limiters: shared
+                .settings
+                .queues
+                .iter()
+                .map(|queue| queue.config.rate.map(limiter))
+                .collect(),
+            scheduler: Scheduler::new(
+                shared.settings.concurrency,
+                shared.settings.registry.limits(),
+                shapes.collect(),
+            ),
             own_requeues: OwnRequeues::default(),
             completions: Arc::default(),
             back: Vec::new(),
@@ -78,16 +89,41 @@ impl Executor {
         }
     }
 
+    /// Accepts all messages of a batch, also those after a consumer's failure. Returns the first such failure.
+    pub(crate) fn accept_all(&mut self, batch: &mut Vec<Received>) -> Result<()> {
+        let mut result = Ok(());
+        for received in batch.drain(..) {
+            result = result.and(self.accept_one(received));
+        }
+        result
+    }
+
+    fn accept_one(&mut self, Received { queue, permit, item }: Received) -> Result<()> {
+        let name = self.shared.settings.queues[queue].name;
+        match item {
+            Some(Ok(delivery)) => self.enter(queue, permit, delivery),
+            Some(Err(Error::Malformed { queue: name, reason, body })) => {
+                self.report(queue, permit, Malformed::new(name, reason, body.0));
+            }
+            Some(Err(error)) => {
+                error!(queue = name, error = with_sources(&error), "consumer failed");
+                return Err(error);
+            }
+            None => return Err(Error::ConsumerStopped(name.to_owned())),
+        }
+        Ok(())
+    }
+
     /// Takes a delivery in; it waits for its turn.
     pub(crate) fn enter(&mut self, queue: usize, permit: PrefetchPermit, delivery: Box<dyn Delivery>) {
-        let shared = &self.shared.queues[queue];
+        let shared = &self.shared.settings.queues[queue];
         let is_own_requeue = self.own_requeues.take(&*delivery);
         let RedeliveryDecision { admission, poison_risk } =
             RedeliveryDecision::of(&*delivery, shared.config.redelivery_limit, is_own_requeue);
         let envelope = delivery.envelope();
         shared.notify_delivered(&*delivery);
         // What has no handler here does not run at all.
-        let registry = &self.shared.registry;
+        let registry = &self.shared.settings.registry;
         let handler = registry.index_of(&envelope.job_type);
         let registered = handler.map(|handler| registry.at(handler));
         let arrival = Arrival {
@@ -108,14 +144,14 @@ impl Executor {
         permit.begin_settling();
         self.side_tasks.spawn(async move {
             let _permit = permit;
-            report_malformed(&shared, &shared.queues[queue], malformed).await;
+            report_malformed(&shared, &shared.settings.queues[queue], malformed).await;
         });
     }
 
     /// Starts all that may start.
     pub(crate) fn start(&mut self) {
         let now = Instant::now();
-        self.shared.liveness.record_heartbeat(now);
+        self.shared.health.liveness.record_heartbeat(now);
         self.process_completions(now);
         while let Some(start) = self.scheduler.next(now, |waiting| waiting.is_lost(&self.shared)) {
             if start.item.admission == Admission::Run {
@@ -132,33 +168,6 @@ impl Executor {
         if limiter.next() > now {
             self.scheduler.rest(queue, limiter.next());
         }
-    }
-
-    /// For how long the oldest run has been under way, as far as that is noted.
-    pub(crate) fn longest_run_time(&self) -> Option<Duration> {
-        self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref()?.active_run_time()).max()
-    }
-
-    /// Starts nothing more of a queue. What waits for it waits on.
-    pub(crate) fn pause(&mut self, queue: usize) {
-        self.scheduler.close(queue, true);
-    }
-
-    pub(crate) fn resume(&mut self, queue: usize) {
-        self.scheduler.close(queue, false);
-    }
-
-    /// Returns all that waits for a queue that is paused.
-    pub(crate) fn republish_pending(&mut self, queue: usize) {
-        let waiting = self.scheduler.take(queue);
-        if !waiting.is_empty() {
-            self.republish_group(queue, waiting);
-        }
-    }
-
-    /// Returns what still comes for a queue that is paused.
-    pub(crate) fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream) {
-        self.requeue_tasks.republish_remaining(&self.shared, queue, rest);
     }
 
     fn republish_group(&mut self, queue: usize, group: Vec<Waiting>) {
@@ -182,7 +191,7 @@ impl Executor {
                     drop(self.runners.remove(runner));
                     // One that was cut off was so in a shutdown.
                     if !self.shared.shutdown.is_cancelled() {
-                        self.shared.liveness.record_panic();
+                        self.shared.health.liveness.record_panic();
                     }
                 }
                 Completion::NotRepublished(job_id, queue) => {
@@ -198,7 +207,7 @@ impl Executor {
 
     fn begin(&mut self, Start { item, slot, wait_timed_out }: Start<Waiting>) {
         let Waiting { queue, handler, delivery, permit, admission } = item;
-        let (envelope, queue_name) = (delivery.envelope(), self.shared.queues[queue].name);
+        let (envelope, queue_name) = (delivery.envelope(), self.shared.settings.queues[queue].name);
         let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
         if wait_timed_out {
             warn!(
@@ -206,7 +215,7 @@ impl Executor {
                 "others still run after a minute: jobs that were redelivered often are run beside them"
             );
         }
-        let traced = self.shared.propagation.process(|| self.starting(queue, handler, &*delivery));
+        let traced = self.shared.settings.propagation.process(|| self.starting(queue, handler, &*delivery));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
         let span =
             traced.unwrap_or_else(|| info_span!("job", %job_id, job_type, queue = queue_name, attempt));
@@ -220,8 +229,9 @@ impl Executor {
 
     /// What a propagator is told of a delivery.
     fn starting<'a>(&self, queue: usize, handler: Option<usize>, delivery: &'a dyn Delivery) -> Starting<'a> {
-        let (queue, envelope) = (&self.shared.queues[queue], delivery.envelope());
-        let policy = handler.map_or(&queue.config.retry, |handler| &self.shared.registry.at(handler).policy);
+        let (queue, envelope) = (&self.shared.settings.queues[queue], delivery.envelope());
+        let policy =
+            handler.map_or(&queue.config.retry, |handler| &self.shared.settings.registry.at(handler).policy);
         Starting {
             job: Subject::new(envelope, &envelope.job_type, queue.name),
             envelope,
@@ -251,7 +261,7 @@ impl Executor {
                 self.republish_group(group[0].queue, group);
                 continue;
             }
-            let queue = self.shared.queues[group[0].queue].name;
+            let queue = self.shared.settings.queues[group[0].queue].name;
             warn!(
                 queue,
                 deliveries = group.len(),
@@ -269,7 +279,7 @@ impl Executor {
         let Some(in_flight) = all.find(|in_flight| in_flight.job_id == job_id) else { return };
         in_flight.inspect(|delivery| {
             let envelope = delivery.envelope();
-            let job = Subject::new(envelope, &envelope.job_type, self.shared.queues[in_flight.queue].name);
+            let job = Subject::new(envelope, &envelope.job_type, self.shared.settings.queues[in_flight.queue].name);
             log!(
                 warn,
                 job,
@@ -354,8 +364,12 @@ impl Executor {
 
 async fn requeue_aborted(shared: Arc<WorkerShared>, in_flight: Arc<InFlight>, delivery: Box<dyn Delivery>) {
     let job_type = delivery.envelope().job_type.clone();
-    let context =
-        DeliveryContext::for_job_type(&shared, &shared.queues[in_flight.queue], &job_type, &*delivery);
+    let context = DeliveryContext::for_job_type(
+        &shared,
+        &shared.settings.queues[in_flight.queue],
+        &job_type,
+        &*delivery,
+    );
     requeue(context.after_run(in_flight.run_time(), None), delivery, JobOutcome::Aborted).await;
 }
 
@@ -369,7 +383,7 @@ impl Drop for Executor {
             let Some(in_flight) = &runner.in_flight else { continue };
             if let Some(delivery) = in_flight.take() {
                 let _span = runner.trace_span.enter();
-                let queue = &self.shared.queues[in_flight.queue];
+                let queue = &self.shared.settings.queues[in_flight.queue];
                 DeliveryContext::for_job_type(&self.shared, queue, &delivery.envelope().job_type, &*delivery)
                     .after_run(in_flight.run_time(), None)
                     .notify_dropped(&*delivery, JobOutcome::Aborted);
@@ -377,8 +391,42 @@ impl Drop for Executor {
         }
         for Waiting { queue, delivery, .. } in self.scheduler.clear().into_iter().flatten() {
             let job_type = &delivery.envelope().job_type;
-            DeliveryContext::for_job_type(&self.shared, &self.shared.queues[queue], job_type, &*delivery)
-                .notify_dropped(&*delivery, JobOutcome::Requeued);
+            DeliveryContext::for_job_type(
+                &self.shared,
+                &self.shared.settings.queues[queue],
+                job_type,
+                &*delivery,
+            )
+            .notify_dropped(&*delivery, JobOutcome::Requeued);
         }
+    }
+}
+
+impl Pausable for Executor {
+    fn pause(&mut self, queue: usize) {
+        self.scheduler.close(queue, true);
+    }
+
+    fn resume(&mut self, queue: usize) {
+        self.scheduler.close(queue, false);
+    }
+
+    fn accept_buffered(&mut self, batch: &mut Vec<Received>) -> Result<()> {
+        self.accept_all(batch)
+    }
+
+    fn republish_pending(&mut self, queue: usize) {
+        let waiting = self.scheduler.take(queue);
+        if !waiting.is_empty() {
+            self.republish_group(queue, waiting);
+        }
+    }
+
+    fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream) {
+        self.requeue_tasks.republish_remaining(&self.shared, queue, rest);
+    }
+
+    fn longest_run_time(&self) -> Option<Duration> {
+        self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref()?.active_run_time()).max()
     }
 }

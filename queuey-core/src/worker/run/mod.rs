@@ -8,4 +8,3 @@ pub(crate) mod requeue;
 pub(crate) mod timer;
 pub(crate) mod waiting;
 pub(crate) mod executor;
-pub(crate) mod intake;

@@ -26,12 +26,13 @@ use crate::{
             attempt::{Attempt, Prepared, prepare},
             blocking::warn_of_blocking,
         },
+        settings::ConsumedQueue,
         settle::{
             context::DeliveryContext,
             judge::{Case, Outcome, Verdict, judge},
             operations::{acknowledge, apply_verdict, requeue_unstarted},
         },
-        shared::{ConsumedQueue, WorkerShared},
+        shared::WorkerShared,
         slot_guard::{Disposition, PipelineResult, SlotGuard},
     },
 };
@@ -64,12 +65,12 @@ pub(crate) async fn dispatch(shared: &WorkerShared, work: Work) -> PipelineResul
 /// Whatever happens seldom is in a box of its own, so that a runner is small.
 async fn from_start_to_end(shared: &WorkerShared, work: Work) -> Disposition {
     let Work { delivery, handler, in_flight, slot, mut permit, admission } = work;
-    let queue = &shared.queues[in_flight.queue];
+    let queue = &shared.settings.queues[in_flight.queue];
     // The stop may have come before the runner had its turn.
     if shared.shutdown.is_cancelled() {
         return Box::pin(returned(shared, queue, delivery, slot)).await;
     }
-    let Some(registered) = handler.map(|handler| shared.registry.at(handler)) else {
+    let Some(registered) = handler.map(|handler| shared.settings.registry.at(handler)) else {
         drop(slot);
         permit.begin_settling();
         return Box::pin(unhandled(shared, queue, delivery)).await;
@@ -128,16 +129,17 @@ async fn unhandled(shared: &WorkerShared, queue: &ConsumedQueue, delivery: Box<d
     let since = envelope.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
     let waited = Duration::from_millis(now.saturating_sub(since));
     // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any worker.
-    let may_wait = !job_type.is_empty() && shared.registry.iter().any(|handler| handler.queue == queue.name);
-    let pause = unhandled_delay(waited, shared.unhandled.limit).filter(|_| may_wait);
+    let may_wait =
+        !job_type.is_empty() && shared.settings.registry.iter().any(|handler| handler.queue == queue.name);
+    let pause = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
     let verdict = match pause {
         Some(delay) => {
-            if shared.unhandled.is_new(&job_type) {
+            if shared.unhandled_warnings.is_new(&job_type) {
                 log!(
                     warn,
                     context.job,
                     "this worker has no handler for the job: it waits up to {} for a worker with a handler, and then becomes a dead letter",
-                    human(shared.unhandled.limit)
+                    human(shared.settings.handler_wait)
                 );
             }
             let next = envelope.unhandled(since, queue.config.deferral_priority());
@@ -204,7 +206,7 @@ async fn run_attempt<'a>(
     delivery: Box<dyn Delivery>,
 ) -> Option<(Attempt<'a>, Box<dyn Delivery>)> {
     let signals = Signals::new(in_flight.clone());
-    match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.layers) {
+    match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.settings.layers) {
         Prepared::Over(attempt) => Some((attempt, delivery)),
         Prepared::Ready(ready) => {
             let _observer = AttemptObserver::begin(context, in_flight, start_latency(context, &*delivery));

@@ -43,7 +43,8 @@ impl RequeueTasks {
     ) {
         let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
         self.begin(shared, count, permits, async move {
-            let back = |delivery| requeue_unstarted(&task_shared, &task_shared.queues[queue], delivery);
+            let back =
+                |delivery| requeue_unstarted(&task_shared, &task_shared.settings.queues[queue], delivery);
             join_all(deliveries.into_iter().map(back)).await;
         });
     }
@@ -59,7 +60,7 @@ impl RequeueTasks {
         let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
         self.begin(shared, count, permits, async move {
             let back = |(delivery, admission)| {
-                republish_unstarted(&task_shared, &task_shared.queues[queue], delivery, admission)
+                republish_unstarted(&task_shared, &task_shared.settings.queues[queue], delivery, admission)
             };
             join_all(deliveries.into_iter().map(back)).await;
         });
@@ -74,7 +75,8 @@ impl RequeueTasks {
     ) {
         let task_shared = shared.clone();
         self.begin(shared, 0, Vec::new(), async move {
-            let back = |received| republish_received(&task_shared, &task_shared.queues[queue], received);
+            let back =
+                |received| republish_received(&task_shared, &task_shared.settings.queues[queue], received);
             // Where it does not end in time, the broker counts what it hands back.
             let _ = timeout(LONGEST_END, rest.for_each_concurrent(None, back)).await;
         });

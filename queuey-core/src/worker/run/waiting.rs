@@ -25,8 +25,13 @@ impl Waiting {
         let is_lost = self.delivery.is_lost();
         if is_lost {
             let job_type = &self.delivery.envelope().job_type;
-            DeliveryContext::for_job_type(shared, &shared.queues[self.queue], job_type, &*self.delivery)
-                .notify_dropped(&*self.delivery, JobOutcome::Lost);
+            DeliveryContext::for_job_type(
+                shared,
+                &shared.settings.queues[self.queue],
+                job_type,
+                &*self.delivery,
+            )
+            .notify_dropped(&*self.delivery, JobOutcome::Lost);
         }
         is_lost
     }

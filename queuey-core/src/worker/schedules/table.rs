@@ -2,11 +2,51 @@
 
 use std::{any::TypeId, collections::HashMap, sync::Arc};
 
+use tracing::warn;
+
 use crate::{
-    error::BuildError,
-    recurring::{Rule, ScheduleRegistration, Scheduled},
-    worker::handlers::registry::Registry,
+    cancellation::Cancellation,
+    envelope::Envelope,
+    error::{BuildError, with_sources},
+    recurring::{Firing, Rule, ScheduleRegistration, Scheduled},
+    worker::{handlers::registry::Registry, settings::Settings},
 };
+
+/// All schedules of a worker.
+pub(crate) struct Schedules {
+    /// One entry for each queue that has schedules.
+    pub(super) by_queue: Vec<QueueSchedules>,
+    pub(super) settings: Arc<Settings>,
+    pub(super) shutdown: Arc<Cancellation>,
+}
+
+impl Schedules {
+    pub(crate) fn new(
+        by_queue: Vec<QueueSchedules>,
+        settings: Arc<Settings>,
+        shutdown: Arc<Cancellation>,
+    ) -> Self {
+        Schedules { by_queue, settings, shutdown }
+    }
+
+    /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or can't
+    /// create the job.
+    pub(crate) fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
+        let of_queue = self.by_queue.iter().filter(|one| self.settings.queues[one.queue].name == queue);
+        let scheduled = of_queue.filter_map(|one| one.find(&schedule)).next()?;
+        let firing = Firing {
+            schedule,
+            tick,
+            generation: 0,
+            rule: String::new(),
+            by: String::new(),
+            unknown_since: None,
+        };
+        let job = scheduled.envelope(&firing);
+        job.inspect_err(|error| warn!(queue, error = with_sources(error), "a scheduled job can't be made"))
+            .ok()
+    }
+}
 
 /// The schedules of one queue, in two lists of the same order.
 pub(crate) struct QueueSchedules {

@@ -11,14 +11,15 @@ use tracing::{debug, error, info, warn};
 use crate::{
     BoxFuture,
     backend::Backend,
+    cancellation::Cancellation,
     clock,
     envelope::Envelope,
     error::with_sources,
     observe::{Observation, Operation},
     recurring::{Action, Doubt, Firing, Leader, Next, Notice, Notices, Seat, Told},
     worker::{
-        schedules::table::QueueSchedules,
-        shared::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, WorkerShared},
+        schedules::table::{QueueSchedules, Schedules},
+        settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
     },
 };
 
@@ -51,10 +52,10 @@ const LAST_MOMENT: Duration = Duration::from_millis(250);
 pub(crate) struct ScheduleTasks(JoinSet<()>);
 
 /// Begins to keep the schedules of all queues.
-pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> ScheduleTasks {
+pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, schedules: &Arc<Schedules>) -> ScheduleTasks {
     let mut schedule_tasks = JoinSet::new();
-    for index in 0..shared.schedules.len() {
-        schedule_tasks.spawn(run_for_queue(backend.clone(), shared.clone(), index));
+    for index in 0..schedules.by_queue.len() {
+        schedule_tasks.spawn(run_for_queue(backend.clone(), schedules.clone(), index));
     }
     ScheduleTasks(schedule_tasks)
 }
@@ -67,19 +68,19 @@ impl ScheduleTasks {
     }
 }
 
-async fn run_for_queue(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, index: usize) {
-    let schedules = &shared.schedules[index];
-    let queue = &shared.queues[schedules.queue];
+async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, index: usize) {
+    let of_queue = &schedules.by_queue[index];
+    let queue = &schedules.settings.queues[of_queue.queue];
     let (mut known, mut pause) = (Known::default(), PAUSES.0);
-    while !shared.shutdown.is_cancelled() {
+    while !schedules.shutdown.is_cancelled() {
         let taken = tokio::select! {
             taken = backend.take_seat(&queue.config) => taken,
-            () = shared.shutdown.cancelled() => return,
+            () = schedules.shutdown.cancelled() => return,
         };
         match taken {
             Ok((seat, notices)) => {
                 let since = Instant::now();
-                let task = ScheduleTask::new(&shared, schedules, queue, &*seat, known);
+                let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*seat, known);
                 known = task.run(notices).await;
                 pause = if since.elapsed() > PAUSES.1 { PAUSES.0 } else { pause };
             }
@@ -93,7 +94,7 @@ async fn run_for_queue(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, ind
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSES.1),
-            () = shared.shutdown.cancelled() => {}
+            () = schedules.shutdown.cancelled() => {}
         }
     }
 }
@@ -133,7 +134,7 @@ impl Drop for LeadershipGuard<'_> {
 
 /// A worker in its place at the schedules of a queue.
 struct ScheduleTask<'a> {
-    shared: &'a WorkerShared,
+    shutdown: &'a Cancellation,
     schedules: &'a QueueSchedules,
     queue: &'a ConsumedQueue,
     seat: &'a dyn Seat,
@@ -148,7 +149,7 @@ struct ScheduleTask<'a> {
 
 impl<'a> ScheduleTask<'a> {
     fn new(
-        shared: &'a WorkerShared,
+        shutdown: &'a Cancellation,
         schedules: &'a QueueSchedules,
         queue: &'a ConsumedQueue,
         seat: &'a dyn Seat,
@@ -161,7 +162,7 @@ impl<'a> ScheduleTask<'a> {
         let (asked, unsure) = (FuturesUnordered::new(), known.unsure);
         let awake = Instant::now();
         let task =
-            ScheduleTask { shared, schedules, queue, seat, leader, asked, unsure, leadership: None, awake };
+            ScheduleTask { shutdown, schedules, queue, seat, leader, asked, unsure, leadership: None, awake };
         if known.at + REMEMBERED_FOR > clock::passed_ms() {
             known.firings.into_iter().for_each(|firing| task.tell(Notice::Fired(firing)));
         }
@@ -173,7 +174,7 @@ impl<'a> ScheduleTask<'a> {
 
     /// Does what is to be done until the place is lost or the worker stops.
     async fn run(mut self, mut notices: Notices) -> Known {
-        let stop = self.shared.shutdown.cancelled();
+        let stop = self.shutdown.cancelled();
         tokio::pin!(stop);
         while let Some(until) = self.act().await {
             let longest = if self.asked.is_empty() { clock::stretched(LOOK) } else { PULSE };

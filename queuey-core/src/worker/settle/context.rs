@@ -9,10 +9,7 @@ use crate::{
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     retry::RetryPolicy,
     settlement::Settlement,
-    worker::{
-        handlers::registry::RegisteredHandler,
-        shared::{ConsumedQueue, WorkerShared},
-    },
+    worker::{handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared},
 };
 
 /// Where a delivery is dealt with.
@@ -72,7 +69,7 @@ impl<'a> DeliveryContext<'a> {
         job_type: &'a str,
         delivery: &dyn Delivery,
     ) -> Self {
-        if let Some(registered) = shared.registry.find(job_type) {
+        if let Some(registered) = shared.settings.registry.find(job_type) {
             return Self::new(shared, queue, registered, delivery);
         }
         let job = Subject::new(delivery.envelope(), job_type, queue.name);

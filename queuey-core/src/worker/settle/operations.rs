@@ -16,8 +16,9 @@ use crate::{
         backlog::redelivery::{Admission, RedeliveryDecision, redeliveries},
         log::log,
         panic::panic_message,
+        settings::ConsumedQueue,
         settle::{context::DeliveryContext, judge::Verdict},
-        shared::{ConsumedQueue, WorkerShared},
+        shared::WorkerShared,
     },
 };
 
@@ -248,7 +249,7 @@ fn announce(about: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
 }
 
 async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
-    if let Some(hook) = &context.shared.hook
+    if let Some(hook) = &context.shared.settings.dead_letter_hook
         && let Some(trouble) = guarded(|| hook.dead_letter(dead)).await
     {
         context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
@@ -262,7 +263,7 @@ pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueu
     // The reason quotes the message, so it is left to the hook and the dead letter.
     let bytes = malformed.body.len();
     error!(queue = queue.name, bytes, "message is no job: put aside as a dead letter, with the reason");
-    if let Some(hook) = &shared.hook
+    if let Some(hook) = &shared.settings.dead_letter_hook
         && let Some(trouble) = guarded(|| hook.malformed(malformed)).await
     {
         queue.observers.tell(&Observation::HookFailed { queue: queue.name });

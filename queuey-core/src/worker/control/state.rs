@@ -1,0 +1,95 @@
+//! The parts of a worker that control messages read and change.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::timeout;
+
+use crate::{
+    cancellation::Cancellation,
+    clock,
+    control::{ControlState, QueueReport, WorkerReport},
+    pause::Asker,
+    worker::{
+        control::control_log::ControlLog,
+        pause::state::Pauses,
+        schedules::table::Schedules,
+        settings::{Settings, read_counters},
+    },
+};
+
+/// How long the worker may take to say how long its jobs have run.
+const ANSWER: Duration = Duration::from_millis(500);
+
+/// Control log of a worker, and the state that its messages act on.
+pub(crate) struct Control {
+    pub(super) log: ControlLog,
+    pub(super) settings: Arc<Settings>,
+    pub(super) pauses: Arc<Pauses>,
+    pub(super) schedules: Arc<Schedules>,
+    pub(super) shutdown: Arc<Cancellation>,
+}
+
+impl Control {
+    pub(crate) fn new(
+        log: ControlLog,
+        settings: Arc<Settings>,
+        pauses: Arc<Pauses>,
+        schedules: Arc<Schedules>,
+        shutdown: Arc<Cancellation>,
+    ) -> Self {
+        Control { log, settings, pauses, schedules, shutdown }
+    }
+
+    /// Pauses what is to be paused now, and was not before.
+    pub(super) fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
+        for (place, queue) in self.settings.queues.iter().enumerate() {
+            // Who takes the place of a queue consumes it as well, and what is told of it is meant for both.
+            let of = |state: &ControlState| {
+                let names = [Some(queue.name), queue.config.drains.as_deref()].into_iter().flatten();
+                let pauses = names.filter_map(|name| state.paused.get(name));
+                pauses.reduce(|longest, other| if longest.outlasts(other) { longest } else { other }).cloned()
+            };
+            let (was, is) = (of(before), of(now));
+            if was == is {
+                continue;
+            }
+            self.pauses.set(place, Asker::Fleet, is.clone());
+            // Somebody has resumed it for all, and so for the one whose job had met the limit.
+            if is.is_none() && was.is_some_and(|was| was.lasts(clock::now_ms())) {
+                self.pauses.set(place, Asker::Job, None);
+            }
+        }
+    }
+
+    pub(super) async fn report_of_worker(&self) -> WorkerReport {
+        let oldest = timeout(ANSWER, self.pauses.longest_run_time()).await.ok().flatten();
+        let stats = read_counters(&self.settings.queues);
+        let mut paused = self.pauses.by_name(&self.settings.queues);
+        let queues = stats.queues.iter().map(|(name, counts)| {
+            let report = QueueReport {
+                running: counts.in_flight,
+                succeeded: counts.succeeded,
+                failed: counts.retried + counts.dead_total(),
+                latency_ms: counts.latency.map(clock::millis),
+                paused: paused.remove(name),
+            };
+            ((*name).to_owned(), report)
+        });
+        WorkerReport {
+            id: self.log.worker_id.clone(),
+            host: host(),
+            pid: std::process::id(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            slots: self.settings.concurrency,
+            running: stats.in_flight,
+            oldest_ms: oldest.map(clock::millis),
+            drains: self.shutdown.is_cancelled(),
+            queues: queues.collect(),
+        }
+    }
+}
+
+/// The name of this machine.
+pub fn host() -> String {
+    hostname::get().unwrap_or_default().to_string_lossy().into_owned()
+}
