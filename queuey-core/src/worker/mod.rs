@@ -262,7 +262,7 @@ async fn work(
     tokio::pin!(beat);
     while !shared.shutdown.is_cancelled() {
         reconciler.reconcile(backend, consumers, executor)?;
-        executor.start();
+        executor.start_ready();
         // Where everything is ready at once, others of the runtime still have their turn.
         tokio::task::coop::consume_budget().await;
         tokio::select! {

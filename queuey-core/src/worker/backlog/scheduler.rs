@@ -36,12 +36,11 @@ pub(crate) struct QueueShape {
     pub(crate) copies_come_first: bool,
 }
 
-/// A delivery that is to start.
+/// Permission to start one delivery.
 #[derive(Debug)]
-pub(crate) struct Start<T> {
-    pub(crate) item: T,
+pub(crate) struct SlotGrant {
     pub(crate) slot: Slot,
-    /// It waited in vain for what runs: the first to do so for a while.
+    /// True if a suspected poison job starts without isolation because its wait for the running jobs has just timed out.
     pub(crate) wait_timed_out: bool,
 }
 
@@ -180,7 +179,7 @@ impl<T> Scheduler<T> {
     }
 
     /// What starts next. What is lost is dropped instead: the broker hands it out again anyway.
-    pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<Start<T>> {
+    pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
         self.room.wake(now);
         if let Some(start) = self.next_kept(now, &is_lost) {
             return Some(start);
@@ -195,7 +194,7 @@ impl<T> Scheduler<T> {
     }
 
     /// The copy for which a slot is kept.
-    fn next_kept(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<Start<T>> {
+    fn next_kept(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
         let job_id = self.kept.as_ref()?.slot.job_id;
         let entry = self.room.next_suspect(|arrival| arrival.job_id == job_id)?;
         if is_lost(&entry.item) {
@@ -203,7 +202,7 @@ impl<T> Scheduler<T> {
             return None;
         }
         let Kept { slot, .. } = self.kept.take()?;
-        Some(Start { item: entry.item, slot, wait_timed_out: false })
+        Some((entry.item, SlotGrant { slot, wait_timed_out: false }))
     }
 
     fn give_up_kept(&mut self, now: Instant) {
@@ -277,7 +276,7 @@ impl<T> Scheduler<T> {
         }
     }
 
-    fn start(&mut self, Entry { arrival, item, .. }: Entry<T>, way: Way, now: Instant) -> Start<T> {
+    fn start(&mut self, Entry { arrival, item, .. }: Entry<T>, way: Way, now: Instant) -> (T, SlotGrant) {
         match way {
             Way::Other => self.turns.other_started(arrival.poison_risk == PoisonRisk::Counted),
             Way::Alone => self.turns.alone(now),
@@ -289,7 +288,7 @@ impl<T> Scheduler<T> {
             self.copies.begun(arrival.job_id, arrival.queue, comes_first, suspect);
         }
         let slot = self.slots.take(arrival.job_id, arrival.queue, arrival.limit, way == Way::Alone);
-        Start { item, slot, wait_timed_out: way == Way::Beside { wait_timed_out: true } }
+        (item, SlotGrant { slot, wait_timed_out: way == Way::Beside { wait_timed_out: true } })
     }
 }
 

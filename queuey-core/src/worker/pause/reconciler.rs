@@ -13,7 +13,7 @@ use crate::{
     pause::Pause,
     worker::{
         pause::state::Pauses,
-        receive::{Consumers, Received},
+        receive::{Consumers, ReceiveResult},
         settings::{ConsumedQueue, Settings},
     },
 };
@@ -28,7 +28,7 @@ pub(crate) trait Pausable {
     fn resume(&mut self, queue: usize);
 
     /// Accepts the messages that a consumer had buffered when it was cancelled.
-    fn accept_buffered(&mut self, batch: &mut Vec<Received>) -> Result<()>;
+    fn accept_buffered(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()>;
 
     /// Republishes all deliveries of a queue that wait in the backlog.
     fn republish_pending(&mut self, queue: usize);

@@ -3,10 +3,7 @@
 use std::{
     future::poll_fn,
     pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::SeqCst},
-    },
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -14,7 +11,6 @@ use std::{
 use futures_util::{
     FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt,
     stream::{self, ReadyChunks, SelectAll},
-    task::AtomicWaker,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -23,8 +19,9 @@ use crate::{
     backend::{Backend, Delivery, DeliveryStream},
     error::{Error, Result, with_sources},
     worker::{
+        delivery::{Execution, Prefetch, PrefetchPermit},
         receive::old_queue::old_queue,
-        settings::{ConsumedQueue, Settings},
+        settings::Settings,
     },
 };
 
@@ -38,9 +35,6 @@ const TAKEN_AT_ONCE: usize = 64;
 
 /// How many of them from one queue before the next.
 const TAKEN_OF_ONE: usize = 16;
-
-/// How many times its prefetch of a queue may be being settled, beside what waits and runs.
-const MAX_SETTLING_FACTOR: usize = 3;
 
 /// How long a subscription is waited for before the other queues go on without it.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
@@ -58,12 +52,15 @@ pub(crate) struct Consumers {
     old_prefetches: Vec<Arc<Prefetch>>,
 }
 
-/// What came from a queue.
-pub(crate) struct Received {
+/// Item of a consumer's stream.
+pub(crate) type ReceiveResult = Result<Execution, ReceiveError>;
+
+/// A malformed message, a failure of a consumer, or the end of a consumer.
+pub(crate) struct ReceiveError {
     pub(crate) queue: usize,
     pub(crate) permit: PrefetchPermit,
-    /// `None` when the consumer has ended.
-    pub(crate) item: Option<Result<Box<dyn Delivery>>>,
+    /// `None` if the consumer's stream has ended.
+    pub(crate) error: Option<Error>,
 }
 
 impl Consumers {
@@ -74,7 +71,7 @@ impl Consumers {
         settings: &Arc<Settings>,
         paused: impl Fn(usize) -> bool,
     ) -> Result<Self> {
-        let prefetches: Vec<Arc<Prefetch>> = settings.queues.iter().map(Prefetch::of).collect();
+        let prefetches: Vec<Arc<Prefetch>> = settings.queues.iter().map(Prefetch::new).collect();
         let queues: Vec<usize> = (0..settings.queues.len()).filter(|queue| !paused(*queue)).collect();
         let opened = queues
             .iter()
@@ -83,7 +80,7 @@ impl Consumers {
         let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(OPENED_AT_ONCE);
         let opened: Vec<Consumer> = opened.try_collect().await?;
         let all = opened.into_iter().map(|consumer| consumer.ready_chunks(TAKEN_OF_ONE)).collect();
-        let old_prefetches = settings.queues.iter().map(Prefetch::of).collect();
+        let old_prefetches = settings.queues.iter().map(Prefetch::new).collect();
         let mut consumers = Consumers { all, prefetches, old_prefetches };
         queues.into_iter().for_each(|queue| consumers.open_old(backend, settings, queue));
         Ok(consumers)
@@ -98,7 +95,7 @@ impl Consumers {
     }
 
     /// Ends the consumer of a queue. Gives what has come before that, and what is about to come.
-    pub(crate) fn close(&mut self, queue: usize) -> (Vec<Received>, Vec<DeliveryStream>) {
+    pub(crate) fn close(&mut self, queue: usize) -> (Vec<ReceiveResult>, Vec<DeliveryStream>) {
         let all = std::mem::take(&mut self.all).into_iter();
         let (closed, others): (Vec<_>, Vec<_>) =
             all.partition(|consumer: &ReadyChunks<Consumer>| consumer.get_ref().queue == queue);
@@ -129,7 +126,7 @@ impl Consumers {
     }
 
     /// Adds to `taken` what has come, at least one.
-    pub(crate) async fn next(&mut self, taken: &mut Vec<Received>) {
+    pub(crate) async fn next(&mut self, taken: &mut Vec<ReceiveResult>) {
         poll_fn(|cx| {
             while taken.len() < TAKEN_AT_ONCE {
                 match self.all.poll_next_unpin(cx) {
@@ -199,21 +196,6 @@ struct Consumer {
     stop: CancellationToken,
 }
 
-/// How many deliveries of a queue wait and run, and how many are being settled. A backend bounds that too; this holds for
-/// those that don't.
-pub(crate) struct Prefetch {
-    limit: usize,
-    in_flight: AtomicUsize,
-    settling: AtomicUsize,
-    waker: AtomicWaker,
-}
-
-/// A place in a queue's prefetch; given back when it is dropped.
-pub(crate) struct PrefetchPermit {
-    prefetch: Arc<Prefetch>,
-    is_settling: bool,
-}
-
 impl Consumer {
     async fn open(
         backend: Arc<dyn Backend>,
@@ -238,34 +220,35 @@ impl Consumer {
 
     /// Ends it. Nothing is left to the broker, which would count it as a redelivery. That a consumer fails just now is no matter:
     /// there will be another.
-    fn stop(mut self) -> (Vec<Received>, DeliveryStream) {
+    fn stop(mut self) -> (Vec<ReceiveResult>, DeliveryStream) {
         let mut received = Vec::new();
         while received.len() < self.prefetch.limit
             && let Some(Some(one)) = self.next().now_or_never()
-            && matches!(one.item, Some(Ok(_) | Err(Error::Malformed { .. })))
+            && matches!(one, Ok(_) | Err(ReceiveError { error: Some(Error::Malformed { .. }), .. }))
         {
             received.push(one);
         }
         let early = self.early.take().filter(|early| matches!(early, Ok(_) | Err(Error::Malformed { .. })));
-        received.extend(early.map(|early| self.received(Some(early))));
+        received.extend(early.map(|early| self.with_permit(Some(early))));
         self.stop.cancel();
         (received, self.stream)
     }
 
-    fn received(&self, item: Option<Result<Box<dyn Delivery>>>) -> Received {
-        self.prefetch.in_flight.fetch_add(1, SeqCst);
-        Received {
-            queue: self.queue,
-            permit: PrefetchPermit { prefetch: self.prefetch.clone(), is_settling: false },
-            item,
+    /// Attaches a prefetch permit to an item of the backend's stream.
+    fn with_permit(&self, item: Option<Result<Box<dyn Delivery>>>) -> ReceiveResult {
+        let (queue, permit) = (self.queue, self.prefetch.acquire());
+        match item {
+            Some(Ok(delivery)) => Ok(Execution::new(delivery, queue, permit)),
+            Some(Err(error)) => Err(ReceiveError { queue, permit, error: Some(error) }),
+            None => Err(ReceiveError { queue, permit, error: None }),
         }
     }
 }
 
 impl Stream for Consumer {
-    type Item = Received;
+    type Item = ReceiveResult;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Received>> {
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<ReceiveResult>> {
         if self.ended {
             return Poll::Ready(None);
         }
@@ -283,60 +266,6 @@ impl Stream for Consumer {
             return Poll::Pending;
         }
         self.ended = item.is_none();
-        Poll::Ready(Some(self.received(item)))
-    }
-}
-
-impl Prefetch {
-    fn of(queue: &ConsumedQueue) -> Arc<Self> {
-        Arc::new(Prefetch {
-            limit: queue.config.prefetch.into(),
-            in_flight: AtomicUsize::new(0),
-            settling: AtomicUsize::new(0),
-            waker: AtomicWaker::new(),
-        })
-    }
-
-    fn poll_free(&self, cx: &Context<'_>) -> Poll<()> {
-        let full = || self.in_flight.load(SeqCst) >= self.limit;
-        if full() {
-            self.waker.register(cx.waker());
-            // A ticket may have been given back in between.
-            if full() {
-                return Poll::Pending;
-            }
-        }
-        Poll::Ready(())
-    }
-}
-
-impl Prefetch {
-    fn release(&self) {
-        if self.in_flight.fetch_sub(1, SeqCst) == self.limit {
-            self.waker.wake();
-        }
-    }
-}
-
-impl PrefetchPermit {
-    /// The delivery is being settled. It leaves its place to another, as far as there is room for that: what can't be settled
-    /// now must not keep the others from coming in.
-    pub(crate) fn begin_settling(&mut self) {
-        if self.prefetch.settling.fetch_add(1, SeqCst) < self.prefetch.limit * MAX_SETTLING_FACTOR {
-            self.is_settling = true;
-            self.prefetch.release();
-        } else {
-            self.prefetch.settling.fetch_sub(1, SeqCst);
-        }
-    }
-}
-
-impl Drop for PrefetchPermit {
-    fn drop(&mut self) {
-        if self.is_settling {
-            self.prefetch.settling.fetch_sub(1, SeqCst);
-        } else {
-            self.prefetch.release();
-        }
+        Poll::Ready(Some(self.with_permit(item)))
     }
 }

@@ -1,9 +1,10 @@
 //! One attempt: the payload is read, the job is run, and whatever happens is an outcome.
 
-use std::{ops::Deref, panic::AssertUnwindSafe, time::Duration};
+use std::{future::poll_fn, ops::Deref, panic::AssertUnwindSafe, pin::pin, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
 use tokio::time::Instant;
+use tracing::info;
 
 use crate::{
     BoxFuture,
@@ -12,19 +13,23 @@ use crate::{
     context::{JobContext, Signals},
     job_error::{JobError, JobErrorKind, JobResult},
     layer::{Layers, Next},
-    observe::Failure,
+    observe::{Failure, Observation},
     retry::RetryPolicy,
     worker::{
         backlog::redelivery::redeliveries,
+        delivery::InFlight,
         handlers::registry::{Decoded, RegisteredHandler},
         log::log,
         panic::{catch_panic, panic_message},
-        settle::judge::Outcome,
+        settle::{context::DeliveryContext, judge::Outcome},
     },
 };
 
 /// A run that comes back this much after its limit did not get there by waiting.
 const BLOCKED: Duration = Duration::from_millis(100);
+
+/// Time between two awaits after which a run counts as blocking.
+const MAX_POLL: Duration = Duration::from_secs(1);
 
 /// An outcome, and the policy it is judged by.
 pub(crate) struct Attempt<'a> {
@@ -52,21 +57,40 @@ impl Deref for Policy<'_> {
 }
 
 /// A job whose payload was read, and that runs when it is awaited: the handler within the layers.
-pub(crate) struct Ready<'a> {
+struct Ready<'a> {
     run: BoxFuture<'static, JobResult>,
     policy: Policy<'a>,
 }
 
 /// What came of reading a payload.
-pub(crate) enum Prepared<'a> {
+enum Prepared<'a> {
     /// It can be run.
     Ready(Ready<'a>),
     /// It can't be read, which is an outcome already.
     Over(Attempt<'a>),
 }
 
+/// Runs the job. A shutdown that took the delivery back has handed it back: then what the run came to is void.
+pub(super) async fn run_attempt<'a>(
+    context: DeliveryContext<'a>,
+    registered: &'a RegisteredHandler,
+    in_flight: &Arc<InFlight>,
+    delivery: Box<dyn Delivery>,
+) -> Option<(Attempt<'a>, Box<dyn Delivery>)> {
+    let signals = Signals::new(in_flight.clone());
+    match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.settings.layers) {
+        Prepared::Over(attempt) => Some((attempt, delivery)),
+        Prepared::Ready(ready) => {
+            let _observer = AttemptObserver::begin(context, in_flight, start_latency(context, &*delivery));
+            in_flight.hold(delivery);
+            let attempt = warn_of_blocking(context, ready.run()).await;
+            Some((attempt, in_flight.take()?))
+        }
+    }
+}
+
 /// Reads the payload of a job that came from `queue`.
-pub(crate) fn prepare<'a>(
+fn prepare<'a>(
     registered: &'a RegisteredHandler,
     queue: &'static str,
     delivery: &dyn Delivery,
@@ -101,7 +125,7 @@ impl<'a> Ready<'a> {
     /// Runs the job.
     ///
     /// Panics are caught wherever they come from: the handler, a layer, the text of an error, a destructor.
-    pub(crate) async fn run(self) -> Attempt<'a> {
+    async fn run(self) -> Attempt<'a> {
         let Ready { run, policy } = self;
         let run = AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind();
         let outcome =
@@ -179,4 +203,64 @@ fn outcome_of(result: JobResult) -> Outcome {
             Outcome::Failed { kind: error.kind(), reason: error.reason(), failure }
         }
     }
+}
+
+/// How long the job could have run before now, where somebody wants to know and that can be told: since it came back from where
+/// it was held, or since its first run was due. What came back from a worker has waited there, too.
+fn start_latency(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> Option<Duration> {
+    if context.observers.is_empty() && context.shared.control.is_none() {
+        return None;
+    }
+    let envelope = delivery.envelope();
+    let is_fresh = !delivery.redelivered() && envelope.redeliveries == 0;
+    let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
+    delivery.overdue().or_else(|| is_first.then(|| envelope.age())).filter(|_| is_fresh)
+}
+
+/// A run from its start to its end, however it ends: told to all who observe, and to those who wait for it.
+struct AttemptObserver<'a>(DeliveryContext<'a>, &'a InFlight);
+
+impl<'a> AttemptObserver<'a> {
+    fn begin(context: DeliveryContext<'a>, in_flight: &'a InFlight, waited: Option<Duration>) -> Self {
+        info!("job started");
+        let since =
+            context.observers.now().or_else(|| context.shared.control.as_ref().map(|_| Instant::now()));
+        in_flight.mark_started(since);
+        context.notify(&Observation::Started { job: context.job, waited });
+        AttemptObserver(context, in_flight)
+    }
+}
+
+impl Drop for AttemptObserver<'_> {
+    fn drop(&mut self) {
+        let AttemptObserver(context, in_flight) = self;
+        context.notify(&Observation::Finished {
+            job: context.job,
+            took: in_flight.run_time().unwrap_or_default(),
+        });
+        in_flight.mark_ended();
+    }
+}
+
+/// Runs a job, and logs a warning each time it has blocked the whole runtime. A job that blocks one of several threads
+/// causes no warning.
+///
+/// A blocked runtime stops all other jobs, and the broker closes connections because their heartbeats are missing.
+async fn warn_of_blocking<T>(context: DeliveryContext<'_>, run: impl Future<Output = T>) -> T {
+    let mut run = pin!(run);
+    poll_fn(|cx| {
+        let began = std::time::Instant::now();
+        let polled = run.as_mut().poll(cx);
+        let took = began.elapsed();
+        if took >= MAX_POLL && !context.shared.health.liveness.runtime_ran_since(began) {
+            log!(
+                warn,
+                context.job,
+                ?took,
+                "the handler blocked the runtime, so no other job could run: use `tokio::task::spawn_blocking`"
+            );
+        }
+        polled
+    })
+    .await
 }

@@ -4,11 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use slab::Slab;
 use tokio::{task::JoinSet, time::Instant};
-use tracing::{Instrument, Span, error, info_span, warn};
+use tracing::{Span, error, info_span, warn};
 use uuid::Uuid;
 
 use crate::{
-    backend::{Delivery, DeliveryStream},
+    backend::DeliveryStream,
     clock,
     dead_letter::Malformed,
     error::{Error, Result, with_sources},
@@ -19,18 +19,16 @@ use crate::{
         backlog::{
             queues::Arrival,
             redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision, redeliveries},
-            scheduler::{QueueShape, Scheduler, Start},
+            scheduler::{QueueShape, Scheduler, SlotGrant},
         },
-        delivery::InFlight,
+        delivery::Execution,
         log::log,
         pause::reconciler::Pausable,
-        receive::{PrefetchPermit, Received},
+        receive::{ReceiveError, ReceiveResult},
         report::RunReport,
-        run::{pipeline::Work, requeue::RequeueTasks, runner::Runner, timer::Timer, waiting::Waiting},
-        settle::{
-            context::DeliveryContext,
-            operations::{report_malformed, requeue},
-        },
+        run::{pipeline::Runner, requeue::RequeueTasks, timer::Timer},
+        settings::Settings,
+        settle::{context::DeliveryContext, operations::report_malformed},
         shared::WorkerShared,
         slot_guard::{Completion, CompletionQueue, SlotGuard},
     },
@@ -38,23 +36,23 @@ use crate::{
 
 /// Everything a worker has under way, waiting deliveries included.
 pub(crate) struct Executor {
-    shared: Arc<WorkerShared>,
-    scheduler: Scheduler<Waiting>,
+    pub(super) shared: Arc<WorkerShared>,
+    pub(super) scheduler: Scheduler<Execution>,
     /// How fast jobs of each queue may start, where that is bounded.
     rate_limiters: Vec<Option<Pace>>,
     own_requeues: OwnRequeues,
-    completions: Arc<CompletionQueue>,
+    pub(super) completions: Arc<CompletionQueue>,
     /// What came back and the scheduler is being told of; kept for its allocation.
     back: Vec<Completion>,
     timer: Timer,
-    runners: Slab<Runner>,
+    pub(super) runners: Slab<Runner>,
     /// Those that have no job, the last one first: what it used is still warm.
-    idle: Vec<usize>,
+    pub(super) idle: Vec<usize>,
     /// What is under way without a slot: reports of messages that are no jobs, and what was cut off and goes back.
-    side_tasks: JoinSet<()>,
-    requeue_tasks: RequeueTasks,
+    pub(super) side_tasks: JoinSet<()>,
+    pub(super) requeue_tasks: RequeueTasks,
     /// What has become of the deliveries that were in hand when the stop came.
-    report: RunReport,
+    pub(super) report: RunReport,
 }
 
 impl Executor {
@@ -90,74 +88,76 @@ impl Executor {
     }
 
     /// Accepts all messages of a batch, also those after a consumer's failure. Returns the first such failure.
-    pub(crate) fn accept_all(&mut self, batch: &mut Vec<Received>) -> Result<()> {
+    pub(crate) fn accept_all(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()> {
         let mut result = Ok(());
         for received in batch.drain(..) {
-            result = result.and(self.accept_one(received));
+            match received {
+                Ok(execution) => self.accept(execution),
+                Err(error) => result = result.and(self.on_receive_error(error)),
+            }
         }
         result
     }
 
-    fn accept_one(&mut self, Received { queue, permit, item }: Received) -> Result<()> {
-        let name = self.shared.settings.queues[queue].name;
-        match item {
-            Some(Ok(delivery)) => self.enter(queue, permit, delivery),
-            Some(Err(Error::Malformed { queue: name, reason, body })) => {
-                self.report(queue, permit, Malformed::new(name, reason, body.0));
-            }
-            Some(Err(error)) => {
-                error!(queue = name, error = with_sources(&error), "consumer failed");
-                return Err(error);
-            }
-            None => return Err(Error::ConsumerStopped(name.to_owned())),
-        }
-        Ok(())
-    }
-
-    /// Takes a delivery in; it waits for its turn.
-    pub(crate) fn enter(&mut self, queue: usize, permit: PrefetchPermit, delivery: Box<dyn Delivery>) {
-        let shared = &self.shared.settings.queues[queue];
-        let is_own_requeue = self.own_requeues.take(&*delivery);
+    /// Looks up the handler of a delivery, decides on its admission, and adds it to the backlog.
+    fn accept(&mut self, mut execution: Execution) {
+        let Settings { queues, registry, .. } = &*self.shared.settings;
+        let (queue, delivery) = (&queues[execution.queue], &*execution.delivery);
+        let is_own_requeue = self.own_requeues.take(delivery);
         let RedeliveryDecision { admission, poison_risk } =
-            RedeliveryDecision::of(&*delivery, shared.config.redelivery_limit, is_own_requeue);
+            RedeliveryDecision::of(delivery, queue.config.redelivery_limit, is_own_requeue);
         let envelope = delivery.envelope();
-        shared.notify_delivered(&*delivery);
-        // What has no handler here does not run at all.
-        let registry = &self.shared.settings.registry;
-        let handler = registry.index_of(&envelope.job_type);
-        let registered = handler.map(|handler| registry.at(handler));
+        queue.notify_delivered(delivery);
+        execution.admission = admission;
+        execution.handler = registry.index_of(&envelope.job_type);
+        let registered = execution.handler.map(|handler| registry.at(handler));
         let arrival = Arrival {
             job_id: envelope.job_id,
-            queue,
+            queue: execution.queue,
             limit: registered.and_then(|registered| registered.limit),
-            priority: shared.rank(envelope.priority),
+            priority: queue.rank(envelope.priority),
+            // A job without a handler never runs, so it can't crash this worker.
             poison_risk: registered.map_or(PoisonRisk::None, |_| poison_risk),
             needs_republish: registered.is_some() && admission == Admission::Republish,
-            overdue: clock::after(shared.max_pending_time()),
+            overdue: clock::after(queue.max_pending_time()),
         };
-        self.scheduler.arrived(arrival, Waiting { queue, handler, delivery, permit, admission });
+        self.scheduler.arrived(arrival, execution);
     }
 
-    /// Reports a message that is no job, in a task of its own: the hook may take its time.
-    pub(crate) fn report(&mut self, queue: usize, mut permit: PrefetchPermit, malformed: Malformed) {
-        let shared = self.shared.clone();
-        permit.begin_settling();
-        self.side_tasks.spawn(async move {
-            let _permit = permit;
-            report_malformed(&shared, &shared.settings.queues[queue], malformed).await;
-        });
+    /// Reports a malformed message. Returns an error if the consumer has failed or ended.
+    fn on_receive_error(&mut self, ReceiveError { queue, mut permit, error }: ReceiveError) -> Result<()> {
+        let name = self.shared.settings.queues[queue].name;
+        match error {
+            Some(Error::Malformed { queue: name, reason, body }) => {
+                let (malformed, shared) = (Malformed::new(name, reason, body.0), self.shared.clone());
+                permit.begin_settling();
+                // The report has its own task, because the hook may be slow.
+                self.side_tasks.spawn(async move {
+                    let _permit = permit;
+                    report_malformed(&shared, &shared.settings.queues[queue], malformed).await;
+                });
+                Ok(())
+            }
+            Some(error) => {
+                error!(queue = name, error = with_sources(&error), "consumer failed");
+                Err(error)
+            }
+            None => Err(Error::ConsumerStopped(name.to_owned())),
+        }
     }
 
     /// Starts all that may start.
-    pub(crate) fn start(&mut self) {
+    pub(crate) fn start_ready(&mut self) {
         let now = Instant::now();
         self.shared.health.liveness.record_heartbeat(now);
         self.process_completions(now);
-        while let Some(start) = self.scheduler.next(now, |waiting| waiting.is_lost(&self.shared)) {
-            if start.item.admission == Admission::Run {
-                self.apply_rate_limit(start.item.queue, now);
+        while let Some((execution, grant)) =
+            self.scheduler.next(now, |pending| notify_if_lost(&self.shared, pending))
+        {
+            if execution.admission == Admission::Run {
+                self.apply_rate_limit(execution.queue, now);
             }
-            self.begin(start);
+            self.start(execution, grant);
         }
     }
 
@@ -170,14 +170,8 @@ impl Executor {
         }
     }
 
-    fn republish_group(&mut self, queue: usize, group: Vec<Waiting>) {
-        let apart = |waiting: Waiting| ((waiting.delivery, waiting.admission), waiting.permit);
-        let (deliveries, permits) = group.into_iter().map(apart).unzip();
-        self.requeue_tasks.republish_all(&self.shared, queue, deliveries, permits);
-    }
-
     /// Takes back what jobs have given back.
-    fn process_completions(&mut self, now: Instant) {
+    pub(super) fn process_completions(&mut self, now: Instant) {
         let mut back = std::mem::take(&mut self.back);
         self.completions.take(&mut back);
         for back in back.drain(..) {
@@ -205,9 +199,10 @@ impl Executor {
         self.back = back;
     }
 
-    fn begin(&mut self, Start { item, slot, wait_timed_out }: Start<Waiting>) {
-        let Waiting { queue, handler, delivery, permit, admission } = item;
-        let (envelope, queue_name) = (delivery.envelope(), self.shared.settings.queues[queue].name);
+    /// Opens the span of a job, and passes the job to an idle or a new runner.
+    fn start(&mut self, execution: Execution, SlotGrant { slot, wait_timed_out }: SlotGrant) {
+        let envelope = execution.delivery.envelope();
+        let queue_name = self.shared.settings.queues[execution.queue].name;
         let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
         if wait_timed_out {
             warn!(
@@ -215,23 +210,23 @@ impl Executor {
                 "others still run after a minute: jobs that were redelivered often are run beside them"
             );
         }
-        let traced = self.shared.settings.propagation.process(|| self.starting(queue, handler, &*delivery));
+        let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
         let span =
             traced.unwrap_or_else(|| info_span!("job", %job_id, job_type, queue = queue_name, attempt));
-        let in_flight = Arc::new(InFlight::new(job_id, queue, self.shared.shutdown.clone()));
         let slot = SlotGuard::new(slot, &self.completions);
-        let work = Work { delivery, handler, in_flight, slot, permit, admission };
+        let execution = execution.start(slot, self.shared.shutdown.clone());
         let runner = self.idle.pop().unwrap_or_else(|| self.runners.insert(Runner::new(self.shared.clone())));
         self.runners[runner].trace_span = trace_span;
-        self.runners[runner].run(runner, work, span, &self.completions);
+        self.runners[runner].run(runner, execution, span, &self.completions);
     }
 
     /// What a propagator is told of a delivery.
-    fn starting<'a>(&self, queue: usize, handler: Option<usize>, delivery: &'a dyn Delivery) -> Starting<'a> {
-        let (queue, envelope) = (&self.shared.settings.queues[queue], delivery.envelope());
+    fn describe_for_propagator<'a>(&self, execution: &'a Execution) -> Starting<'a> {
+        let (settings, delivery) = (&self.shared.settings, &*execution.delivery);
+        let (queue, envelope) = (&settings.queues[execution.queue], delivery.envelope());
         let policy =
-            handler.map_or(&queue.config.retry, |handler| &self.shared.settings.registry.at(handler).policy);
+            execution.handler.map_or(&queue.config.retry, |handler| &settings.registry.at(handler).policy);
         Starting {
             job: Subject::new(envelope, &envelope.job_type, queue.name),
             envelope,
@@ -256,9 +251,9 @@ impl Executor {
         if let Some(job_id) = self.scheduler.end_long_isolation(now) {
             self.warn_of_long_run(job_id);
         }
-        for group in self.scheduler.tick(now, |waiting| waiting.is_lost(&self.shared)) {
+        for group in self.scheduler.tick(now, |pending| notify_if_lost(&self.shared, pending)) {
             if self.scheduler.is_closed(group[0].queue) {
-                self.republish_group(group[0].queue, group);
+                self.requeue_tasks.republish_all(&self.shared, group[0].queue, group);
                 continue;
             }
             let queue = self.shared.settings.queues[group[0].queue].name;
@@ -267,10 +262,10 @@ impl Executor {
                 deliveries = group.len(),
                 "deliveries waited too long for their turn: handed back; lower the prefetch or raise the concurrency"
             );
-            for waiting in group.iter().filter(|waiting| waiting.admission == Admission::Run) {
-                self.own_requeues.remember(waiting.delivery.envelope().job_id);
+            for pending in group.iter().filter(|pending| pending.admission == Admission::Run) {
+                self.own_requeues.remember(pending.delivery.envelope().job_id);
             }
-            self.requeue_group(group);
+            self.requeue_tasks.requeue_all(&self.shared, group[0].queue, group);
         }
     }
 
@@ -287,119 +282,6 @@ impl Executor {
             );
         });
     }
-
-    /// Hands back all that waits.
-    pub(crate) fn requeue_pending(&mut self) {
-        for group in self.scheduler.clear() {
-            self.requeue_group(group);
-        }
-    }
-
-    fn requeue_group(&mut self, group: Vec<Waiting>) {
-        let queue = group[0].queue;
-        let (deliveries, permits) =
-            group.into_iter().map(|waiting| (waiting.delivery, waiting.permit)).unzip();
-        self.requeue_tasks.requeue_all(&self.shared, queue, deliveries, permits);
-    }
-
-    /// Resolves when nothing is under way any more.
-    pub(crate) async fn wait_until_idle(&mut self) {
-        self.process_completions(Instant::now());
-        while self.idle.len() < self.runners.len() || !self.side_tasks.is_empty() {
-            tokio::select! {
-                () = self.completions.notified() => self.process_completions(Instant::now()),
-                Some(_) = self.side_tasks.join_next() => {}
-            }
-        }
-        while let Some(idle) = self.idle.pop() {
-            self.runners.remove(idle).abort_and_join().await;
-        }
-        self.requeue_tasks.wait_until_idle().await;
-    }
-
-    /// Cuts off what runs, and waits at most `patience` for it to be gone: a handler that blocks its thread stays. What has run
-    /// to its end is being settled, and has as long for that.
-    pub(crate) async fn abort(&mut self, timeout: Duration) {
-        // What has ended by itself is not cut off.
-        self.process_completions(Instant::now());
-        let aborted = self.abort_running();
-        self.report.aborted = aborted.iter().map(|(job_id, _)| *job_id).collect();
-        let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
-        self.process_completions(Instant::now());
-        // What can't be settled even now goes back when its task is dropped.
-        self.side_tasks.abort_all();
-        for (_, runner) in &self.runners {
-            runner.abort();
-            let Some(in_flight) = &runner.in_flight else { continue };
-            if !self.report.aborted.contains(&in_flight.job_id) {
-                self.report.aborted.push(in_flight.job_id);
-            }
-        }
-        for (_, returned) in aborted {
-            self.side_tasks.spawn(returned);
-        }
-        let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
-    }
-
-    /// Takes the deliveries of all jobs that run, and aborts those. Whoever has the delivery decides: a run that comes to its
-    /// end at this very moment comes to nothing, and one that came to it before goes on to be settled.
-    fn abort_running(&self) -> Vec<(Uuid, impl Future<Output = ()> + use<>)> {
-        let taken = self.runners.iter().filter_map(|(_, runner)| {
-            let in_flight = runner.in_flight.as_ref()?;
-            let delivery = in_flight.take()?;
-            runner.abort();
-            let back = requeue_aborted(self.shared.clone(), in_flight.clone(), delivery);
-            let back = back.instrument(runner.trace_span.clone());
-            Some((in_flight.job_id, back))
-        });
-        taken.collect()
-    }
-
-    /// What has become of all that was in hand when the stop came.
-    pub(crate) fn into_report(mut self) -> RunReport {
-        self.report.returned += self.requeue_tasks.returned();
-        std::mem::take(&mut self.report)
-    }
-}
-
-async fn requeue_aborted(shared: Arc<WorkerShared>, in_flight: Arc<InFlight>, delivery: Box<dyn Delivery>) {
-    let job_type = delivery.envelope().job_type.clone();
-    let context = DeliveryContext::for_job_type(
-        &shared,
-        &shared.settings.queues[in_flight.queue],
-        &job_type,
-        &*delivery,
-    );
-    requeue(context.after_run(in_flight.run_time(), None), delivery, JobOutcome::Aborted).await;
-}
-
-impl Drop for Executor {
-    /// A run that is dropped gives its deliveries up, those of handlers that can't be aborted too, and tells what
-    /// handlers have spawned.
-    fn drop(&mut self) {
-        self.shared.shutdown.cancel();
-        for (_, runner) in &self.runners {
-            runner.abort();
-            let Some(in_flight) = &runner.in_flight else { continue };
-            if let Some(delivery) = in_flight.take() {
-                let _span = runner.trace_span.enter();
-                let queue = &self.shared.settings.queues[in_flight.queue];
-                DeliveryContext::for_job_type(&self.shared, queue, &delivery.envelope().job_type, &*delivery)
-                    .after_run(in_flight.run_time(), None)
-                    .notify_dropped(&*delivery, JobOutcome::Aborted);
-            }
-        }
-        for Waiting { queue, delivery, .. } in self.scheduler.clear().into_iter().flatten() {
-            let job_type = &delivery.envelope().job_type;
-            DeliveryContext::for_job_type(
-                &self.shared,
-                &self.shared.settings.queues[queue],
-                job_type,
-                &*delivery,
-            )
-            .notify_dropped(&*delivery, JobOutcome::Requeued);
-        }
-    }
 }
 
 impl Pausable for Executor {
@@ -411,14 +293,14 @@ impl Pausable for Executor {
         self.scheduler.close(queue, false);
     }
 
-    fn accept_buffered(&mut self, batch: &mut Vec<Received>) -> Result<()> {
+    fn accept_buffered(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()> {
         self.accept_all(batch)
     }
 
     fn republish_pending(&mut self, queue: usize) {
-        let waiting = self.scheduler.take(queue);
-        if !waiting.is_empty() {
-            self.republish_group(queue, waiting);
+        let pending = self.scheduler.take(queue);
+        if !pending.is_empty() {
+            self.requeue_tasks.republish_all(&self.shared, queue, pending);
         }
     }
 
@@ -429,4 +311,17 @@ impl Pausable for Executor {
     fn longest_run_time(&self) -> Option<Duration> {
         self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref()?.active_run_time()).max()
     }
+}
+
+/// Returns true if the broker has taken a pending delivery back. The scheduler then drops the delivery, so the
+/// observers are notified here.
+fn notify_if_lost(shared: &WorkerShared, execution: &Execution) -> bool {
+    let delivery = &*execution.delivery;
+    let is_lost = delivery.is_lost();
+    if is_lost {
+        let queue = &shared.settings.queues[execution.queue];
+        DeliveryContext::for_job_type(shared, queue, &delivery.envelope().job_type, delivery)
+            .notify_dropped(delivery, JobOutcome::Lost);
+    }
+    is_lost
 }

@@ -9,10 +9,9 @@ use tokio::{
 };
 
 use crate::{
-    backend::{Delivery, DeliveryStream},
+    backend::DeliveryStream,
     worker::{
-        backlog::redelivery::Admission,
-        receive::PrefetchPermit,
+        delivery::{Execution, PrefetchPermit},
         settle::operations::{republish_received, republish_unstarted, requeue_unstarted},
         shared::WorkerShared,
     },
@@ -34,13 +33,9 @@ pub(crate) struct RequeueTasks {
 impl RequeueTasks {
     /// Hands back deliveries of one queue, in their order. None of them makes room in the prefetch before all have gone
     /// back, so that nothing from behind them comes in between.
-    pub(crate) fn requeue_all(
-        &mut self,
-        shared: &Arc<WorkerShared>,
-        queue: usize,
-        deliveries: Vec<Box<dyn Delivery>>,
-        permits: Vec<PrefetchPermit>,
-    ) {
+    pub(crate) fn requeue_all(&mut self, shared: &Arc<WorkerShared>, queue: usize, group: Vec<Execution>) {
+        let (deliveries, permits): (Vec<_>, _) =
+            group.into_iter().map(|pending| (pending.delivery, pending.permit)).unzip();
         let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
         self.begin(shared, count, permits, async move {
             let back =
@@ -50,13 +45,9 @@ impl RequeueTasks {
     }
 
     /// Returns deliveries of a queue that is paused, in their order.
-    pub(crate) fn republish_all(
-        &mut self,
-        shared: &Arc<WorkerShared>,
-        queue: usize,
-        deliveries: Vec<(Box<dyn Delivery>, Admission)>,
-        permits: Vec<PrefetchPermit>,
-    ) {
+    pub(crate) fn republish_all(&mut self, shared: &Arc<WorkerShared>, queue: usize, group: Vec<Execution>) {
+        let split = |pending: Execution| ((pending.delivery, pending.admission), pending.permit);
+        let (deliveries, permits): (Vec<_>, _) = group.into_iter().map(split).unzip();
         let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
         self.begin(shared, count, permits, async move {
             let back = |(delivery, admission)| {

@@ -192,9 +192,8 @@ impl Model {
     }
 
     fn start_all(&mut self) {
-        while let Some(start) = self.scheduler.next(self.now, |job| job.lost.get()) {
-            self.check(&start);
-            let Start { item, slot, .. } = start;
+        while let Some((item, SlotGrant { slot, .. })) = self.scheduler.next(self.now, |job| job.lost.get()) {
+            self.check(&item, &slot);
             self.waiting.retain(|job| job.number != item.number);
             self.running.push((slot, item));
             self.started += 1;
@@ -214,12 +213,11 @@ impl Model {
         limit.is_none_or(|limit| at_it < LIMITS[limit])
     }
 
-    fn check(&mut self, start: &Start<Job>) {
-        let job = &start.item;
+    fn check(&mut self, job: &Job, slot: &Slot) {
         assert!(!job.lost.get());
         assert!(self.waiting.iter().any(|waiting| waiting.number == job.number), "started twice: {job:?}");
         if self.kept == Some(job.arrival.job_id) {
-            assert!(self.running.is_empty() && start.slot.is_isolated());
+            assert!(self.running.is_empty() && slot.is_isolated());
             self.kept = None;
             return;
         }
@@ -228,11 +226,8 @@ impl Model {
         assert!(!self.running.iter().any(|(slot, _)| self.is_isolated(slot)), "beside one that runs alone");
         assert!(self.allows(job.arrival.limit), "past its handler's limit");
         let is_suspect = job.arrival.poison_risk == PoisonRisk::Suspect;
-        assert_eq!(start.slot.is_isolated(), is_suspect && self.running.is_empty());
-        assert!(
-            !is_suspect || start.slot.is_isolated() || self.now - self.start >= isolation::WAIT,
-            "not alone"
-        );
+        assert_eq!(slot.is_isolated(), is_suspect && self.running.is_empty());
+        assert!(!is_suspect || slot.is_isolated() || self.now - self.start >= isolation::WAIT, "not alone");
         let key = |job: &Job| {
             let rank = (!job.first, std::cmp::Reverse(job.arrival.priority));
             // Of the suspects, what is a copy already goes first.
@@ -355,7 +350,7 @@ proptest! {
             model.arrive(Arrival { job_id, queue: *queue, limit: *limit, priority: 0, poison_risk, needs_republish: false, overdue }, false);
         }
         let mut order = Vec::new();
-        while let Some(Start { item, slot, .. }) = model.scheduler.next(model.now, |_| false) {
+        while let Some((item, SlotGrant { slot, .. })) = model.scheduler.next(model.now, |_| false) {
             order.push(item.arrival.queue);
             model.scheduler.released(slot, model.now);
         }
@@ -475,7 +470,7 @@ fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
     }
     let starts = (0..50).map(|round| {
         let now = start + pause * round;
-        let Start { item, slot, .. } = scheduler.next(now, |_| false).expect("nothing runs");
+        let (item, SlotGrant { slot, .. }) = scheduler.next(now, |_| false).expect("nothing runs");
         scheduler.rest(0, now + pause);
         assert!(scheduler.next(now, |_| false).is_none());
         scheduler.released(slot, now);
