@@ -35,7 +35,7 @@ impl WorkerHandle {
     ///
     /// [`Error::NotConsumed`] for a queue that the worker does not consume.
     pub fn pause(&self, queue: impl QueueName) -> Result<()> {
-        self.ask(queue.queue_name(), Some(Pause::new("the application", "")))
+        self.set_pause(queue.queue_name(), Some(Pause::new("the application", "")))
     }
 
     /// [`pause`](Self::pause) for a time. What has not started stays in the worker where that is less than a quarter of the time in
@@ -46,7 +46,7 @@ impl WorkerHandle {
     /// As [`pause`](Self::pause).
     pub fn pause_for(&self, queue: impl QueueName, time: Duration) -> Result<()> {
         let until = clock::now_ms().saturating_add(clock::millis(time));
-        self.ask(queue.queue_name(), Some(Pause::new("the application", "").until_ms(until)))
+        self.set_pause(queue.queue_name(), Some(Pause::new("the application", "").until_ms(until)))
     }
 
     /// Goes on with a queue that was paused here, or because a job met a rate limit. Who paused it for all workers resumes it for all.
@@ -55,9 +55,9 @@ impl WorkerHandle {
     ///
     /// As [`pause`](Self::pause).
     pub fn resume(&self, queue: impl QueueName) -> Result<()> {
-        let place = self.place(queue.queue_name())?;
-        self.0.pauses.set(place, Asker::Job, None);
-        self.ask(queue.queue_name(), None)
+        let index = self.queue_index(queue.queue_name())?;
+        self.0.pauses.set(index, Asker::Job, None);
+        self.set_pause(queue.queue_name(), None)
     }
 
     /// The queues of this worker that are paused, whoever has paused them.
@@ -65,14 +65,14 @@ impl WorkerHandle {
         self.0.pauses.by_name(&self.0.settings.queues)
     }
 
-    fn ask(&self, queue: &str, pause: Option<Pause>) -> Result<()> {
-        self.0.pauses.set(self.place(queue)?, Asker::Application, pause);
+    fn set_pause(&self, queue: &str, pause: Option<Pause>) -> Result<()> {
+        self.0.pauses.set(self.queue_index(queue)?, Asker::Application, pause);
         Ok(())
     }
 
-    fn place(&self, queue: &str) -> Result<usize> {
+    fn queue_index(&self, queue: &str) -> Result<usize> {
         let queues = &self.0.settings.queues;
-        queues.iter().position(|one| one.name == queue).ok_or_else(|| {
+        queues.iter().position(|consumed| consumed.name == queue).ok_or_else(|| {
             let consumed: Vec<_> = queues.iter().map(|queue| format!("`{}`", queue.name)).collect();
             Error::NotConsumed { queue: queue.to_owned(), consumed: consumed.join(", ") }
         })

@@ -17,14 +17,14 @@ use crate::{
         control::listener::spawn_listener,
         health::{
             heartbeat::{RunGuard, next_heartbeat},
-            liveness::Stage,
+            liveness::RunStage,
         },
         pause::reconciler::PauseReconciler,
         receive::Consumers,
         run::executor::Executor,
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
-        shutdown::{StopSignals, close, drain, next_request, until},
+        shutdown::{StopSignals, close_backend, drain, next_stop_request, run_until_stopped},
     },
 };
 
@@ -147,7 +147,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     /// See [`run`](Self::run).
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<RunReport> {
         let handle = self.handle();
-        until(self.run(), stop, handle).await
+        run_until_stopped(self.run(), stop, handle).await
     }
 
     /// Runs the worker until SIGINT or SIGTERM (Ctrl-C on Windows) begins its shutdown. Another signal, at least a
@@ -170,7 +170,7 @@ fn run(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>) -> BoxFuture<'stati
         let (ended, report) = run_jobs(&backend, &shared).await;
         let _ = shared.report.set(report.clone());
         run_guard.mark_finished();
-        close(&*backend, &shared).await;
+        close_backend(&*backend, &shared).await;
         ended.map(|()| report)
     })
 }
@@ -188,7 +188,7 @@ fn run_until_signal(
                 "signal received: worker shuts down; another signal, a second later or more, stops it at once"
             );
             shared.shutdown.cancel();
-            next_request(&mut signals, Instant::now()).await;
+            next_stop_request(&mut signals, Instant::now()).await;
             info!("second signal received: worker stops at once");
             shared.stop_now.cancel();
             std::future::pending().await
@@ -236,19 +236,19 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
         Err(error) => return (Err(error), RunReport::default()),
     };
     info!(queues = ?shared.settings.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
-    shared.health.liveness.set_stage(Stage::Working);
+    shared.health.liveness.set_stage(RunStage::Working);
     let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules);
-    let stopped = work(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
+    let stopped = main_loop(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A worker that has lost a consumer comes to its end like any other.
     shared.shutdown.cancel();
-    shared.health.liveness.set_stage(Stage::Draining);
+    shared.health.liveness.set_stage(RunStage::Draining);
     let report = drain(&**backend, shared, consumers, executor).await;
-    schedule_tasks.ended().await;
+    schedule_tasks.join().await;
     (stopped, report)
 }
 
 /// Runs jobs until the shutdown begins or a consumer ends.
-async fn work(
+async fn main_loop(
     backend: &Arc<dyn Backend>,
     shared: &Arc<WorkerShared>,
     reconciler: &mut PauseReconciler,
@@ -257,9 +257,9 @@ async fn work(
 ) -> Result<()> {
     let shutdown = shared.shutdown.cancelled();
     tokio::pin!(shutdown);
-    let mut taken = Vec::new();
-    let beat = next_heartbeat();
-    tokio::pin!(beat);
+    let mut batch = Vec::new();
+    let heartbeat = next_heartbeat();
+    tokio::pin!(heartbeat);
     while !shared.shutdown.is_cancelled() {
         reconciler.reconcile(backend, consumers, executor)?;
         executor.start_ready();
@@ -268,11 +268,11 @@ async fn work(
         tokio::select! {
             biased;
             () = &mut shutdown => {}
-            () = executor.progress() => {}
-            () = reconciler.due() => {}
-            () = consumers.next(&mut taken) => executor.accept_all(&mut taken)?,
+            () = executor.wait_for_progress() => {}
+            () = reconciler.wait_for_change() => {}
+            () = consumers.next_batch(&mut batch) => executor.accept_all(&mut batch)?,
             // An idle worker comes round, too.
-            () = &mut beat => beat.set(next_heartbeat()),
+            () = &mut heartbeat => heartbeat.set(next_heartbeat()),
         }
     }
     Ok(())

@@ -19,7 +19,7 @@ use crate::{
 pub(crate) const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// From here on a quorum queue takes a priority for a high one.
-const HIGH_ON_A_QUORUM_QUEUE: u8 = 5;
+const MIN_HIGH_QUORUM_PRIORITY: u8 = 5;
 
 /// Resolved and checked settings of a worker.
 pub(crate) struct Settings {
@@ -79,9 +79,9 @@ impl ConsumedQueue {
     }
 
     /// What the priority of a job means among those that wait for this queue, as it does on the broker.
-    pub(crate) fn rank(&self, priority: u8) -> u8 {
+    pub(crate) fn effective_priority(&self, priority: u8) -> u8 {
         match self.config.kind {
-            QueueKind::Quorum => u8::from(priority >= HIGH_ON_A_QUORUM_QUEUE),
+            QueueKind::Quorum => u8::from(priority >= MIN_HIGH_QUORUM_PRIORITY),
             _ => priority.min(self.config.max_priority.unwrap_or(0)),
         }
     }

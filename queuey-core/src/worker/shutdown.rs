@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long each step past the deadline may take: the aborted jobs to be gone, and their deliveries to be handed back.
-const PATIENCE: Duration = Duration::from_millis(200);
+const ABORT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long the backend may take past the deadline to bring through what was settled: what is not will be run again. With the
 /// other steps it is a second in all.
@@ -24,7 +24,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Time after a stop signal in which further signals belong to the same request: wrappers and process groups deliver
 /// one stop as two signals.
-const SAME_REQUEST: Duration = Duration::from_secs(1);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// Time limit for closing a backend, so that a shutdown takes one second more than its own limit at most.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -48,7 +48,7 @@ pub(crate) async fn drain(
         () = shared.stop_now.cancelled() => false,
     };
     if !in_time {
-        executor.abort(PATIENCE).await;
+        executor.abort(ABORT_TIMEOUT).await;
     }
     let report = executor.into_report();
     if !report.aborted.is_empty() {
@@ -59,15 +59,15 @@ pub(crate) async fn drain(
     tokio::select! {
         biased;
         () = flush(backend, shared, latest) => {}
-        () = told_to_hurry(shared) => error!("stopped before all that was settled was known to have reached the broker"),
+        () = forced_stop_deadline(shared) => error!("stopped before all that was settled was known to have reached the broker"),
     }
     report
 }
 
 /// Resolves a moment after the worker was told to stop at once.
-async fn told_to_hurry(shared: &WorkerShared) {
+async fn forced_stop_deadline(shared: &WorkerShared) {
     shared.stop_now.cancelled().await;
-    tokio::time::sleep(PATIENCE).await;
+    tokio::time::sleep(ABORT_TIMEOUT).await;
 }
 
 async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) {
@@ -88,7 +88,7 @@ async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) 
 }
 
 /// Closes the backend, where the plan says so.
-pub(crate) async fn close(backend: &dyn Backend, shared: &WorkerShared) {
+pub(crate) async fn close_backend(backend: &dyn Backend, shared: &WorkerShared) {
     if !shared.settings.close_backend {
         return;
     }
@@ -144,10 +144,10 @@ impl StopSignals {
 }
 
 /// Waits for the first signal at least a second after `first`.
-pub(crate) async fn next_request(signals: &mut StopSignals, first: Instant) {
+pub(crate) async fn next_stop_request(signals: &mut StopSignals, first: Instant) {
     loop {
         signals.next().await;
-        if first.elapsed() >= SAME_REQUEST {
+        if first.elapsed() >= SIGNAL_DEBOUNCE {
             return;
         }
         info!("another signal within a second: it belongs to the same stop request");
@@ -155,7 +155,7 @@ pub(crate) async fn next_request(signals: &mut StopSignals, first: Instant) {
 }
 
 /// Runs `run` to its end; `stop` begins the shutdown.
-pub(crate) async fn until<T>(
+pub(crate) async fn run_until_stopped<T>(
     run: impl Future<Output = T>,
     stop: impl Future<Output = ()>,
     handle: WorkerHandle,

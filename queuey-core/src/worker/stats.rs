@@ -102,7 +102,7 @@ pub(crate) struct Counters {
     redelivered: AtomicU64,
     settle_failures: AtomicU64,
     /// How long the last job to begin has waited, in milliseconds and one more: 0 is nobody knows.
-    waited: AtomicU64,
+    latency_ms_plus_one: AtomicU64,
     dead: [AtomicU64; DeadLetterCause::ALL.len()],
 }
 
@@ -111,19 +111,19 @@ impl Counters {
     pub(crate) fn observe(&self, observation: &Observation<'_>) {
         match observation {
             Observation::Started { waited, .. } => {
-                count(&self.started);
+                increment(&self.started);
                 if let Some(waited) = waited {
-                    self.waited.store(clock::millis(*waited).saturating_add(1), Relaxed);
+                    self.latency_ms_plus_one.store(clock::millis(*waited).saturating_add(1), Relaxed);
                 }
             }
-            Observation::Finished { .. } => count(&self.ended),
-            Observation::Malformed { .. } => count(&self.malformed),
-            Observation::Settled { outcome, .. } => count(self.of(*outcome)),
+            Observation::Finished { .. } => increment(&self.ended),
+            Observation::Malformed { .. } => increment(&self.malformed),
+            Observation::Settled { outcome, .. } => increment(self.counter_for(*outcome)),
             _ => {}
         }
     }
 
-    fn of(&self, outcome: JobOutcome) -> &AtomicU64 {
+    fn counter_for(&self, outcome: JobOutcome) -> &AtomicU64 {
         match outcome {
             JobOutcome::Succeeded => &self.succeeded,
             JobOutcome::Retried => &self.retried,
@@ -155,12 +155,12 @@ impl Counters {
             redelivered: self.redelivered.load(Relaxed),
             settle_failures: self.settle_failures.load(Relaxed),
             in_flight: started.saturating_sub(ended),
-            latency: self.waited.load(Relaxed).checked_sub(1).map(Duration::from_millis),
+            latency: self.latency_ms_plus_one.load(Relaxed).checked_sub(1).map(Duration::from_millis),
         }
     }
 }
 
-fn count(counter: &AtomicU64) {
+fn increment(counter: &AtomicU64) {
     counter.fetch_add(1, Relaxed);
 }
 

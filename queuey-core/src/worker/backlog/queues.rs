@@ -9,53 +9,53 @@ use uuid::Uuid;
 use crate::worker::backlog::redelivery::PoisonRisk;
 
 /// The waiting room. `T` is what waits.
-pub(crate) struct Room<T> {
-    queues: Vec<Queue<T>>,
+pub(crate) struct Backlog<T> {
+    queues: Vec<QueueBacklog<T>>,
     /// The queues of which others than suspects wait, next turn first.
-    turns: VecDeque<usize>,
+    round_robin: VecDeque<usize>,
     /// The queues of which suspects wait, next turn first.
-    suspect_turns: VecDeque<usize>,
-    next_number: u64,
+    suspect_round_robin: VecDeque<usize>,
+    next_sequence: u64,
     /// Nothing that waits is overdue before this.
-    overdue_from: Option<Instant>,
+    next_overdue: Option<Instant>,
     /// No queue has rested for long enough before this.
-    rested_from: Option<Instant>,
+    next_throttle_end: Option<Instant>,
 }
 
 /// One queue.
-struct Queue<T> {
+struct QueueBacklog<T> {
     /// Each in the order of arrival.
     lanes: Vec<(Lane, VecDeque<Entry<T>>)>,
     /// How many wait in the lanes.
-    waiting: usize,
+    lane_entries: usize,
     /// In the order of arrival.
     suspects: VecDeque<Entry<T>>,
     /// Nothing of it starts until it is opened.
-    is_closed: bool,
+    is_paused: bool,
     /// Nothing of it starts before this.
-    rests_until: Option<Instant>,
+    throttled_until: Option<Instant>,
 }
 
 /// What is the same of those that wait in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lane {
     /// Their handler's own limit.
-    pub(crate) limit: Option<usize>,
+    pub(crate) limit_index: Option<usize>,
     rank: Rank,
     /// Whether they were handed out before.
-    pub(crate) counted: bool,
+    pub(crate) redelivered: bool,
 }
 
 /// What goes before what on one queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    later: bool,
+    behind_republished: bool,
     priority: Reverse<u8>,
 }
 
 /// One that waits.
 pub(crate) struct Entry<T> {
-    number: u64,
+    sequence: u64,
     pub(crate) arrival: Arrival,
     pub(crate) item: T,
 }
@@ -66,65 +66,66 @@ pub(crate) struct Arrival {
     pub(crate) job_id: Uuid,
     pub(crate) queue: usize,
     /// Its handler's own limit.
-    pub(crate) limit: Option<usize>,
+    pub(crate) limit_index: Option<usize>,
     /// The priority it came with, 0 on a queue that has none.
     pub(crate) priority: u8,
     pub(crate) poison_risk: PoisonRisk,
     /// Whether it will be replaced by a copy when it starts.
     pub(crate) needs_republish: bool,
     /// When it has waited too long.
-    pub(crate) overdue: Instant,
+    pub(crate) overdue_at: Instant,
 }
 
-impl<T> Room<T> {
+impl<T> Backlog<T> {
     pub(crate) fn new(queues: usize) -> Self {
-        let queues = (0..queues).map(|_| Queue {
+        let queues = (0..queues).map(|_| QueueBacklog {
             lanes: Vec::new(),
-            waiting: 0,
+            lane_entries: 0,
             suspects: VecDeque::new(),
-            is_closed: false,
-            rests_until: None,
+            is_paused: false,
+            throttled_until: None,
         });
-        Room {
+        Backlog {
             queues: queues.collect(),
-            turns: VecDeque::new(),
-            suspect_turns: VecDeque::new(),
-            next_number: 0,
-            overdue_from: None,
-            rested_from: None,
+            round_robin: VecDeque::new(),
+            suspect_round_robin: VecDeque::new(),
+            next_sequence: 0,
+            next_overdue: None,
+            next_throttle_end: None,
         }
     }
 
-    /// Seats one; before all others that wait on its queue, where it is `first`.
-    pub(crate) fn enter(&mut self, arrival: Arrival, first: bool, item: T) {
-        self.overdue_from = Some(self.overdue_from.map_or(arrival.overdue, |from| from.min(arrival.overdue)));
-        let entry = Entry { number: self.next_number, arrival, item };
-        self.next_number += 1;
+    /// Seats one; before all others that wait on its queue, where it is `goes_first`.
+    pub(crate) fn push(&mut self, arrival: Arrival, goes_first: bool, item: T) {
+        self.next_overdue =
+            Some(self.next_overdue.map_or(arrival.overdue_at, |from| from.min(arrival.overdue_at)));
+        let entry = Entry { sequence: self.next_sequence, arrival, item };
+        self.next_sequence += 1;
         let queue = &mut self.queues[arrival.queue];
         if arrival.poison_risk == PoisonRisk::Suspect {
             queue.suspects.push_back(entry);
             if queue.suspects.len() == 1 {
-                self.suspect_turns.push_back(arrival.queue);
+                self.suspect_round_robin.push_back(arrival.queue);
             }
             return;
         }
-        let rank = Rank { later: !first, priority: Reverse(arrival.priority) };
-        let counted = arrival.poison_risk == PoisonRisk::Counted;
-        queue.lane(Lane { limit: arrival.limit, rank, counted }).push_back(entry);
-        queue.waiting += 1;
-        if queue.waiting == 1 {
-            self.turns.push_back(arrival.queue);
+        let rank = Rank { behind_republished: !goes_first, priority: Reverse(arrival.priority) };
+        let redelivered = arrival.poison_risk == PoisonRisk::Redelivered;
+        queue.lane(Lane { limit_index: arrival.limit_index, rank, redelivered }).push_back(entry);
+        queue.lane_entries += 1;
+        if queue.lane_entries == 1 {
+            self.round_robin.push_back(arrival.queue);
         }
     }
 
     /// The next one of the queue whose turn it is, among those that `may_start`.
-    pub(crate) fn next(&mut self, may_start: impl Fn(&Lane) -> bool) -> Option<Entry<T>> {
-        for _ in 0..self.turns.len() {
-            let turn = self.turns.pop_front()?;
-            let queue = &mut self.queues[turn];
-            let taken = if queue.is_open() { queue.take(&may_start) } else { None };
-            if queue.waiting > 0 {
-                self.turns.push_back(turn);
+    pub(crate) fn pop(&mut self, may_start: impl Fn(&Lane) -> bool) -> Option<Entry<T>> {
+        for _ in 0..self.round_robin.len() {
+            let index = self.round_robin.pop_front()?;
+            let queue = &mut self.queues[index];
+            let taken = if queue.can_start() { queue.take(&may_start) } else { None };
+            if queue.lane_entries > 0 {
+                self.round_robin.push_back(index);
             }
             if taken.is_some() {
                 return taken;
@@ -135,19 +136,19 @@ impl<T> Room<T> {
 
     /// The next suspect of the queue whose turn it is, among those that `may_start`; first what is a copy already, for what
     /// is copied while that waits may be counted with it.
-    pub(crate) fn next_suspect(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
-        for _ in 0..self.suspect_turns.len() {
-            let turn = self.suspect_turns.pop_front()?;
-            let is_open = self.queues[turn].is_open();
-            let may_start = |arrival: &Arrival| is_open && may_start(arrival);
-            let suspects = &mut self.queues[turn].suspects;
+    pub(crate) fn pop_suspect(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
+        for _ in 0..self.suspect_round_robin.len() {
+            let index = self.suspect_round_robin.pop_front()?;
+            let can_start = self.queues[index].can_start();
+            let may_start = |arrival: &Arrival| can_start && may_start(arrival);
+            let suspects = &mut self.queues[index].suspects;
             let at = suspects
                 .iter()
                 .position(|entry| !entry.arrival.needs_republish && may_start(&entry.arrival))
                 .or_else(|| suspects.iter().position(|entry| may_start(&entry.arrival)));
             let taken = at.and_then(|at| suspects.remove(at));
             if !suspects.is_empty() {
-                self.suspect_turns.push_back(turn);
+                self.suspect_round_robin.push_back(index);
             }
             if taken.is_some() {
                 return taken;
@@ -158,110 +159,111 @@ impl<T> Room<T> {
 
     /// Whether a suspect waits that `may_start`.
     pub(crate) fn has_suspect(&self, may_start: impl Fn(&Arrival) -> bool) -> bool {
-        let queues = self.suspect_turns.iter().map(|queue| &self.queues[*queue]);
-        let suspects = queues.filter(|queue| queue.is_open()).flat_map(|queue| &queue.suspects);
+        let queues = self.suspect_round_robin.iter().map(|queue| &self.queues[*queue]);
+        let suspects = queues.filter(|queue| queue.can_start()).flat_map(|queue| &queue.suspects);
         suspects.map(|entry| &entry.arrival).any(may_start)
     }
 
     /// Whether suspects wait for a queue to have rested.
-    pub(crate) fn has_resting_suspects(&self) -> bool {
-        let mut queues = self.suspect_turns.iter().map(|queue| &self.queues[*queue]);
-        queues.any(|queue| !queue.is_closed && queue.rests_until.is_some())
+    pub(crate) fn has_throttled_suspects(&self) -> bool {
+        let mut queues = self.suspect_round_robin.iter().map(|queue| &self.queues[*queue]);
+        queues.any(|queue| !queue.is_paused && queue.throttled_until.is_some())
     }
 
     /// How many suspects of a queue wait.
-    pub(crate) fn suspects_of(&self, queue: usize) -> usize {
+    pub(crate) fn suspect_count(&self, queue: usize) -> usize {
         self.queues[queue].suspects.len()
     }
 
     /// Keeps a queue from starting anything, or lets it go on. What waits for it waits on.
-    pub(crate) fn close(&mut self, queue: usize, is_closed: bool) {
-        self.queues[queue].is_closed = is_closed;
+    pub(crate) fn set_paused(&mut self, queue: usize, is_paused: bool) {
+        self.queues[queue].is_paused = is_paused;
     }
 
-    pub(crate) fn is_closed(&self, queue: usize) -> bool {
-        self.queues[queue].is_closed
+    pub(crate) fn is_paused(&self, queue: usize) -> bool {
+        self.queues[queue].is_paused
     }
 
     /// Keeps a queue from starting anything for a while.
-    pub(crate) fn rest(&mut self, queue: usize, until: Instant) {
-        self.queues[queue].rests_until = Some(until);
-        self.rested_from = Some(self.rested_from.map_or(until, |from| from.min(until)));
+    pub(crate) fn throttle(&mut self, queue: usize, until: Instant) {
+        self.queues[queue].throttled_until = Some(until);
+        self.next_throttle_end = Some(self.next_throttle_end.map_or(until, |from| from.min(until)));
     }
 
     /// When a queue has rested for long enough.
-    pub(crate) fn rested_from(&self) -> Option<Instant> {
-        self.rested_from
+    pub(crate) fn next_throttle_end(&self) -> Option<Instant> {
+        self.next_throttle_end
     }
 
     /// Lets the queues go on that have rested.
-    pub(crate) fn wake(&mut self, now: Instant) {
-        if self.rested_from.is_none_or(|from| from > now) {
+    pub(crate) fn expire_throttles(&mut self, now: Instant) {
+        if self.next_throttle_end.is_none_or(|from| from > now) {
             return;
         }
         for queue in &mut self.queues {
-            queue.rests_until = queue.rests_until.filter(|until| *until > now);
+            queue.throttled_until = queue.throttled_until.filter(|until| *until > now);
         }
-        self.rested_from = self.queues.iter().filter_map(|queue| queue.rests_until).min();
+        self.next_throttle_end = self.queues.iter().filter_map(|queue| queue.throttled_until).min();
     }
 
-    /// Takes out the suspects that are `over`.
-    pub(crate) fn drop_suspects(&mut self, over: impl Fn(&T) -> bool) {
+    /// Takes out the suspects that are `is_lost`.
+    pub(crate) fn drop_suspects(&mut self, is_lost: impl Fn(&T) -> bool) {
         for queue in &mut self.queues {
-            queue.suspects.retain(|entry| !over(&entry.item));
+            queue.suspects.retain(|entry| !is_lost(&entry.item));
         }
-        self.recount();
+        self.refresh_indexes();
     }
 
     /// Nothing that waits has waited too long before this; a bound, which costs nothing to ask for.
-    pub(crate) fn overdue_from(&self) -> Option<Instant> {
-        self.overdue_from
+    pub(crate) fn next_overdue(&self) -> Option<Instant> {
+        self.next_overdue
     }
 
     /// Takes out all that waits for a queue of which one has waited too long: queue by queue, in the order of arrival.
     pub(crate) fn take_overdue(&mut self, now: Instant) -> Vec<Vec<Entry<T>>> {
-        if self.overdue_from.is_none_or(|from| from > now) {
+        if self.next_overdue.is_none_or(|from| from > now) {
             return Vec::new();
         }
-        let overdue =
-            self.queues.iter_mut().filter(|queue| queue.first_overdue().is_some_and(|at| at <= now));
-        let taken = overdue.map(Queue::clear).collect();
-        self.recount();
+        let overdue_at =
+            self.queues.iter_mut().filter(|queue| queue.earliest_overdue().is_some_and(|at| at <= now));
+        let taken = overdue_at.map(QueueBacklog::clear).collect();
+        self.refresh_indexes();
         taken
     }
 
     /// Takes out all that waits for a queue, in the order of arrival.
     pub(crate) fn take(&mut self, queue: usize) -> Vec<Entry<T>> {
         let taken = self.queues[queue].clear();
-        self.recount();
+        self.refresh_indexes();
         taken
     }
 
     /// Takes out everything: queue by queue, in the order of arrival.
     pub(crate) fn clear(&mut self) -> Vec<Vec<Entry<T>>> {
-        let taken = self.queues.iter_mut().map(Queue::clear).filter(|entries| !entries.is_empty()).collect();
-        self.recount();
+        let taken =
+            self.queues.iter_mut().map(QueueBacklog::clear).filter(|entries| !entries.is_empty()).collect();
+        self.refresh_indexes();
         taken
     }
 
-    fn recount(&mut self) {
+    fn refresh_indexes(&mut self) {
         let queues = &self.queues;
-        self.turns.retain(|turn| queues[*turn].waiting > 0);
-        self.suspect_turns.retain(|turn| !queues[*turn].suspects.is_empty());
-        self.overdue_from = queues.iter().filter_map(Queue::first_overdue).min();
+        self.round_robin.retain(|index| queues[*index].lane_entries > 0);
+        self.suspect_round_robin.retain(|index| !queues[*index].suspects.is_empty());
+        self.next_overdue = queues.iter().filter_map(QueueBacklog::earliest_overdue).min();
     }
 }
 
 impl Lane {
     /// Whether these are copies that this worker waits for.
-    pub(crate) fn is_first(&self) -> bool {
-        !self.rank.later
+    pub(crate) fn is_awaited_copy(&self) -> bool {
+        !self.rank.behind_republished
     }
 }
 
-impl<T> Queue<T> {
-    fn is_open(&self) -> bool {
-        !self.is_closed && self.rests_until.is_none()
+impl<T> QueueBacklog<T> {
+    fn can_start(&self) -> bool {
+        !self.is_paused && self.throttled_until.is_none()
     }
 
     fn lane(&mut self, wanted: Lane) -> &mut VecDeque<Entry<T>> {
@@ -278,23 +280,23 @@ impl<T> Queue<T> {
     fn take(&mut self, may_start: impl Fn(&Lane) -> bool) -> Option<Entry<T>> {
         let startable = self.lanes.iter_mut().filter(|(lane, _)| may_start(lane));
         let heads =
-            startable.filter_map(|(lane, entries)| Some(((lane.rank, entries.front()?.number), entries)));
+            startable.filter_map(|(lane, entries)| Some(((lane.rank, entries.front()?.sequence), entries)));
         let (_, entries) = heads.min_by_key(|(key, _)| *key)?;
         let entry = entries.pop_front()?;
-        self.waiting -= 1;
+        self.lane_entries -= 1;
         Some(entry)
     }
 
-    fn first_overdue(&self) -> Option<Instant> {
+    fn earliest_overdue(&self) -> Option<Instant> {
         let heads = self.lanes.iter().filter_map(|(_, entries)| entries.front());
-        heads.chain(self.suspects.front()).map(|entry| entry.arrival.overdue).min()
+        heads.chain(self.suspects.front()).map(|entry| entry.arrival.overdue_at).min()
     }
 
     fn clear(&mut self) -> Vec<Entry<T>> {
         let lanes = self.lanes.iter_mut().flat_map(|(_, entries)| entries.drain(..));
         let mut all: Vec<Entry<T>> = lanes.chain(self.suspects.drain(..)).collect();
-        self.waiting = 0;
-        all.sort_unstable_by_key(|entry| entry.number);
+        self.lane_entries = 0;
+        all.sort_unstable_by_key(|entry| entry.sequence);
         all
     }
 }
@@ -308,11 +310,11 @@ mod tests {
         Arrival {
             job_id: Uuid::now_v7(),
             queue,
-            limit: None,
+            limit_index: None,
             priority: 0,
             poison_risk: PoisonRisk::None,
             needs_republish: false,
-            overdue: Instant::now() + Duration::from_secs(60),
+            overdue_at: Instant::now() + Duration::from_secs(60),
         }
     }
 
@@ -320,107 +322,107 @@ mod tests {
         Arrival { poison_risk: PoisonRisk::Suspect, ..arrival(queue) }
     }
 
-    fn drain(room: &mut Room<&'static str>) -> Vec<&'static str> {
-        std::iter::from_fn(|| room.next(|_| true)).map(|entry| entry.item).collect()
+    fn drain(backlog: &mut Backlog<&'static str>) -> Vec<&'static str> {
+        std::iter::from_fn(|| backlog.pop(|_| true)).map(|entry| entry.item).collect()
     }
 
     #[test]
     fn queues_take_turns_and_each_keeps_its_order() {
-        let mut room = Room::new(3);
+        let mut backlog = Backlog::new(3);
         for (queue, item) in [(0, "a1"), (0, "a2"), (0, "a3"), (1, "b1"), (2, "c1"), (2, "c2")] {
-            room.enter(arrival(queue), false, item);
+            backlog.push(arrival(queue), false, item);
         }
-        assert_eq!(drain(&mut room), ["a1", "b1", "c1", "a2", "c2", "a3"]);
-        assert!(room.clear().is_empty());
+        assert_eq!(drain(&mut backlog), ["a1", "b1", "c1", "a2", "c2", "a3"]);
+        assert!(backlog.clear().is_empty());
     }
 
     #[test]
     fn a_handler_at_its_limit_holds_up_nobody_else() {
-        let mut room = Room::new(1);
-        room.enter(Arrival { limit: Some(7), ..arrival(0) }, false, "limited");
-        room.enter(arrival(0), false, "free");
-        let below = |lane: &Lane| lane.limit != Some(7);
-        assert_eq!(room.next(below).map(|entry| entry.item), Some("free"));
-        assert!(room.next(below).is_none());
-        assert_eq!(drain(&mut room), ["limited"]);
+        let mut backlog = Backlog::new(1);
+        backlog.push(Arrival { limit_index: Some(7), ..arrival(0) }, false, "limited");
+        backlog.push(arrival(0), false, "free");
+        let below = |lane: &Lane| lane.limit_index != Some(7);
+        assert_eq!(backlog.pop(below).map(|entry| entry.item), Some("free"));
+        assert!(backlog.pop(below).is_none());
+        assert_eq!(drain(&mut backlog), ["limited"]);
     }
 
     #[test]
     fn a_copy_and_then_the_higher_priority_overtake_their_own_queue_only() {
         // W08
-        let mut room = Room::new(2);
-        room.enter(arrival(0), false, "a1");
-        room.enter(arrival(1), false, "b1");
-        room.enter(Arrival { priority: 3, ..arrival(1) }, false, "b of 3");
-        room.enter(Arrival { priority: 9, limit: Some(0), ..arrival(1) }, false, "b of 9");
-        room.enter(Arrival { priority: 9, ..arrival(1) }, false, "b of 9 too");
-        room.enter(arrival(1), true, "copy");
-        assert_eq!(drain(&mut room), ["a1", "copy", "b of 9", "b of 9 too", "b of 3", "b1"]);
+        let mut backlog = Backlog::new(2);
+        backlog.push(arrival(0), false, "a1");
+        backlog.push(arrival(1), false, "b1");
+        backlog.push(Arrival { priority: 3, ..arrival(1) }, false, "b of 3");
+        backlog.push(Arrival { priority: 9, limit_index: Some(0), ..arrival(1) }, false, "b of 9");
+        backlog.push(Arrival { priority: 9, ..arrival(1) }, false, "b of 9 too");
+        backlog.push(arrival(1), true, "copy");
+        assert_eq!(drain(&mut backlog), ["a1", "copy", "b of 9", "b of 9 too", "b of 3", "b1"]);
     }
 
     #[test]
     fn suspects_wait_apart_and_their_queues_take_turns() {
-        let mut room = Room::new(2);
+        let mut backlog = Backlog::new(2);
         for (queue, item) in [(0, "a1"), (0, "a2"), (1, "b1")] {
-            room.enter(suspect(queue), false, item);
+            backlog.push(suspect(queue), false, item);
         }
-        assert!(room.next(|_| true).is_none());
-        assert!(room.next_suspect(|_| false).is_none() && !room.has_suspect(|_| false));
-        assert_eq!(room.next_suspect(|_| true).map(|entry| entry.item), Some("a1"));
-        assert_eq!(room.next_suspect(|_| true).map(|entry| entry.item), Some("b1"));
-        room.drop_suspects(|item| *item == "a2");
-        assert!(!room.has_suspect(|_| true));
+        assert!(backlog.pop(|_| true).is_none());
+        assert!(backlog.pop_suspect(|_| false).is_none() && !backlog.has_suspect(|_| false));
+        assert_eq!(backlog.pop_suspect(|_| true).map(|entry| entry.item), Some("a1"));
+        assert_eq!(backlog.pop_suspect(|_| true).map(|entry| entry.item), Some("b1"));
+        backlog.drop_suspects(|item| *item == "a2");
+        assert!(!backlog.has_suspect(|_| true));
     }
 
     #[test]
     fn a_closed_queue_keeps_what_waits_and_holds_up_nobody() {
-        let mut room = Room::new(2);
+        let mut backlog = Backlog::new(2);
         for (queue, item) in [(0, "a1"), (1, "b1"), (0, "a2")] {
-            room.enter(arrival(queue), false, item);
+            backlog.push(arrival(queue), false, item);
         }
-        room.enter(suspect(0), false, "a3");
-        room.close(0, true);
-        assert_eq!(drain(&mut room), ["b1"]);
-        assert!(!room.has_suspect(|_| true) && room.next_suspect(|_| true).is_none());
-        room.close(0, false);
+        backlog.push(suspect(0), false, "a3");
+        backlog.set_paused(0, true);
+        assert_eq!(drain(&mut backlog), ["b1"]);
+        assert!(!backlog.has_suspect(|_| true) && backlog.pop_suspect(|_| true).is_none());
+        backlog.set_paused(0, false);
         let now = Instant::now();
-        room.rest(0, now + Duration::from_secs(1));
-        room.wake(now);
-        assert!(drain(&mut room).is_empty() && room.rested_from().is_some());
-        room.wake(now + Duration::from_secs(1));
-        assert_eq!(room.next(|_| true).map(|entry| entry.item), Some("a1"));
-        let left: Vec<_> = room.take(0).into_iter().map(|entry| entry.item).collect();
-        assert_eq!((left, room.rested_from()), (vec!["a2", "a3"], None));
+        backlog.throttle(0, now + Duration::from_secs(1));
+        backlog.expire_throttles(now);
+        assert!(drain(&mut backlog).is_empty() && backlog.next_throttle_end().is_some());
+        backlog.expire_throttles(now + Duration::from_secs(1));
+        assert_eq!(backlog.pop(|_| true).map(|entry| entry.item), Some("a1"));
+        let left: Vec<_> = backlog.take(0).into_iter().map(|entry| entry.item).collect();
+        assert_eq!((left, backlog.next_throttle_end()), (vec!["a2", "a3"], None));
     }
 
     #[test]
     fn those_that_were_handed_out_before_are_found_behind_those_that_were_not() {
-        let mut room = Room::new(1);
-        room.enter(arrival(0), false, "fresh");
-        room.enter(Arrival { poison_risk: PoisonRisk::Counted, ..arrival(0) }, false, "counted");
-        assert_eq!(room.next(|lane| lane.counted).map(|entry| entry.item), Some("counted"));
-        assert!(room.next(|lane| lane.counted).is_none());
-        assert_eq!(drain(&mut room), ["fresh"]);
+        let mut backlog = Backlog::new(1);
+        backlog.push(arrival(0), false, "fresh");
+        backlog.push(Arrival { poison_risk: PoisonRisk::Redelivered, ..arrival(0) }, false, "counted");
+        assert_eq!(backlog.pop(|lane| lane.redelivered).map(|entry| entry.item), Some("counted"));
+        assert!(backlog.pop(|lane| lane.redelivered).is_none());
+        assert_eq!(drain(&mut backlog), ["fresh"]);
     }
 
     #[test]
     fn all_of_a_queue_go_back_in_order_once_its_head_is_overdue() {
         // W05, W10: a suspect is seen behind one of another queue that is due later.
-        let mut room = Room::new(3);
+        let mut backlog = Backlog::new(3);
         let now = Instant::now();
-        room.enter(suspect(1), false, "late");
-        room.enter(Arrival { priority: 5, ..arrival(0) }, false, "a1");
-        room.enter(Arrival { overdue: now, ..suspect(0) }, false, "a2");
-        room.enter(arrival(0), false, "a3");
-        room.enter(arrival(2), false, "c");
-        assert_eq!(room.overdue_from(), Some(now));
+        backlog.push(suspect(1), false, "late");
+        backlog.push(Arrival { priority: 5, ..arrival(0) }, false, "a1");
+        backlog.push(Arrival { overdue_at: now, ..suspect(0) }, false, "a2");
+        backlog.push(arrival(0), false, "a3");
+        backlog.push(arrival(2), false, "c");
+        assert_eq!(backlog.next_overdue(), Some(now));
         let items = |groups: Vec<Vec<Entry<_>>>| -> Vec<Vec<_>> {
             groups.into_iter().map(|group| group.into_iter().map(|entry| entry.item).collect()).collect()
         };
-        assert!(room.take_overdue(now - Duration::from_secs(1)).is_empty());
-        assert_eq!(items(room.take_overdue(now)), [["a1", "a2", "a3"]]);
-        assert!(room.overdue_from() > Some(now));
-        assert_eq!(items(room.clear()), [["late"], ["c"]]);
-        assert_eq!(room.overdue_from(), None);
+        assert!(backlog.take_overdue(now - Duration::from_secs(1)).is_empty());
+        assert_eq!(items(backlog.take_overdue(now)), [["a1", "a2", "a3"]]);
+        assert!(backlog.next_overdue() > Some(now));
+        assert_eq!(items(backlog.clear()), [["late"], ["c"]]);
+        assert_eq!(backlog.next_overdue(), None);
     }
 }

@@ -12,7 +12,7 @@ const MAX_OWN_REQUEUES: usize = 4096;
 
 /// How often a job has been handed out without being settled before it may run alone: the first time may have been a
 /// deploy.
-const FEWEST_OF_A_SUSPECT: u32 = 2;
+const MIN_ISOLATION_THRESHOLD: u32 = 2;
 
 /// How a delivery that is about to start goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) enum PoisonRisk {
     /// It was never handed out before.
     None,
     /// It was, and so may others that were beside it.
-    Counted,
+    Redelivered,
     /// So often that it runs alone.
     Suspect,
 }
@@ -45,25 +45,25 @@ pub(crate) struct RedeliveryDecision {
 
 /// How often a job came back unsettled, as far as that is written down: as the broker counts for this message, and as the envelope
 /// says of those before.
-pub(crate) fn redeliveries(delivery: &dyn Delivery) -> u32 {
+pub(crate) fn redelivery_count(delivery: &dyn Delivery) -> u32 {
     delivery.envelope().redeliveries.saturating_add(delivery.delivery_count().unwrap_or(0))
 }
 
 impl RedeliveryDecision {
-    /// Decides by the queue's `redelivery_limit`. A hand-back `of_ours` is no redelivery: nothing ran.
-    pub(crate) fn of(delivery: &dyn Delivery, limit: Option<u32>, is_own_requeue: bool) -> Self {
+    /// Decides by the queue's `redelivery_limit`. A hand-back `is_own_requeue` is no redelivery: nothing ran.
+    pub(crate) fn new(delivery: &dyn Delivery, limit: Option<u32>, is_own_requeue: bool) -> Self {
         let redelivered = delivery.redelivered() && !is_own_requeue;
-        let is_unwritten = redelivered && delivery.delivery_count().is_none();
-        let count = redeliveries(delivery).saturating_add(u32::from(is_unwritten));
+        let is_uncounted = redelivered && delivery.delivery_count().is_none();
+        let count = redelivery_count(delivery).saturating_add(u32::from(is_uncounted));
         let admission = match limit {
             Some(limit) if count > limit => Admission::GiveUp { count },
-            Some(_) if is_unwritten => Admission::Republish,
+            Some(_) if is_uncounted => Admission::Republish,
             _ => Admission::Run,
         };
         let poison_risk = match limit {
             // Past the limit it does not run at all.
-            Some(limit) if count <= limit && count >= fewest_of_a_suspect(limit) => PoisonRisk::Suspect,
-            _ if count > 0 => PoisonRisk::Counted,
+            Some(limit) if count <= limit && count >= isolation_threshold(limit) => PoisonRisk::Suspect,
+            _ if count > 0 => PoisonRisk::Redelivered,
             _ => PoisonRisk::None,
         };
         RedeliveryDecision { admission, poison_risk }
@@ -71,8 +71,8 @@ impl RedeliveryDecision {
 }
 
 /// From half of the limit on a job runs alone.
-fn fewest_of_a_suspect(limit: u32) -> u32 {
-    limit.div_ceil(2).max(FEWEST_OF_A_SUSPECT)
+fn isolation_threshold(limit: u32) -> u32 {
+    limit.div_ceil(2).max(MIN_ISOLATION_THRESHOLD)
 }
 
 /// What this worker handed back unstarted: it comes back flagged as redelivered, though nothing has happened to it. The
@@ -112,9 +112,9 @@ mod tests {
     use super::*;
     use crate::{BoxFuture, backend::SettleError, envelope::Envelope, settlement::Settlement};
 
-    struct Given(Envelope, bool, Option<u32>);
+    struct FakeDelivery(Envelope, bool, Option<u32>);
 
-    impl Delivery for Given {
+    impl Delivery for FakeDelivery {
         fn envelope(&self) -> &Envelope {
             &self.0
         }
@@ -129,48 +129,48 @@ mod tests {
         }
     }
 
-    fn given(redeliveries: u32, redelivered: bool, counted: Option<u32>) -> Given {
+    fn fake_delivery(redeliveries: u32, redelivered: bool, counted: Option<u32>) -> FakeDelivery {
         let mut envelope = Envelope::raw("job", "q", Default::default());
         envelope.redeliveries = redeliveries;
-        Given(envelope, redelivered, counted)
+        FakeDelivery(envelope, redelivered, counted)
     }
 
     #[test]
     fn a_redelivery_is_copied_isolated_from_half_its_limit_and_ended_past_it() {
         // W03: the first redelivery makes no suspect, whatever the limit.
         use Admission::{GiveUp, Republish, Run};
-        use PoisonRisk::{Counted, None as Not, Suspect};
+        use PoisonRisk::{None as Not, Redelivered, Suspect};
         let table = [
             (0, false, None, Some(20), Run, Not),
-            (0, true, None, Some(20), Republish, Counted),
-            (8, true, None, Some(20), Republish, Counted),
+            (0, true, None, Some(20), Republish, Redelivered),
+            (8, true, None, Some(20), Republish, Redelivered),
             (9, true, None, Some(20), Republish, Suspect),
             (10, false, None, Some(20), Run, Suspect),
             (19, true, None, Some(20), Republish, Suspect),
             (20, false, None, Some(20), Run, Suspect),
-            (20, true, None, Some(20), GiveUp { count: 21 }, Counted),
-            (0, true, None, Some(3), Republish, Counted),
+            (20, true, None, Some(20), GiveUp { count: 21 }, Redelivered),
+            (0, true, None, Some(3), Republish, Redelivered),
             (1, true, None, Some(3), Republish, Suspect),
-            (0, true, None, Some(2), Republish, Counted),
+            (0, true, None, Some(2), Republish, Redelivered),
             (1, true, None, Some(2), Republish, Suspect),
-            (0, true, None, Some(1), Republish, Counted),
-            (1, false, None, Some(1), Run, Counted),
-            (1, true, None, Some(1), GiveUp { count: 2 }, Counted),
-            (0, true, None, Some(0), GiveUp { count: 1 }, Counted),
-            (99, true, None, None, Run, Counted),
-            (0, true, Some(5), Some(20), Run, Counted),
+            (0, true, None, Some(1), Republish, Redelivered),
+            (1, false, None, Some(1), Run, Redelivered),
+            (1, true, None, Some(1), GiveUp { count: 2 }, Redelivered),
+            (0, true, None, Some(0), GiveUp { count: 1 }, Redelivered),
+            (99, true, None, None, Run, Redelivered),
+            (0, true, Some(5), Some(20), Run, Redelivered),
             (0, true, Some(10), Some(20), Run, Suspect),
-            (0, true, Some(21), Some(20), GiveUp { count: 21 }, Counted),
+            (0, true, Some(21), Some(20), GiveUp { count: 21 }, Redelivered),
             // A copy took the place of one that the broker had counted.
-            (3, false, Some(0), Some(20), Run, Counted),
-            (5, true, Some(16), Some(20), GiveUp { count: 21 }, Counted),
+            (3, false, Some(0), Some(20), Run, Redelivered),
+            (5, true, Some(16), Some(20), GiveUp { count: 21 }, Redelivered),
             (u32::MAX, true, None, Some(u32::MAX), Republish, Suspect),
         ];
         for (redeliveries, redelivered, counted, limit, admission, poison_risk) in table {
-            let delivery = given(redeliveries, redelivered, counted);
+            let delivery = fake_delivery(redeliveries, redelivered, counted);
             let said = format!("{redeliveries} {redelivered} {counted:?} {limit:?}");
             assert_eq!(
-                RedeliveryDecision::of(&delivery, limit, false),
+                RedeliveryDecision::new(&delivery, limit, false),
                 RedeliveryDecision { admission, poison_risk },
                 "{said}"
             );
@@ -180,13 +180,13 @@ mod tests {
     #[test]
     fn what_this_worker_handed_back_unstarted_is_not_counted_once() {
         let mut own = OwnRequeues::default();
-        let delivery = given(1, true, None);
+        let delivery = fake_delivery(1, true, None);
         own.remember(delivery.0.job_id);
         let is_own_requeue = own.take(&delivery);
-        let decision = RedeliveryDecision::of(&delivery, Some(2), is_own_requeue);
+        let decision = RedeliveryDecision::new(&delivery, Some(2), is_own_requeue);
         assert_eq!(
             decision,
-            RedeliveryDecision { admission: Admission::Run, poison_risk: PoisonRisk::Counted }
+            RedeliveryDecision { admission: Admission::Run, poison_risk: PoisonRisk::Redelivered }
         );
         assert!(!own.take(&delivery), "the next return may be another worker's crash");
         for _ in 0..2 * MAX_OWN_REQUEUES {

@@ -7,55 +7,61 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 /// How long a copy is waited for once it was published; another worker may get it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many are known at once. What is made past that is not waited for.
-const MOST: usize = 1024;
+const MAX_TRACKED: usize = 1024;
 
 /// The copies that this worker made, and that have not come yet.
 #[derive(Debug, Default)]
-pub(crate) struct Copies(HashMap<Uuid, Copy>);
+pub(crate) struct RepublishTracker(HashMap<Uuid, ExpectedCopy>);
 
 #[derive(Debug, Clone, Copy)]
-struct Copy {
+struct ExpectedCopy {
     queue: usize,
     /// Whether it comes before all that waits on its queue.
     comes_first: bool,
     /// Whether it will run alone.
-    suspect: bool,
+    is_suspect: bool,
     /// Until when it is waited for; `None` while it is being published.
-    until: Option<Instant>,
+    deadline: Option<Instant>,
 }
 
-impl Copies {
+impl RepublishTracker {
     /// A redelivery is about to be replaced by its copy. The copy may come before that is known.
-    pub(crate) fn begun(&mut self, job_id: Uuid, queue: usize, comes_first: bool, suspect: bool) {
-        if self.0.len() < MOST {
-            self.0.insert(job_id, Copy { queue, comes_first, suspect, until: None });
+    pub(crate) fn on_publish_started(
+        &mut self,
+        job_id: Uuid,
+        queue: usize,
+        comes_first: bool,
+        is_suspect: bool,
+    ) {
+        if self.0.len() < MAX_TRACKED {
+            self.0.insert(job_id, ExpectedCopy { queue, comes_first, is_suspect, deadline: None });
         }
     }
 
     /// The copy was published.
-    pub(crate) fn made(&mut self, job_id: Uuid, now: Instant) {
+    pub(crate) fn on_published(&mut self, job_id: Uuid, now: Instant) {
         if let Some(copy) = self.0.get_mut(&job_id) {
-            copy.until = Some(now + PATIENCE);
+            copy.deadline = Some(now + REPUBLISH_TIMEOUT);
         }
     }
 
     /// There will be no copy after all.
-    pub(crate) fn unmade(&mut self, job_id: Uuid) {
-        if !self.0.is_empty() && self.0.get(&job_id).is_some_and(|copy| copy.until.is_none()) {
+    pub(crate) fn cancel_unpublished(&mut self, job_id: Uuid) {
+        if !self.0.is_empty() && self.0.get(&job_id).is_some_and(|copy| copy.deadline.is_none()) {
             self.0.remove(&job_id);
         }
     }
 
     /// Whether the copy of a job is being published: its redelivery is not settled.
-    pub(crate) fn is_being_made(&self, job_id: Uuid) -> bool {
-        !self.0.is_empty() && self.0.get(&job_id).is_some_and(|copy| copy.until.is_none())
+    pub(crate) fn is_publishing(&self, job_id: Uuid) -> bool {
+        !self.0.is_empty() && self.0.get(&job_id).is_some_and(|copy| copy.deadline.is_none())
     }
 
     /// Whether what arrived is such a copy, and comes before all that waits on its queue.
-    pub(crate) fn arrived(&mut self, job_id: Uuid) -> bool {
+    pub(crate) fn on_arrival(&mut self, job_id: Uuid) -> bool {
         !self.0.is_empty() && self.0.remove(&job_id).is_some_and(|copy| copy.comes_first)
     }
 
@@ -65,23 +71,23 @@ impl Copies {
     }
 
     /// Whether any is about to come, so that no suspect starts.
-    pub(crate) fn any_first(&self) -> bool {
+    pub(crate) fn expects_copy_at_front(&self) -> bool {
         self.0.values().any(|copy| copy.comes_first)
     }
 
     /// The queues to whose back the copy of a suspect is on its way.
-    pub(crate) fn suspects_at_the_back(&self) -> impl Iterator<Item = usize> {
-        self.0.values().filter(|copy| copy.suspect && !copy.comes_first).map(|copy| copy.queue)
+    pub(crate) fn queues_with_suspect_copy_at_back(&self) -> impl Iterator<Item = usize> {
+        self.0.values().filter(|copy| copy.is_suspect && !copy.comes_first).map(|copy| copy.queue)
     }
 
     /// Forgets those that were waited for in vain.
     pub(crate) fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, copy| copy.until.is_none_or(|until| until > now));
+        self.0.retain(|_, copy| copy.deadline.is_none_or(|deadline| deadline > now));
     }
 
     /// When the next is waited for in vain.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.0.values().filter_map(|copy| copy.until).min()
+        self.0.values().filter_map(|copy| copy.deadline).min()
     }
 }
 
@@ -92,32 +98,41 @@ mod tests {
     #[test]
     fn a_copy_is_waited_for_until_it_comes_and_not_for_ever() {
         let (first, second, now) = (Uuid::now_v7(), Uuid::now_v7(), Instant::now());
-        let mut copies = Copies::default();
-        copies.begun(first, 0, true, false);
-        assert!(copies.any_first() && copies.deadline().is_none());
-        copies.made(first, now);
-        assert_eq!(copies.deadline(), Some(now + PATIENCE));
-        assert!(copies.arrived(first) && !copies.arrived(first) && !copies.any_first());
-        copies.begun(second, 0, true, false);
-        copies.unmade(second);
-        assert!(!copies.is_expected(second));
-        copies.begun(second, 0, true, false);
-        copies.made(second, now);
-        copies.unmade(second);
-        copies.expire(now);
-        assert!(copies.is_expected(second), "it was made");
-        copies.expire(now + PATIENCE);
-        assert!(!copies.is_expected(second));
+        let mut republishes = RepublishTracker::default();
+        republishes.on_publish_started(first, 0, true, false);
+        assert!(republishes.expects_copy_at_front() && republishes.deadline().is_none());
+        republishes.on_published(first, now);
+        assert_eq!(republishes.deadline(), Some(now + REPUBLISH_TIMEOUT));
+        assert!(
+            republishes.on_arrival(first)
+                && !republishes.on_arrival(first)
+                && !republishes.expects_copy_at_front()
+        );
+        republishes.on_publish_started(second, 0, true, false);
+        republishes.cancel_unpublished(second);
+        assert!(!republishes.is_expected(second));
+        republishes.on_publish_started(second, 0, true, false);
+        republishes.on_published(second, now);
+        republishes.cancel_unpublished(second);
+        republishes.expire(now);
+        assert!(republishes.is_expected(second), "it was made");
+        republishes.expire(now + REPUBLISH_TIMEOUT);
+        assert!(!republishes.is_expected(second));
     }
 
     #[test]
     fn at_the_back_only_the_copies_of_suspects_matter_and_their_number_is_bounded() {
-        let mut copies = Copies::default();
-        copies.begun(Uuid::now_v7(), 3, false, false);
-        assert!(copies.suspects_at_the_back().next().is_none() && !copies.any_first());
-        copies.begun(Uuid::now_v7(), 3, false, true);
-        assert!(copies.suspects_at_the_back().eq([3]) && !copies.any_first());
-        (0..2 * MOST).for_each(|_| copies.begun(Uuid::now_v7(), 0, true, false));
-        assert_eq!(copies.0.len(), MOST);
+        let mut republishes = RepublishTracker::default();
+        republishes.on_publish_started(Uuid::now_v7(), 3, false, false);
+        assert!(
+            republishes.queues_with_suspect_copy_at_back().next().is_none()
+                && !republishes.expects_copy_at_front()
+        );
+        republishes.on_publish_started(Uuid::now_v7(), 3, false, true);
+        assert!(
+            republishes.queues_with_suspect_copy_at_back().eq([3]) && !republishes.expects_copy_at_front()
+        );
+        (0..2 * MAX_TRACKED).for_each(|_| republishes.on_publish_started(Uuid::now_v7(), 0, true, false));
+        assert_eq!(republishes.0.len(), MAX_TRACKED);
     }
 }

@@ -5,16 +5,16 @@ use uuid::Uuid;
 /// How many slots are taken, and of which kind.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    most: usize,
+    max: usize,
     running: usize,
     /// The job beside which nothing starts.
-    alone: Option<Uuid>,
-    limits: Vec<Limit>,
+    isolated: Option<Uuid>,
+    limits: Vec<HandlerLimit>,
 }
 
 #[derive(Debug)]
-struct Limit {
-    most: usize,
+struct HandlerLimit {
+    max: usize,
     running: usize,
 }
 
@@ -24,69 +24,75 @@ struct Limit {
 pub(crate) struct Slot {
     pub(crate) job_id: Uuid,
     pub(crate) queue: usize,
-    limit: Option<usize>,
-    alone: bool,
+    limit_index: Option<usize>,
+    isolated: bool,
 }
 
 impl Slots {
-    /// `most` in all, and as many as `limits` says for each limited handler.
-    pub(crate) fn new(most: usize, limits: &[usize]) -> Self {
-        let limits = limits.iter().map(|most| Limit { most: *most, running: 0 }).collect();
-        Slots { most, running: 0, alone: None, limits }
+    /// `max` in all, and as many as `limits` says for each limited handler.
+    pub(crate) fn new(max: usize, limits: &[usize]) -> Self {
+        let limits = limits.iter().map(|max| HandlerLimit { max: *max, running: 0 }).collect();
+        Slots { max, running: 0, isolated: None, limits }
     }
 
     /// Whether one more may run, as far as its handler does not matter.
-    pub(crate) fn are_free(&self) -> bool {
-        self.running < self.most && self.alone.is_none()
+    pub(crate) fn has_free(&self) -> bool {
+        self.running < self.max && self.isolated.is_none()
     }
 
     /// Whether a limited handler may run one more.
-    pub(crate) fn allow(&self, limit: Option<usize>) -> bool {
-        limit.is_none_or(|limit| self.limits[limit].running < self.limits[limit].most)
+    pub(crate) fn handler_has_free(&self, limit_index: Option<usize>) -> bool {
+        limit_index.is_none_or(|limit_index| self.limits[limit_index].running < self.limits[limit_index].max)
     }
 
-    pub(crate) fn nothing_runs(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.running == 0
     }
 
     /// Takes a slot. Whether there is one was asked before.
-    pub(crate) fn take(&mut self, job_id: Uuid, queue: usize, limit: Option<usize>, alone: bool) -> Slot {
+    pub(crate) fn acquire(
+        &mut self,
+        job_id: Uuid,
+        queue: usize,
+        limit_index: Option<usize>,
+        isolated: bool,
+    ) -> Slot {
         self.running += 1;
-        if let Some(limit) = limit {
-            self.limits[limit].running += 1;
+        if let Some(limit_index) = limit_index {
+            self.limits[limit_index].running += 1;
         }
-        if alone {
-            self.alone = Some(job_id);
+        if isolated {
+            self.isolated = Some(job_id);
         }
-        Slot { job_id, queue, limit, alone }
+        Slot { job_id, queue, limit_index, isolated }
     }
 
     /// Takes a slot back.
     #[expect(clippy::needless_pass_by_value, reason = "a slot that was given back is gone")]
-    pub(crate) fn give_back(&mut self, slot: Slot) {
+    pub(crate) fn release(&mut self, slot: Slot) {
         self.running -= 1;
-        if let Some(limit) = slot.limit {
-            self.limits[limit].running -= 1;
+        if let Some(limit_index) = slot.limit_index {
+            self.limits[limit_index].running -= 1;
         }
-        if slot.alone {
-            self.alone = None;
+        if slot.isolated {
+            self.isolated = None;
         }
     }
 
     /// Whether nothing starts beside what has this slot.
-    pub(crate) fn is_still_alone(&self, slot: &Slot) -> bool {
-        slot.alone && self.alone.is_some()
+    pub(crate) fn is_still_isolated(&self, slot: &Slot) -> bool {
+        slot.isolated && self.isolated.is_some()
     }
 
     /// Others may start beside the job that runs alone.
-    pub(crate) fn let_others_in(&mut self) -> Option<Uuid> {
-        self.alone.take()
+    pub(crate) fn end_isolation(&mut self) -> Option<Uuid> {
+        self.isolated.take()
     }
 }
 
 impl Slot {
     /// Whether it was taken while nothing ran, for one that runs alone.
     pub(crate) fn is_isolated(&self) -> bool {
-        self.alone
+        self.isolated
     }
 }

@@ -9,37 +9,41 @@ use crate::{
 };
 
 /// Refuses policies with waits that no backend can keep.
-pub(crate) fn check_waits(queues: &[ConsumedQueue], registry: &Registry, mistakes: &mut Vec<BuildError>) {
-    let of_queues = queues.iter().map(|queue| (format!("queue `{}`", queue.name), &queue.config.retry));
-    let of_jobs = registry.iter().map(|handler| (format!("job `{}`", handler.job), &handler.policy));
-    for (what, policy) in of_queues.chain(of_jobs) {
+pub(crate) fn check_retry_delays(
+    queues: &[ConsumedQueue],
+    registry: &Registry,
+    errors: &mut Vec<BuildError>,
+) {
+    let queue_policies = queues.iter().map(|queue| (format!("queue `{}`", queue.name), &queue.config.retry));
+    let job_policies = registry.iter().map(|handler| (format!("job `{}`", handler.job), &handler.policy));
+    for (what, policy) in queue_policies.chain(job_policies) {
         let delay = policy.longest_wait();
         if delay > MAX_DELAY {
             let source = Box::new(Error::DelayTooLong { delay, max: MAX_DELAY });
-            mistakes.push(BuildError::RetryTooLong { what, source });
+            errors.push(BuildError::RetryTooLong { what, source });
         }
     }
 }
 
 /// Refuses bounds that would let nothing run.
-pub(crate) fn check_room(
+pub(crate) fn check_nonzero_limits(
     registry: &Registry,
     concurrency: Option<usize>,
     job_timeout: Option<Duration>,
-    mistakes: &mut Vec<BuildError>,
+    errors: &mut Vec<BuildError>,
 ) {
     if concurrency == Some(0) {
-        mistakes.push(BuildError::NoRoom { what: "the worker's concurrency".to_owned() });
+        errors.push(BuildError::NoRoom { what: "the worker's concurrency".to_owned() });
     }
     if job_timeout == Some(Duration::ZERO) {
-        mistakes.push(BuildError::NoRoom { what: "the worker's `job_timeout`".to_owned() });
+        errors.push(BuildError::NoRoom { what: "the worker's `job_timeout`".to_owned() });
     }
     for handler in registry.iter() {
         if handler.concurrency == Some(0) {
-            mistakes.push(BuildError::NoRoom { what: format!("the concurrency of job `{}`", handler.job) });
+            errors.push(BuildError::NoRoom { what: format!("the concurrency of job `{}`", handler.job) });
         }
         if handler.timeout.is_some_and(|limit| limit.is_zero()) {
-            mistakes.push(BuildError::NoRoom { what: format!("the timeout of job `{}`", handler.job) });
+            errors.push(BuildError::NoRoom { what: format!("the timeout of job `{}`", handler.job) });
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         Worker,
-        builder::options::{Parts, Set},
+        builder::options::{ErasedQueueSet, WorkerOptions},
         handlers::registry::RegisteredHandler,
     },
 };
@@ -39,12 +39,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
 pub struct WorkerBuilder<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<B>,
     queues: Option<Vec<Q>>,
-    parts: Parts,
+    options: WorkerOptions,
 }
 
 impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     pub(crate) fn new(backend: Arc<B>) -> Self {
-        WorkerBuilder { backend, queues: None, parts: Parts::default() }
+        WorkerBuilder { backend, queues: None, options: WorkerOptions::default() }
     }
 
     /// Adds the handler of a job. Two for one job are an error of [`build`](Self::build) that names both places; a
@@ -56,7 +56,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         <H::Job as Job>::Queue: SameSet<Q>,
     {
         let origin = Origin { function: None, place: Location::caller().into() };
-        self.parts.handlers.push(RegisteredHandler::new(handler, origin));
+        self.options.handlers.push(RegisteredHandler::new(handler, origin));
         self
     }
 
@@ -66,7 +66,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// The linker sees a crate of handlers only where it is named once in the program, as in `use my_jobs as _;`.
     /// Where none is found at all, that is a warning.
     pub fn discover_handlers(mut self) -> Self {
-        self.parts.discover_handlers = true;
+        self.options.discover_handlers = true;
         self
     }
 
@@ -74,7 +74,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// one gave, and two of one type, are errors of [`build`](Self::build).
     #[track_caller]
     pub fn state<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
-        self.parts.mistakes.extend(self.parts.states.give(value, Location::caller().into()).err());
+        self.options.errors.extend(self.options.states.give(value, Location::caller().into()).err());
         self
     }
 
@@ -87,7 +87,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.parts.scheduled.push(Scheduled::new(schedule, Location::caller().into()));
+        self.options.scheduled.push(Scheduled::new(schedule, Location::caller().into()));
         self
     }
 
@@ -100,19 +100,19 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// How many jobs run at once in this process, shared fairly between the queues. Default: the sum of the prefetches
     /// of the consumed queues.
     pub fn concurrency(mut self, jobs: usize) -> Self {
-        self.parts.concurrency = Some(jobs);
+        self.options.concurrency = Some(jobs);
         self
     }
 
     /// Bounds one run, where neither the handler nor the job does. Default: no bound.
     pub fn job_timeout(mut self, limit: Duration) -> Self {
-        self.parts.job_timeout = Some(limit);
+        self.options.job_timeout = Some(limit);
         self
     }
 
     /// Replaces the retry policy of a queue's jobs in this process, those with a policy of their own included.
     pub fn retry_override(mut self, queue: Q, policy: RetryPolicy) -> Self {
-        self.parts.queue_overrides.insert(queue.name(), policy);
+        self.options.queue_overrides.insert(queue.name(), policy);
         self
     }
 
@@ -123,25 +123,25 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.parts.job_overrides.insert(J::NAME, policy);
+        self.options.job_overrides.insert(J::NAME, policy);
         self
     }
 
     /// Sets who hears of dead letters and of messages that are no jobs. Default: only the log.
     pub fn on_dead_letter(mut self, hook: impl DeadLetterHook) -> Self {
-        self.parts.hook = Some(Box::new(hook));
+        self.options.hook = Some(Box::new(hook));
         self
     }
 
     /// Adds middleware around every job; the first one added is outermost.
     pub fn layer(mut self, layer: impl Layer) -> Self {
-        self.parts.layers.push(Arc::new(layer));
+        self.options.layers.push(Arc::new(layer));
         self
     }
 
     /// Adds an observer of all that this worker does. Default: none but [`WorkerHandle::stats`](crate::WorkerHandle::stats).
     pub fn observer(mut self, observer: impl Observer) -> Self {
-        self.parts.observers = self.parts.observers.with(observer);
+        self.options.observers = self.options.observers.with(observer);
         self
     }
 
@@ -149,19 +149,19 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// [observer](Self::observer) too. Default: none, and the context of a job is carried on unread.
     pub fn propagator(mut self, propagator: impl Propagator) -> Self {
         let propagator = Arc::new(propagator);
-        self.parts.propagation = Propagation::new(propagator.clone());
+        self.options.propagation = Propagation::new(propagator.clone());
         self.observer(propagator)
     }
 
     /// How long a shutdown may take in all. Default: 25 s, for container platforms kill a process after 30 s.
     pub fn shutdown_timeout(mut self, limit: Duration) -> Self {
-        self.parts.shutdown_timeout = limit;
+        self.options.shutdown_timeout = limit;
         self
     }
 
     /// Whether the end of the worker closes the backend too. Default: false, for others may use it.
     pub fn close_backend_on_shutdown(mut self, close: bool) -> Self {
-        self.parts.close_backend = close;
+        self.options.close_backend = close;
         self
     }
 
@@ -171,7 +171,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// [`build`](Self::build) creates the file if it is missing, and fails if the file can't be written. The folder
     /// must exist. A later failure is logged once. The file stays when the worker ends. Default: none.
     pub fn heartbeat_file(mut self, path: impl Into<PathBuf>) -> Self {
-        self.parts.heartbeat_file = Some(path.into());
+        self.options.heartbeat_file = Some(path.into());
         self
     }
 
@@ -181,7 +181,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// It takes one more queue on the broker, a stream called after what the names of the queues have in common: `myapp.control`.
     /// Where that can't be had, a warning says so, and every ten seconds the worker looks whether there is a queue `{queue}.paused`.
     pub fn control(mut self, control: bool) -> Self {
-        self.parts.control = control;
+        self.options.control = control;
         self
     }
 
@@ -191,14 +191,14 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// a dead letter. A zero limit makes it a dead letter at once, and so does a queue for which this worker has no
     /// handler at all. Default: 15 minutes.
     pub fn wait_for_handler(mut self, limit: Duration) -> Self {
-        self.parts.handler_wait = limit;
+        self.options.handler_wait = limit;
         self
     }
 
     /// Makes it an error of [`build`](Self::build) when a known job of a consumed queue has no handler. Without it,
     /// that is a warning.
     pub fn require_all_handlers(mut self) -> Self {
-        self.parts.require_all_handlers = true;
+        self.options.require_all_handlers = true;
         self
     }
 
@@ -213,16 +213,16 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     ///   log](Self::control)
     /// - the errors of [`Backend::declare`], [`Backend::prepare_holds`] and [`Backend::prepare_schedules`]
     pub async fn build(self) -> Result<Worker<Q, B>> {
-        let set = Set::of(self.queues.as_deref());
+        let set = ErasedQueueSet::of(self.queues.as_deref());
         let (backend, probe) = (erase(self.backend.clone()), BackendProbe::new(&self.backend));
-        let shared = self.parts.build(set, backend.clone(), probe).await?;
+        let shared = self.options.build(set, backend.clone(), probe).await?;
         Ok(Worker { backend, shared: Arc::new(shared), types: PhantomData })
     }
 }
 
 impl<Q, B: Backend + ?Sized> fmt::Debug for WorkerBuilder<Q, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let jobs: Vec<_> = self.parts.handlers.iter().map(|handler| handler.job).collect();
+        let jobs: Vec<_> = self.options.handlers.iter().map(|handler| handler.job).collect();
         f.debug_struct("WorkerBuilder").field("handlers", &jobs).finish_non_exhaustive()
     }
 }

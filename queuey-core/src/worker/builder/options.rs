@@ -28,17 +28,17 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         builder::{
-            bounds::{check_room, check_waits},
+            bounds::{check_nonzero_limits, check_retry_delays},
             prepare::prepare_broker,
-            warnings::warn_of_what_will_hurt,
+            warnings::warn_of_risky_settings,
         },
         control::control_log::ControlLog,
         handlers::{
-            discovery::{discover, undiscovered},
+            discovery::{discover, discoverable_origins},
             job_names::check_job_names,
             registry::{RegisteredHandler, Registry},
         },
-        health::heartbeat::touch_within,
+        health::heartbeat::touch_with_timeout,
         schedules::table::collect_schedules,
         settings::{ConsumedQueue, Settings},
         shared::WorkerShared,
@@ -52,7 +52,7 @@ const DEFAULT_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 const DEFAULT_HANDLER_WAIT: Duration = Duration::from_secs(15 * 60);
 
 /// The queue set of a worker as values.
-pub(super) struct Set {
+pub(super) struct ErasedQueueSet {
     id: TypeId,
     /// All queues of the set, consumed or not.
     names: Vec<&'static str>,
@@ -60,11 +60,11 @@ pub(super) struct Set {
     consumed: Vec<(&'static str, QueueConfig)>,
 }
 
-impl Set {
+impl ErasedQueueSet {
     /// Describes the set `Q`. A worker consumes all of its queues if `consumed` is `None`.
     pub(super) fn of<Q: QueueSet>(consumed: Option<&[Q]>) -> Self {
         let consumed = consumed.unwrap_or(Q::all()).iter();
-        Set {
+        ErasedQueueSet {
             id: TypeId::of::<Q>(),
             names: Q::all().iter().map(QueueSet::name).collect(),
             has_queue: |name| Q::from_name(name).is_some(),
@@ -74,13 +74,13 @@ impl Set {
 }
 
 /// Settings from the calls on a builder.
-pub(super) struct Parts {
+pub(super) struct WorkerOptions {
     pub(super) handlers: Vec<RegisteredHandler>,
     pub(super) discover_handlers: bool,
     pub(super) states: States,
     pub(super) scheduled: Vec<Scheduled>,
     /// Mistakes in the calls so far. `build()` finds the others.
-    pub(super) mistakes: Vec<BuildError>,
+    pub(super) errors: Vec<BuildError>,
     pub(super) concurrency: Option<usize>,
     pub(super) job_timeout: Option<Duration>,
     pub(super) queue_overrides: HashMap<&'static str, RetryPolicy>,
@@ -97,14 +97,14 @@ pub(super) struct Parts {
     pub(super) require_all_handlers: bool,
 }
 
-impl Default for Parts {
+impl Default for WorkerOptions {
     fn default() -> Self {
-        Parts {
+        WorkerOptions {
             handlers: Vec::new(),
             discover_handlers: false,
             states: States::default(),
             scheduled: Vec::new(),
-            mistakes: Vec::new(),
+            errors: Vec::new(),
             concurrency: None,
             job_timeout: None,
             queue_overrides: HashMap::new(),
@@ -123,13 +123,13 @@ impl Default for Parts {
     }
 }
 
-impl Parts {
+impl WorkerOptions {
     /// Checks everything, prepares the broker, and returns the shared parts of the worker.
     ///
     /// The future is boxed, so that it is compiled here and not again for each queue set of a program.
     pub(super) fn build(
         mut self,
-        set: Set,
+        set: ErasedQueueSet,
         backend: Arc<dyn Backend>,
         probe: BackendProbe,
     ) -> BoxFuture<'static, Result<WorkerShared>> {
@@ -137,25 +137,26 @@ impl Parts {
             if self.handlers.is_empty() && !self.discover_handlers {
                 return Err(Error::NoHandler);
             }
-            let mut mistakes = std::mem::take(&mut self.mistakes);
-            let queues = self.consumed_queues(set.consumed, &mut mistakes);
-            let registry = self.registry(set.id, &queues, &mut mistakes);
-            check_job_names(set.id, &set.has_queue, &registry, &mut mistakes);
-            let aside = if self.discover_handlers { HashMap::new() } else { undiscovered(set.id) };
-            let mut unhandled = unhandled(set.id, &queues, &registry, &aside, &mistakes);
+            let mut errors = std::mem::take(&mut self.errors);
+            let queues = self.consumed_queues(set.consumed, &mut errors);
+            let registry = self.registry(set.id, &queues, &mut errors);
+            check_job_names(set.id, &set.has_queue, &registry, &mut errors);
+            let discoverable =
+                if self.discover_handlers { HashMap::new() } else { discoverable_origins(set.id) };
+            let mut unhandled = missing_handlers(set.id, &queues, &registry, &discoverable, &errors);
             if self.require_all_handlers {
-                mistakes.append(&mut unhandled);
+                errors.append(&mut unhandled);
             }
-            let given = std::mem::take(&mut self.scheduled);
+            let added = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
-            let schedules = collect_schedules(set.id, &names, &registry, given, &mut mistakes);
-            check_waits(&queues, &registry, &mut mistakes);
-            check_room(&registry, self.concurrency, self.job_timeout, &mut mistakes);
-            mistakes.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
-            if !mistakes.is_empty() {
-                return Err(Error::Build(mistakes));
+            let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
+            check_retry_delays(&queues, &registry, &mut errors);
+            check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
+            errors.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
+            if !errors.is_empty() {
+                return Err(Error::Build(errors));
             }
-            let log = if self.control { Some(control_log(&set.names)?) } else { None };
+            let log = if self.control { Some(control_log_name(&set.names)?) } else { None };
             // Logged only without mistakes, because a mistake may be the reason for a missing handler.
             unhandled.iter().for_each(|missing| {
                 warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
@@ -180,7 +181,7 @@ impl Parts {
                 shutdown_timeout: self.shutdown_timeout,
                 close_backend: self.close_backend,
             };
-            warn_of_what_will_hurt(&settings, &self.queue_overrides);
+            warn_of_risky_settings(&settings, &self.queue_overrides);
             Ok(WorkerShared::new(settings, schedules, control, probe))
         })
     }
@@ -189,10 +190,10 @@ impl Parts {
     fn consumed_queues(
         &self,
         consumed: Vec<(&'static str, QueueConfig)>,
-        mistakes: &mut Vec<BuildError>,
+        errors: &mut Vec<BuildError>,
     ) -> Vec<ConsumedQueue> {
         if consumed.is_empty() {
-            mistakes.push(BuildError::NoQueues);
+            errors.push(BuildError::NoQueues);
         }
         let mut seen = HashSet::new();
         let consumed = consumed.into_iter().filter(|(name, _)| seen.insert(*name));
@@ -200,16 +201,11 @@ impl Parts {
     }
 
     /// Registers the handlers, and applies the overrides to their retry policies and timeouts.
-    fn registry(
-        &mut self,
-        set: TypeId,
-        queues: &[ConsumedQueue],
-        mistakes: &mut Vec<BuildError>,
-    ) -> Registry {
+    fn registry(&mut self, set: TypeId, queues: &[ConsumedQueue], errors: &mut Vec<BuildError>) -> Registry {
         let mut handlers = std::mem::take(&mut self.handlers);
         if self.discover_handlers {
             let is_consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
-            handlers.extend(discover(set, &handlers, &self.states, &is_consumed, mistakes));
+            handlers.extend(discover(set, &handlers, &self.states, &is_consumed, errors));
         }
         for handler in &mut handlers {
             if let Some(policy) = self.queue_overrides.get(handler.queue) {
@@ -218,7 +214,7 @@ impl Parts {
             if let Some(policy) = self.job_overrides.get(handler.job) {
                 handler.policy = policy.clone();
             }
-            // `check_room` reports a job timeout of zero once, not for each job.
+            // `check_nonzero_limits` reports a job timeout of zero once, not for each job.
             handler.timeout = handler.timeout.or(self.job_timeout.filter(|limit| !limit.is_zero()));
         }
         if !self.observers.is_empty() {
@@ -227,9 +223,9 @@ impl Parts {
                 handler.observers = self.observers.within(scope);
             }
         }
-        let registry = Registry::collect(handlers, mistakes);
+        let registry = Registry::collect(handlers, errors);
         let unused = self.job_overrides.keys().filter(|job| registry.find(job).is_none());
-        mistakes.extend(unused.map(|job| BuildError::UnusedOverride { job }));
+        errors.extend(unused.map(|job| BuildError::UnusedOverride { job }));
         registry
     }
 }
@@ -240,14 +236,14 @@ const HEARTBEAT_FILE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Writes the heartbeat file for the first time. Returns `None` if there is no such file, or if it could be written.
 async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
     let path = path?;
-    let of_task = path.clone();
-    let touching = spawn_blocking(move || touch_within(HEARTBEAT_FILE_TIMEOUT, of_task));
+    let task_path = path.clone();
+    let touching = spawn_blocking(move || touch_with_timeout(HEARTBEAT_FILE_TIMEOUT, task_path));
     let touched = touching.await.unwrap_or_else(|error| Err(error.into()));
     touched.err().map(|source| BuildError::HeartbeatFile { path, source })
 }
 
 /// Returns the name of the control log of a set.
-fn control_log(queues: &[&'static str]) -> Result<String> {
+fn control_log_name(queues: &[&'static str]) -> Result<String> {
     let name = control_name(queues.iter().copied());
     if queues.contains(&name.as_str()) {
         let why = "its set has its control log there: give the queue another name, or leave out `control`";
@@ -257,18 +253,18 @@ fn control_log(queues: &[&'static str]) -> Result<String> {
 }
 
 /// Returns the known jobs of the consumed queues that have no handler. A job whose handler lacks a `State` is left out,
-/// because that is a mistake of its own. `aside` contains the places of the functions that only `discover_handlers`
+/// because that is a mistake of its own. `discoverable` contains the places of the functions that only `discover_handlers`
 /// would register.
-fn unhandled(
+fn missing_handlers(
     set: TypeId,
     queues: &[ConsumedQueue],
     registry: &Registry,
-    aside: &HashMap<&'static str, Origin>,
-    mistakes: &[BuildError],
+    discoverable: &HashMap<&'static str, Origin>,
+    errors: &[BuildError],
 ) -> Vec<BuildError> {
     let consumed = |name| queues.iter().any(|queue| queue.name == name);
     let is_incomplete = |name| {
-        mistakes.iter().any(|mistake| matches!(mistake, BuildError::MissingState { job, .. } if *job == name))
+        errors.iter().any(|error| matches!(error, BuildError::MissingState { job, .. } if *job == name))
     };
     JobRegistration::all(set)
         .filter(|job| consumed(job.queue()) && registry.find(job.name).is_none())
@@ -277,7 +273,7 @@ fn unhandled(
             job: job.name,
             queue: job.queue(),
             place: job.place,
-            undiscovered: aside.get(job.name).copied(),
+            undiscovered: discoverable.get(job.name).copied(),
         })
         .collect()
 }

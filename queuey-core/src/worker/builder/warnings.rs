@@ -15,18 +15,18 @@ use crate::{
 };
 
 /// Warns of everything that is known before the first job comes.
-pub(crate) fn warn_of_what_will_hurt(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
-    warn_of_idle_settings(settings, overrides);
+pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
+    warn_of_unused_settings(settings, overrides);
     warn_of_expiry(settings);
     warn_of_timeouts(settings);
-    warn_of_final_failures(settings);
+    warn_of_missing_retries(settings);
     for queue in &settings.queues {
         warn_of_limited_handlers(settings, queue);
     }
 }
 
 /// Warns of what was said of queues that this worker does not consume.
-fn warn_of_idle_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
+fn warn_of_unused_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     let consumed = |name: &str| settings.queues.iter().any(|queue| queue.name == name);
     for handler in settings.registry.iter().filter(|handler| !consumed(handler.queue)) {
         warn!(
@@ -60,8 +60,8 @@ fn warn_of_timeouts(settings: &Settings) {
     for queue in &settings.queues {
         let limit = queue.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT);
         let rounds = usize::from(queue.config.prefetch).div_ceil(settings.concurrency);
-        let in_a_row = longest.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
-        if in_a_row > limit {
+        let total_time = longest.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
+        if total_time > limit {
             warn!(
                 queue = queue.name,
                 "a delivery may wait for {rounds} runs of up to {}, longer than the broker waits for its acknowledgement ({}): lower the prefetch or the timeout, or raise the broker's limit",
@@ -73,12 +73,12 @@ fn warn_of_timeouts(settings: &Settings) {
 }
 
 /// Warns of queues whose jobs are never tried again because nobody said anything of it.
-fn warn_of_final_failures(settings: &Settings) {
-    let is_unsaid = |queue: &&ConsumedQueue| {
+fn warn_of_missing_retries(settings: &Settings) {
+    let lacks_policy = |queue: &&ConsumedQueue| {
         let mut policies = handlers(settings, queue).map(|handler| &handler.policy).peekable();
         policies.peek().is_some() && policies.all(|policy| *policy == RetryPolicy::none())
     };
-    let queues: Vec<_> = settings.queues.iter().filter(is_unsaid).map(|queue| queue.name).collect();
+    let queues: Vec<_> = settings.queues.iter().filter(lacks_policy).map(|queue| queue.name).collect();
     if !queues.is_empty() {
         warn!(
             ?queues,
@@ -93,7 +93,7 @@ fn warn_of_limited_handlers(settings: &Settings, queue: &ConsumedQueue) {
     let prefetch = usize::from(queue.config.prefetch);
     let has_others = handlers(settings, queue).nth(1).is_some();
     for handler in handlers(settings, queue).filter(|_| has_others) {
-        if let Some(concurrency) = handler.concurrency.filter(|most| *most < prefetch) {
+        if let Some(concurrency) = handler.concurrency.filter(|max| *max < prefetch) {
             warn!(
                 job = handler.job,
                 queue = queue.name,

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// How long the broker may take to make the log before the worker goes on.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How a worker hears of what all are told.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl ControlLog {
     /// Makes the control log of a set, where there can be one. Of one that is only away for now, as each is for a moment after the
     /// broker's crash, the worker hears once it is back.
     pub(crate) async fn prepare(backend: &dyn Backend, log: String) -> Self {
-        match timeout(PATIENCE, backend.prepare_control(&log)).await {
+        match timeout(CONTROL_LOG_TIMEOUT, backend.prepare_control(&log)).await {
             Err(_)
             | Ok(Ok(()) | Err(Error::Unavailable { .. } | Error::NotConnected | Error::Blocked { .. })) => {
                 ControlLog::new(Some(log))

@@ -19,13 +19,13 @@ use crate::{
 };
 
 /// How long a worker waits to know what is paused before it begins all the same.
-const PATIENCE: Duration = Duration::from_secs(10);
+const INITIAL_STATE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause before a lost place is taken again, and the longest one.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(10));
+const REJOIN_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(10));
 
 /// How often markers are looked for.
-const LOOK: Duration = Duration::from_secs(10);
+const MARKER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The task that hears. It ends with the run.
 pub(crate) struct ListenerTask(JoinHandle<()>);
@@ -38,15 +38,15 @@ impl Drop for ListenerTask {
 
 /// Begins to hear, and waits until it is known what is paused: of that nothing is to start.
 pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Control>) -> ListenerTask {
-    let (known, is_known) = oneshot::channel();
+    let (ready, is_ready) = oneshot::channel();
     let task = ListenerTask(match &control.log.name {
-        Some(log) => tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), known)),
-        None => tokio::spawn(poll_markers(backend.clone(), control.clone(), known)),
+        Some(log) => tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), ready)),
+        None => tokio::spawn(poll_markers(backend.clone(), control.clone(), ready)),
     });
     tokio::select! {
-        _ = is_known => {}
+        _ = is_ready => {}
         () = control.shutdown.cancelled() => {}
-        () = tokio::time::sleep(PATIENCE) => warn!("it is not known which queues are paused: begun all the same"),
+        () = tokio::time::sleep(INITIAL_STATE_TIMEOUT) => warn!("it is not known which queues are paused: begun all the same"),
     }
     task
 }
@@ -56,31 +56,36 @@ async fn follow_log(
     backend: Arc<dyn Backend>,
     control: Arc<Control>,
     log: String,
-    known: oneshot::Sender<()>,
+    ready: oneshot::Sender<()>,
 ) {
-    let (mut known, mut state, mut pause) = (Some(known), ControlState::default(), PAUSES.0);
+    let (mut ready, mut state, mut delay) = (Some(ready), ControlState::default(), REJOIN_DELAY_RANGE.0);
     loop {
         match Member::join(&*backend, &log, state.clone()).await {
             Ok(member) => {
                 control.apply_shared_pauses(&state, member.state());
-                known.take().map(|known| known.send(()));
-                pause = PAUSES.0;
-                state = ControlListener { control: &control, member, wanted: BTreeMap::new(), told: 0 }
-                    .listen()
-                    .await;
+                ready.take().map(|ready| ready.send(()));
+                delay = REJOIN_DELAY_RANGE.0;
+                state = ControlListener {
+                    control: &control,
+                    member,
+                    pending_rate_limits: BTreeMap::new(),
+                    published_revision: 0,
+                }
+                .listen()
+                .await;
             }
             Err(error) => {
                 warn!(log, error = with_sources(&error), "the control log can't be heard: tried again");
             }
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
+        tokio::time::sleep(delay).await;
+        delay = (delay * 2).min(REJOIN_DELAY_RANGE.1);
     }
 }
 
 /// Looks for markers, where there can be no log.
-async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, known: oneshot::Sender<()>) {
-    let (mut known, mut state) = (Some(known), ControlState::default());
+async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: oneshot::Sender<()>) {
+    let (mut ready, mut state) = (Some(ready), ControlState::default());
     // Queues whose marker can't be checked. Each gets one warning until a check succeeds.
     let mut unchecked = BTreeSet::new();
     loop {
@@ -108,8 +113,8 @@ async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, known: o
             ControlState::default().changed(&Change::Pause(paused, Pause::new("a marker queue", "")), "", 0);
         control.apply_shared_pauses(&state, &next);
         state = next;
-        known.take().map(|known| known.send(()));
-        tokio::time::sleep(LOOK).await;
+        ready.take().map(|ready| ready.send(()));
+        tokio::time::sleep(MARKER_POLL_INTERVAL).await;
     }
 }
 
@@ -118,51 +123,53 @@ struct ControlListener<'a> {
     control: &'a Control,
     member: Member,
     /// The queues that jobs of this worker want to be paused everywhere, until that is known to all.
-    wanted: BTreeMap<&'static str, Pause>,
+    pending_rate_limits: BTreeMap<&'static str, Pause>,
     /// The revision that would have it so. One is told at a time.
-    told: u64,
+    published_revision: u64,
 }
 
 impl ControlListener<'_> {
     /// Hears until the place is lost, and gives what held then.
     async fn listen(mut self) -> ControlState {
         loop {
-            self.tell().await;
+            self.publish_rate_limit().await;
             tokio::select! {
                 event = self.member.next() => match event {
-                    Some(event) => self.heard(event).await,
+                    Some(event) => self.on_event(event).await,
                     None => return self.member.into_state(),
                 },
-                () = self.control.pauses.limited() => {
-                    let limits = self.control.pauses.take_limits().into_iter().zip(&self.control.settings.queues);
-                    self.wanted.extend(limits.filter_map(|(pause, queue)| Some((queue.name, pause?))));
+                () = self.control.pauses.rate_limited() => {
+                    let limits = self.control.pauses.take_rate_limits().into_iter().zip(&self.control.settings.queues);
+                    self.pending_rate_limits.extend(limits.filter_map(|(pause, queue)| Some((queue.name, pause?))));
                 }
             }
         }
     }
 
     /// Tells the others of a limit that holds for them as well. Where somebody else was first with his own, it is told again.
-    async fn tell(&mut self) {
+    async fn publish_rate_limit(&mut self) {
         let (state, now) = (self.member.state(), clock::now_ms());
-        self.wanted.retain(|queue, pause| pause.lasts(now) && !state.covers(queue, pause));
-        let Some((queue, pause)) = self.wanted.first_key_value().filter(|_| state.rev >= self.told) else {
+        self.pending_rate_limits.retain(|queue, pause| pause.lasts(now) && !state.covers(queue, pause));
+        let Some((queue, pause)) =
+            self.pending_rate_limits.first_key_value().filter(|_| state.rev >= self.published_revision)
+        else {
             return;
         };
-        self.told = state.rev + 1;
+        self.published_revision = state.rev + 1;
         let (queue, pause) = (*queue, pause.clone());
         let change = Change::Pause(vec![queue.to_owned()], pause.clone());
         if let Err(error) = self.member.tell(&change, &pause.by).await {
             warn!(queue, error = with_sources(&error), "the other workers can't be told of a rate limit");
-            self.wanted.clear();
-            self.told = 0;
+            self.pending_rate_limits.clear();
+            self.published_revision = 0;
         }
     }
 
-    async fn heard(&mut self, event: Event) {
+    async fn on_event(&mut self, event: Event) {
         match event {
             Event::Changed { before } => self.control.apply_shared_pauses(&before, self.member.state()),
             Event::Asked(Request::Report, Some(reply_to)) => {
-                let report = self.control.report_of_worker().await;
+                let report = self.control.worker_report().await;
                 self.member.answer(&reply_to, &report.to_bytes()).await;
             }
             Event::Asked(Request::Scheduled { queue, schedule, tick }, Some(reply_to)) => {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How long the worker may take to say how long its jobs have run.
-const ANSWER: Duration = Duration::from_millis(500);
+const RUN_TIME_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Control log of a worker, and the state that its messages act on.
 pub(crate) struct Control {
@@ -42,27 +42,27 @@ impl Control {
 
     /// Pauses what is to be paused now, and was not before.
     pub(super) fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
-        for (place, queue) in self.settings.queues.iter().enumerate() {
+        for (index, queue) in self.settings.queues.iter().enumerate() {
             // Who takes the place of a queue consumes it as well, and what is told of it is meant for both.
-            let of = |state: &ControlState| {
+            let longest_pause = |state: &ControlState| {
                 let names = [Some(queue.name), queue.config.drains.as_deref()].into_iter().flatten();
                 let pauses = names.filter_map(|name| state.paused.get(name));
                 pauses.reduce(|longest, other| if longest.outlasts(other) { longest } else { other }).cloned()
             };
-            let (was, is) = (of(before), of(now));
-            if was == is {
+            let (old, new) = (longest_pause(before), longest_pause(now));
+            if old == new {
                 continue;
             }
-            self.pauses.set(place, Asker::Fleet, is.clone());
+            self.pauses.set(index, Asker::Fleet, new.clone());
             // Somebody has resumed it for all, and so for the one whose job had met the limit.
-            if is.is_none() && was.is_some_and(|was| was.lasts(clock::now_ms())) {
-                self.pauses.set(place, Asker::Job, None);
+            if new.is_none() && old.is_some_and(|old| old.lasts(clock::now_ms())) {
+                self.pauses.set(index, Asker::Job, None);
             }
         }
     }
 
-    pub(super) async fn report_of_worker(&self) -> WorkerReport {
-        let oldest = timeout(ANSWER, self.pauses.longest_run_time()).await.ok().flatten();
+    pub(super) async fn worker_report(&self) -> WorkerReport {
+        let oldest = timeout(RUN_TIME_QUERY_TIMEOUT, self.pauses.longest_run_time()).await.ok().flatten();
         let stats = read_counters(&self.settings.queues);
         let mut paused = self.pauses.by_name(&self.settings.queues);
         let queues = stats.queues.iter().map(|(name, counts)| {

@@ -107,16 +107,16 @@ impl Candidate {
     /// The functions for jobs of a queue set that are linked into the program, in the order of the source.
     fn all(set: TypeId, states: &States) -> Vec<Candidate> {
         let linked = inventory::iter::<HandlerRegistration>();
-        let mut of_set: Vec<Candidate> =
-            linked.filter_map(|registration| Self::of(registration, set, states)).collect();
-        of_set.sort_by_key(|candidate| {
+        let mut candidates: Vec<Candidate> =
+            linked.filter_map(|registration| Self::new(registration, set, states)).collect();
+        candidates.sort_by_key(|candidate| {
             let place = candidate.handler.origin.place;
             (place.file, place.line)
         });
-        of_set
+        candidates
     }
 
-    fn of(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
+    fn new(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
         let origin = registration.origin;
         let mut wanted =
             Wanted { set, states, origin, missing: Vec::new(), timeout: None, concurrency: None };
@@ -133,7 +133,7 @@ impl Candidate {
 }
 
 /// Where the functions are that a worker for this queue set would find, by the names of their jobs.
-pub(crate) fn undiscovered(set: TypeId) -> HashMap<&'static str, Origin> {
+pub(crate) fn discoverable_origins(set: TypeId) -> HashMap<&'static str, Origin> {
     let candidates = Candidate::all(set, &States::default()).into_iter();
     candidates.map(|candidate| (candidate.handler.job, candidate.handler.origin)).collect()
 }
@@ -146,7 +146,7 @@ pub(crate) fn discover(
     added: &[RegisteredHandler],
     states: &States,
     is_consumed: &dyn Fn(&str) -> bool,
-    mistakes: &mut Vec<BuildError>,
+    errors: &mut Vec<BuildError>,
 ) -> Vec<RegisteredHandler> {
     let candidates = Candidate::all(set, states);
     if candidates.is_empty() {
@@ -156,26 +156,26 @@ pub(crate) fn discover(
     }
     let is_replaced = |job: &str| added.iter().any(|handler| handler.job == job);
     let candidates = candidates.into_iter().filter(|candidate| !is_replaced(candidate.handler.job));
-    one_for_each_job(candidates, is_consumed, mistakes)
+    one_handler_per_job(candidates, is_consumed, errors)
 }
 
-fn one_for_each_job(
+fn one_handler_per_job(
     candidates: impl Iterator<Item = Candidate>,
     is_consumed: &dyn Fn(&str) -> bool,
-    mistakes: &mut Vec<BuildError>,
+    errors: &mut Vec<BuildError>,
 ) -> Vec<RegisteredHandler> {
-    let (mut handlers, mut first_of) = (Vec::new(), HashMap::new());
+    let (mut handlers, mut first_origins) = (Vec::new(), HashMap::new());
     for Candidate { handler, missing } in candidates {
         let (job, second) = (handler.job, handler.origin);
         let is_complete = missing.is_empty();
-        mistakes.extend(missing.into_iter().filter(|_| is_consumed(handler.queue)));
-        match first_of.entry(job) {
+        errors.extend(missing.into_iter().filter(|_| is_consumed(handler.queue)));
+        match first_origins.entry(job) {
             Entry::Vacant(entry) => {
                 entry.insert(second);
                 handlers.extend(is_complete.then_some(handler));
             }
             Entry::Occupied(entry) => {
-                mistakes.push(BuildError::DuplicateHandler { job, first: *entry.get(), second });
+                errors.push(BuildError::DuplicateHandler { job, first: *entry.get(), second });
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::{
 
 /// A job type of the set, and where the program speaks of it.
 #[derive(Clone, Copy)]
-struct Known {
+struct KnownJob {
     job: &'static str,
     job_type: JobType,
     place: Place,
@@ -25,43 +25,43 @@ pub(crate) fn check_job_names(
     set: TypeId,
     has_queue: &dyn Fn(&str) -> bool,
     registry: &Registry,
-    mistakes: &mut Vec<BuildError>,
+    errors: &mut Vec<BuildError>,
 ) {
-    let declared = JobRegistration::all(set).map(|job| Known {
+    let declared = JobRegistration::all(set).map(|job| KnownJob {
         job: job.name,
         job_type: job.job_type,
         place: job.place,
     });
-    let handled = registry.iter().map(|handler| Known {
+    let handled = registry.iter().map(|handler| KnownJob {
         job: handler.job,
         job_type: handler.job_type,
         place: handler.origin.place,
     });
-    let mut known: Vec<Known> = declared.chain(handled).collect();
+    let mut known: Vec<KnownJob> = declared.chain(handled).collect();
     // The order of registrations is the linker's.
     known.sort_by_key(|known| (known.job, known.place.file, known.place.line));
-    mistakes.extend(clashes(&known));
+    errors.extend(name_conflicts(&known));
     warn_of_shared_queues(set, has_queue, &known);
 }
 
 /// The first two types of each name that has several.
-fn clashes(known: &[Known]) -> Vec<BuildError> {
-    let mut types: HashMap<&str, (Known, bool)> = HashMap::new();
-    let mut clashes = Vec::new();
+fn name_conflicts(known: &[KnownJob]) -> Vec<BuildError> {
+    let mut types: HashMap<&str, (KnownJob, bool)> = HashMap::new();
+    let mut name_conflicts = Vec::new();
     for second in known {
-        let (first, refused) = types.entry(second.job).or_insert((*second, false));
-        if first.job_type != second.job_type && !std::mem::replace(refused, true) {
-            clashes.push(BuildError::DuplicateJob {
+        let (first, is_reported) = types.entry(second.job).or_insert((*second, false));
+        if first.job_type != second.job_type && !std::mem::replace(is_reported, true) {
+            name_conflicts.push(BuildError::DuplicateJob {
                 job: second.job,
                 first: (first.job_type.path(), first.place),
                 second: (second.job_type.path(), second.place),
             });
         }
     }
-    clashes
+    name_conflicts
 }
 
-fn warn_of_shared_queues(set: TypeId, has_queue: &dyn Fn(&str) -> bool, known: &[Known]) {
+fn warn_of_shared_queues(set: TypeId, has_queue: &dyn Fn(&str) -> bool, known: &[KnownJob]) {
     for other in JobRegistration::all_others(set).filter(|other| has_queue(other.queue())) {
         if let Some(own) = known.iter().find(|own| own.job == other.name) {
             warn!(

@@ -41,7 +41,7 @@ pub(crate) struct RegisteredHandler {
     /// How many of its jobs run at once, where the handler says so.
     pub(crate) concurrency: Option<usize>,
     /// The place of that limit in [`Registry::limits`].
-    pub(crate) limit: Option<usize>,
+    pub(crate) limit_index: Option<usize>,
     pub(crate) handler: Box<dyn ErasedHandler>,
     /// Who hears of its jobs.
     pub(crate) observers: Observers,
@@ -49,17 +49,17 @@ pub(crate) struct RegisteredHandler {
 
 impl Registry {
     /// Collects handlers; two for one job are a mistake.
-    pub(crate) fn collect(handlers: Vec<RegisteredHandler>, mistakes: &mut Vec<BuildError>) -> Self {
+    pub(crate) fn collect(handlers: Vec<RegisteredHandler>, errors: &mut Vec<BuildError>) -> Self {
         let mut registry = Registry::default();
         for mut handler in handlers {
             if let Some(first) = registry.find(handler.job) {
                 let (first, second) = (first.origin, handler.origin);
-                mistakes.push(BuildError::DuplicateHandler { job: handler.job, first, second });
+                errors.push(BuildError::DuplicateHandler { job: handler.job, first, second });
                 continue;
             }
-            if let Some(most) = handler.concurrency {
-                handler.limit = Some(registry.limits.len());
-                registry.limits.push(most);
+            if let Some(max) = handler.concurrency {
+                handler.limit_index = Some(registry.limits.len());
+                registry.limits.push(max);
             }
             registry.by_job.insert(handler.job, registry.handlers.len());
             registry.handlers.push(handler);
@@ -68,7 +68,7 @@ impl Registry {
     }
 
     pub(crate) fn find(&self, job: &str) -> Option<&RegisteredHandler> {
-        self.index_of(job).map(|place| self.at(place))
+        self.index_of(job).map(|index| self.get(index))
     }
 
     /// Where the handler of a job is found faster than by its name.
@@ -76,8 +76,8 @@ impl Registry {
         self.by_job.get(job).copied()
     }
 
-    pub(crate) fn at(&self, place: usize) -> &RegisteredHandler {
-        &self.handlers[place]
+    pub(crate) fn get(&self, index: usize) -> &RegisteredHandler {
+        &self.handlers[index]
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &RegisteredHandler> {
@@ -102,8 +102,8 @@ impl RegisteredHandler {
             timeout: handler.timeout().or_else(H::Job::timeout),
             max_deferrals: H::Job::max_deferrals().or(queue.max_deferrals),
             concurrency: handler.concurrency(),
-            limit: None,
-            handler: Box::new(Typed(Arc::new(handler))),
+            limit_index: None,
+            handler: Box::new(TypedHandler(Arc::new(handler))),
             observers: Observers::default(),
         }
     }
@@ -112,38 +112,38 @@ impl RegisteredHandler {
 /// A handler behind a pointer.
 pub(crate) trait ErasedHandler: Send + Sync {
     /// Reads the payload; what comes back can be run.
-    fn decode(&self, payload: &RawValue) -> Result<Box<dyn Decoded>, serde_json::Error>;
+    fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error>;
 }
 
 /// A job with its handler, ready to run.
-pub(crate) trait Decoded: Send {
+pub(crate) trait DecodedJob: Send {
     /// What the handler says of this very job.
     fn retry_policy(&self) -> Option<RetryPolicy>;
 
     fn run(self: Box<Self>, ctx: JobContext) -> BoxFuture<'static, JobResult>;
 }
 
-struct Typed<H>(Arc<H>);
+struct TypedHandler<H>(Arc<H>);
 
-impl<H: JobHandler> ErasedHandler for Typed<H> {
-    fn decode(&self, payload: &RawValue) -> Result<Box<dyn Decoded>, serde_json::Error> {
+impl<H: JobHandler> ErasedHandler for TypedHandler<H> {
+    fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error> {
         let job: H::Job = serde_json::from_str(payload.get())?;
-        Ok(Box::new(Ready { handler: self.0.clone(), job }))
+        Ok(Box::new(TypedJob { handler: self.0.clone(), job }))
     }
 }
 
-struct Ready<H: JobHandler> {
+struct TypedJob<H: JobHandler> {
     handler: Arc<H>,
     job: H::Job,
 }
 
-impl<H: JobHandler> Decoded for Ready<H> {
+impl<H: JobHandler> DecodedJob for TypedJob<H> {
     fn retry_policy(&self) -> Option<RetryPolicy> {
         self.handler.retry_policy(&self.job)
     }
 
     fn run(self: Box<Self>, ctx: JobContext) -> BoxFuture<'static, JobResult> {
-        let Ready { handler, job } = *self;
+        let TypedJob { handler, job } = *self;
         Box::pin(async move { handler.handle(job, ctx).await })
     }
 }

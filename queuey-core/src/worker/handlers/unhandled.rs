@@ -16,7 +16,7 @@ pub(crate) struct UnhandledWarnings {
 
 impl UnhandledWarnings {
     /// Returns `true` for the first job of a type, until [`MAX_WARNINGS`] types are remembered.
-    pub(crate) fn is_new(&self, job_type: &str) -> bool {
+    pub(crate) fn should_warn(&self, job_type: &str) -> bool {
         let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
         warned.len() < MAX_WARNINGS && warned.insert(job_type.to_owned())
     }

@@ -18,14 +18,14 @@ use tracing::error;
 use crate::{
     clock,
     health::End,
-    worker::health::{liveness::Stage, monitor::HealthMonitor},
+    worker::health::{liveness::RunStage, monitor::HealthMonitor},
 };
 
 /// How often an idle dispatcher comes round, and how often the heartbeat file is touched.
-const BEAT: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often a run has a look at itself: a probe is to be right to the second.
-const LOOK: Duration = Duration::from_millis(500);
+const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Held by a run.
 pub(crate) struct RunGuard {
@@ -39,9 +39,9 @@ pub(crate) struct RunGuard {
 impl RunGuard {
     pub(crate) fn begin(monitor: &Arc<HealthMonitor>) -> Self {
         let mut tasks = JoinSet::new();
-        tasks.spawn(look(monitor.clone()));
+        tasks.spawn(poll_health(monitor.clone()));
         if monitor.settings.heartbeat_file.is_some() {
-            tasks.spawn(beat(monitor.clone()));
+            tasks.spawn(touch_while_live(monitor.clone()));
         }
         RunGuard { monitor: monitor.clone(), _tasks: tasks, end: End::Dropped }
     }
@@ -58,7 +58,7 @@ impl Drop for RunGuard {
     /// path would lose its own.
     fn drop(&mut self) {
         let end = if std::thread::panicking() { End::Panicked } else { self.end };
-        self.monitor.liveness.set_stage(Stage::Ended(end));
+        self.monitor.liveness.set_stage(RunStage::Ended(end));
         self.monitor.liveness.ended.cancel();
     }
 }
@@ -66,21 +66,21 @@ impl Drop for RunGuard {
 /// Waits for the next heartbeat: the dispatcher then runs its loop even if it is idle, and the heartbeat file is
 /// touched.
 pub(crate) fn next_heartbeat() -> Sleep {
-    sleep(clock::stretched(BEAT))
+    sleep(clock::stretched(HEARTBEAT_INTERVAL))
 }
 
 /// Keeps it known since when things are as they are, however seldom somebody asks.
-async fn look(monitor: Arc<HealthMonitor>) {
+async fn poll_health(monitor: Arc<HealthMonitor>) {
     loop {
         monitor.liveness.record_runtime_progress();
         monitor.check();
-        sleep(clock::stretched(LOOK)).await;
+        sleep(clock::stretched(HEALTH_POLL_INTERVAL)).await;
     }
 }
 
 /// Touches the file for as long as the worker is live.
-async fn beat(monitor: Arc<HealthMonitor>) {
-    let mut is_told = false;
+async fn touch_while_live(monitor: Arc<HealthMonitor>) {
+    let mut is_logged = false;
     loop {
         if !monitor.check().live {
             next_heartbeat().await;
@@ -91,7 +91,7 @@ async fn beat(monitor: Arc<HealthMonitor>) {
         let touched =
             spawn_blocking(move || task_monitor.settings.heartbeat_file.as_deref().map_or(Ok(()), touch));
         if let Ok(Err(error)) = touched.await
-            && !std::mem::replace(&mut is_told, true)
+            && !std::mem::replace(&mut is_logged, true)
         {
             let file = monitor.settings.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
             error!(%file, %error, "the heartbeat file can't be touched: what looks at it will take this worker for dead");
@@ -107,7 +107,7 @@ pub(crate) fn touch(file: &Path) -> io::Result<()> {
 }
 
 /// Touches the file. Returns an error of kind `TimedOut` if the file system takes longer than `timeout`, as a network mount may.
-pub(crate) fn touch_within(timeout: Duration, file: PathBuf) -> io::Result<()> {
+pub(crate) fn touch_with_timeout(timeout: Duration, file: PathBuf) -> io::Result<()> {
     let (done, touched) = mpsc::channel();
     // A runtime that ends waits for its blocking tasks, and not for this thread.
     thread::Builder::new().spawn(move || done.send(touch(&file)))?;
@@ -127,7 +127,7 @@ mod tests {
         let pipe = std::env::temp_dir().join(format!("queuey-pipe-{}", std::process::id()));
         assert!(Command::new("mkfifo").arg(&pipe).status().expect("there is `mkfifo`").success());
         let error =
-            touch_within(Duration::from_millis(50), pipe.clone()).expect_err("the pipe has no reader");
+            touch_with_timeout(Duration::from_millis(50), pipe.clone()).expect_err("the pipe has no reader");
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         std::fs::remove_file(pipe).expect("it is there");
     }

@@ -21,19 +21,19 @@ pub(crate) struct Liveness {
     pub(crate) backend: BackendProbe,
     /// Fires when the run is over, however that comes.
     pub(crate) ended: Cancellation,
-    built: Instant,
-    /// When the dispatcher came round last, in milliseconds since `built`: noted in every turn, so without a lock.
-    round: AtomicU64,
+    built_at: Instant,
+    /// When the dispatcher came round last, in milliseconds since `built_at`: noted in every turn, so without a lock.
+    heartbeat_ms: AtomicU64,
     /// Last time at which the runtime ran another task than a job. Real time, because tests may pause tokio's clock.
-    runtime_ran: Mutex<std::time::Instant>,
-    stage: Mutex<(Stage, Instant)>,
+    runtime_ran_at: Mutex<std::time::Instant>,
+    stage: Mutex<(RunStage, Instant)>,
     panicked: Mutex<Option<Instant>>,
     history: Mutex<HealthHistory>,
 }
 
 /// Where the run is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum RunStage {
     Starting,
     Working,
     Draining,
@@ -43,10 +43,10 @@ pub(crate) enum Stage {
 /// What the last looks found, for what only two of them can tell.
 #[derive(Default)]
 pub(crate) struct HealthHistory {
-    pub(crate) full: Onset,
+    pub(crate) slots_full: Onset,
     /// In the order of the plan.
     pub(crate) queues: Vec<QueueHealthHistory>,
-    pub(crate) tallies: Tallies,
+    pub(crate) outcomes: OutcomeSnapshots,
 }
 
 /// Since when a queue is as it is.
@@ -60,22 +60,22 @@ pub(crate) struct QueueHealthHistory {
 /// How all runs have ended up to two moments, of which the later is a minute old at most: so there is always one to compare
 /// with.
 #[derive(Default)]
-pub(crate) struct Tallies {
+pub(crate) struct OutcomeSnapshots {
     earlier: Vec<Recent>,
     later: Vec<Recent>,
-    taken: Option<Instant>,
+    snapshot_at: Option<Instant>,
 }
 
 impl Liveness {
     pub(crate) fn new(backend: BackendProbe) -> Self {
-        let built = Instant::now();
+        let built_at = Instant::now();
         Liveness {
             backend,
             ended: Cancellation::default(),
-            built,
-            round: AtomicU64::new(0),
-            runtime_ran: Mutex::new(std::time::Instant::now()),
-            stage: Mutex::new((Stage::Starting, built)),
+            built_at,
+            heartbeat_ms: AtomicU64::new(0),
+            runtime_ran_at: Mutex::new(std::time::Instant::now()),
+            stage: Mutex::new((RunStage::Starting, built_at)),
             panicked: Mutex::new(None),
             history: Mutex::default(),
         }
@@ -83,32 +83,32 @@ impl Liveness {
 
     /// The dispatcher is at work.
     pub(crate) fn record_heartbeat(&self, now: Instant) {
-        self.round.store(clock::millis(now.saturating_duration_since(self.built)), Relaxed);
+        self.heartbeat_ms.store(clock::millis(now.saturating_duration_since(self.built_at)), Relaxed);
     }
 
     /// How long ago that was.
     pub(crate) fn heartbeat_age(&self, now: Instant) -> Duration {
-        let last = Duration::from_millis(self.round.load(Relaxed));
-        now.saturating_duration_since(self.built).saturating_sub(last)
+        let last = Duration::from_millis(self.heartbeat_ms.load(Relaxed));
+        now.saturating_duration_since(self.built_at).saturating_sub(last)
     }
 
     /// Records that the runtime runs other tasks than jobs.
     pub(crate) fn record_runtime_progress(&self) {
-        *lock(&self.runtime_ran) = std::time::Instant::now();
+        *lock(&self.runtime_ran_at) = std::time::Instant::now();
     }
 
     pub(crate) fn runtime_ran_since(&self, time: std::time::Instant) -> bool {
-        *lock(&self.runtime_ran) > time
+        *lock(&self.runtime_ran_at) > time
     }
 
-    pub(crate) fn set_stage(&self, stage: Stage) {
+    pub(crate) fn set_stage(&self, stage: RunStage) {
         let now = Instant::now();
         self.record_heartbeat(now);
         *lock(&self.stage) = (stage, now);
     }
 
     /// Where the run is, and since when.
-    pub(crate) fn stage(&self, now: Instant) -> (Stage, Duration) {
+    pub(crate) fn stage(&self, now: Instant) -> (RunStage, Duration) {
         let (stage, since) = *lock(&self.stage);
         (stage, now.saturating_duration_since(since))
     }
@@ -132,19 +132,22 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Tallies {
+impl OutcomeSnapshots {
     /// Takes in how all runs have ended so far, queue by queue, and gives how those of the last minute or two have.
-    pub(crate) fn recent(&mut self, so_far: &[Recent], now: Instant) -> Vec<Recent> {
-        const AGE: Duration = Duration::from_secs(60);
-        if self.taken.is_none_or(|taken| now.saturating_duration_since(taken) >= AGE) {
-            self.earlier = std::mem::replace(&mut self.later, so_far.to_vec());
-            self.taken = Some(now);
+    pub(crate) fn recent(&mut self, totals: &[Recent], now: Instant) -> Vec<Recent> {
+        const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
+        if self
+            .snapshot_at
+            .is_none_or(|snapshot_at| now.saturating_duration_since(snapshot_at) >= SNAPSHOT_INTERVAL)
+        {
+            self.earlier = std::mem::replace(&mut self.later, totals.to_vec());
+            self.snapshot_at = Some(now);
         }
         let before = |queue| self.earlier.get(queue).copied().unwrap_or_default();
-        let since = |(queue, so_far): (usize, &Recent)| Recent {
-            succeeded: so_far.succeeded - before(queue).succeeded,
-            failed: so_far.failed - before(queue).failed,
+        let since = |(queue, totals): (usize, &Recent)| Recent {
+            succeeded: totals.succeeded - before(queue).succeeded,
+            failed: totals.failed - before(queue).failed,
         };
-        so_far.iter().enumerate().map(since).collect()
+        totals.iter().enumerate().map(since).collect()
     }
 }

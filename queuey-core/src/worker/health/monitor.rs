@@ -10,7 +10,7 @@ use crate::{
     clock,
     health::{BackendProbe, Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, WorkerHealth, judge},
     worker::{
-        health::liveness::{HealthHistory, Liveness, QueueHealthHistory, Stage},
+        health::liveness::{HealthHistory, Liveness, QueueHealthHistory, RunStage},
         pause::state::Pauses,
         settings::{Settings, read_counters},
         stats::{Counts, Stats},
@@ -38,35 +38,35 @@ impl HealthMonitor {
     /// How the worker stands. Since when, it knows as well as it was asked often; a run asks itself.
     pub(crate) fn check(&self) -> WorkerHealth {
         let now = Instant::now();
-        let look = self.liveness.backend.look(now);
+        let backend = self.liveness.backend.look(now);
         // Before the numbers are read: what is remembered of them must be older.
         let mut history = self.liveness.history();
         let stats = read_counters(&self.settings.queues);
         let is_full = stats.in_flight >= self.settings.concurrency as u64;
-        let full = history.full.of(is_full.then_some(()), now);
+        let slots_full = history.slots_full.of(is_full.then_some(()), now);
         let worker = WorkerFacts {
             phase: self.phase(now),
             panicked: self.liveness.last_panic(now),
-            slots: Slots { all: self.settings.concurrency, taken: full.map(|(since, ())| since) },
-            queues: self.queue_facts(&mut history, &stats, look.health.as_ref(), now),
+            slots: Slots { all: self.settings.concurrency, taken: slots_full.map(|(since, ())| since) },
+            queues: self.queue_facts(&mut history, &stats, backend.health.as_ref(), now),
         };
         drop(history);
-        let facts = Facts { worker: Some(worker), connection: look.connection, blocked: look.blocked };
+        let facts = Facts { worker: Some(worker), connection: backend.connection, blocked: backend.blocked };
         judge(&facts, clock::now())
     }
 
     fn phase(&self, now: Instant) -> Phase {
         match self.liveness.stage(now) {
-            (Stage::Starting, since) => Phase::Starting(since),
-            (Stage::Working, _) => {
+            (RunStage::Starting, since) => Phase::Starting(since),
+            (RunStage::Working, _) => {
                 let stops = self.shutdown.is_cancelled();
                 // An idle dispatcher runs its loop less often if tokio's clock is paused.
                 let came_round =
                     self.liveness.heartbeat_age(now).saturating_sub(clock::stretched(Duration::ZERO));
                 Phase::Working { came_round, stops }
             }
-            (Stage::Draining, since) => Phase::Draining(since, self.settings.shutdown_timeout),
-            (Stage::Ended(end), since) => Phase::Ended(since, end),
+            (RunStage::Draining, since) => Phase::Draining(since, self.settings.shutdown_timeout),
+            (RunStage::Ended(end), since) => Phase::Ended(since, end),
         }
     }
 
@@ -81,14 +81,14 @@ impl HealthMonitor {
             succeeded: counts.succeeded + counts.discarded,
             failed: counts.retried + counts.dead_total(),
         };
-        let so_far: Vec<Recent> =
+        let totals: Vec<Recent> =
             self.settings.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
-        let recent = history.tallies.recent(&so_far, now);
+        let recent = history.outcomes.recent(&totals, now);
         // Before and after that it is not to consume anything.
-        let health = health.filter(|_| self.liveness.stage(now).0 == Stage::Working);
+        let health = health.filter(|_| self.liveness.stage(now).0 == RunStage::Working);
         history.queues.resize_with(self.settings.queues.len(), QueueHealthHistory::default);
         let queues = self.settings.queues.iter().zip(recent).zip(&mut history.queues);
-        let facts = queues.zip(self.pauses.all()).map(|(((queue, recent), history), pause)| {
+        let facts = queues.zip(self.pauses.current()).map(|(((queue, recent), history), pause)| {
             // A paused queue has no consumer, and is to have none.
             let facts = history.facts(queue.name, recent, health.filter(|_| pause.is_none()), now);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
@@ -108,8 +108,8 @@ impl QueueHealthHistory {
         let why = |all: &[(String, String)]| {
             all.iter().find(|(queue, _)| queue == name).map(|(_, why)| why.clone())
         };
-        let has_none = |health: &&Health| !health.consuming.iter().any(|queue| queue == name);
-        let unconsumed = self.unconsumed.of(health.filter(has_none), now);
+        let has_no_consumer = |health: &&Health| !health.consuming.iter().any(|queue| queue == name);
+        let unconsumed = self.unconsumed.of(health.filter(has_no_consumer), now);
         QueueFacts {
             name,
             suspended: self.suspended.of(health.and_then(|health| why(&health.suspended)), now),

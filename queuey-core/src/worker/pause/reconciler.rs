@@ -45,11 +45,11 @@ pub(crate) struct PauseReconciler {
     settings: Arc<Settings>,
     requested: Arc<Pauses>,
     /// Up to which change.
-    seen: u64,
+    applied_revision: u64,
     /// By what each queue is paused, in the order of the plan.
     applied: Vec<Option<Pause>>,
     /// When the first of them may be over.
-    over: Option<Instant>,
+    next_expiry: Option<Instant>,
 }
 
 impl PauseReconciler {
@@ -60,8 +60,9 @@ impl PauseReconciler {
         executor: &mut impl Pausable,
     ) -> Self {
         let applied = vec![None; settings.queues.len()];
-        let mut reconciler = PauseReconciler { settings, requested, seen: u64::MAX, applied, over: None };
-        for queue in reconciler.look() {
+        let mut reconciler =
+            PauseReconciler { settings, requested, applied_revision: u64::MAX, applied, next_expiry: None };
+        for queue in reconciler.refresh() {
             reconciler.pause(queue, executor);
         }
         reconciler
@@ -72,16 +73,16 @@ impl PauseReconciler {
     }
 
     /// Resolves when there may be something to do.
-    pub(crate) async fn due(&self) {
-        let over = async {
-            match self.over {
-                Some(over) => tokio::time::sleep_until(over).await,
+    pub(crate) async fn wait_for_change(&self) {
+        let next_expiry = async {
+            match self.next_expiry {
+                Some(next_expiry) => tokio::time::sleep_until(next_expiry).await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             () = self.requested.changed() => {}
-            () = over => {}
+            () = next_expiry => {}
         }
     }
 
@@ -92,14 +93,14 @@ impl PauseReconciler {
         consumers: &mut Consumers,
         executor: &mut impl Pausable,
     ) -> Result<()> {
-        let is_over = self.over.is_some_and(|over| over <= Instant::now());
-        if self.seen == self.requested.revision() && !is_over {
+        let has_expired = self.next_expiry.is_some_and(|next_expiry| next_expiry <= Instant::now());
+        if self.applied_revision == self.requested.revision() && !has_expired {
             return Ok(());
         }
-        for question in self.requested.questions() {
-            let _ = question.send(executor.longest_run_time());
+        for reply in self.requested.take_run_time_queries() {
+            let _ = reply.send(executor.longest_run_time());
         }
-        for queue in self.look() {
+        for queue in self.refresh() {
             if self.is_paused(queue) {
                 let (mut received, rest) = consumers.close(queue);
                 // Nothing that came in is to start any more.
@@ -119,12 +120,12 @@ impl PauseReconciler {
     }
 
     /// The queues whose pause has begun, changed or ended.
-    fn look(&mut self) -> Vec<usize> {
-        self.seen = self.requested.revision();
-        let before = std::mem::replace(&mut self.applied, self.requested.all());
+    fn refresh(&mut self) -> Vec<usize> {
+        self.applied_revision = self.requested.revision();
+        let before = std::mem::replace(&mut self.applied, self.requested.current());
         let now = clock::now_ms();
         let ends = self.applied.iter().flatten().filter_map(|pause| pause.until_ms).min();
-        self.over = ends.map(|end| clock::after(Duration::from_millis(end.saturating_sub(now))));
+        self.next_expiry = ends.map(|end| clock::after(Duration::from_millis(end.saturating_sub(now))));
         (0..before.len()).filter(|queue| before[*queue] != self.applied[*queue]).collect()
     }
 
@@ -134,7 +135,7 @@ impl PauseReconciler {
         info!(queue = consumed.name, "queue {}", pause.told(now));
         consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: true });
         executor.pause(queue);
-        if !is_short(pause, consumed, now) {
+        if !can_wait_in_backlog(pause, consumed, now) {
             executor.republish_pending(queue);
         }
     }
@@ -150,7 +151,7 @@ impl Drop for PauseReconciler {
 }
 
 /// Whether what has not started can wait in the worker: for a quarter of the time in which the broker wants to hear of it.
-fn is_short(pause: &Pause, queue: &ConsumedQueue, now: u64) -> bool {
+fn can_wait_in_backlog(pause: &Pause, queue: &ConsumedQueue, now: u64) -> bool {
     let left = |until: u64| Duration::from_millis(until.saturating_sub(now));
     pause.until_ms.is_some_and(|until| left(until) < queue.max_pending_time() / 2)
 }

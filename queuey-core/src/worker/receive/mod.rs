@@ -20,7 +20,7 @@ use crate::{
     error::{Error, Result, with_sources},
     worker::{
         delivery::{Execution, Prefetch, PrefetchPermit},
-        receive::old_queue::old_queue,
+        receive::old_queue::consume_old_queue,
         settings::Settings,
     },
 };
@@ -28,24 +28,24 @@ use crate::{
 pub(crate) mod old_queue;
 
 /// How many queues are subscribed to at once.
-const OPENED_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_SUBSCRIBES: usize = 16;
 
 /// How many deliveries are taken in one turn of the worker, about.
-const TAKEN_AT_ONCE: usize = 64;
+const BATCH_SIZE: usize = 64;
 
 /// How many of them from one queue before the next.
-const TAKEN_OF_ONE: usize = 16;
+const MAX_BATCH_PER_QUEUE: usize = 16;
 
 /// How long a subscription is waited for before the other queues go on without it.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const FIRST_SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long to wait before a subscription is tried again; twice as long each time, up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The deliveries of all queues of a worker. Dropping it cancels the consumers.
 pub(crate) struct Consumers {
-    all: SelectAll<ReadyChunks<Consumer>>,
+    streams: SelectAll<ReadyChunks<Consumer>>,
     /// In the order of the plan. What is in hand of a queue counts over all its consumers.
     prefetches: Vec<Arc<Prefetch>>,
     /// The same for the queues that they drain.
@@ -77,29 +77,31 @@ impl Consumers {
             .iter()
             .copied()
             .map(|queue| Consumer::open(backend.clone(), settings.clone(), queue, prefetches[queue].clone()));
-        let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(OPENED_AT_ONCE);
+        let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(MAX_CONCURRENT_SUBSCRIBES);
         let opened: Vec<Consumer> = opened.try_collect().await?;
-        let all = opened.into_iter().map(|consumer| consumer.ready_chunks(TAKEN_OF_ONE)).collect();
+        let streams = opened.into_iter().map(|consumer| consumer.ready_chunks(MAX_BATCH_PER_QUEUE)).collect();
         let old_prefetches = settings.queues.iter().map(Prefetch::new).collect();
-        let mut consumers = Consumers { all, prefetches, old_prefetches };
-        queues.into_iter().for_each(|queue| consumers.open_old(backend, settings, queue));
+        let mut consumers = Consumers { streams, prefetches, old_prefetches };
+        queues.into_iter().for_each(|queue| consumers.open_old_queue(backend, settings, queue));
         Ok(consumers)
     }
 
     /// Subscribes to the queue that this one drains, where there is one.
-    fn open_old(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
+    fn open_old_queue(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
         let stop = CancellationToken::new();
-        let Some(stream) = old_queue(backend.clone(), settings.clone(), queue, stop.clone()) else { return };
+        let Some(stream) = consume_old_queue(backend.clone(), settings.clone(), queue, stop.clone()) else {
+            return;
+        };
         let consumer = Consumer::new(queue, stream, self.old_prefetches[queue].clone(), stop);
-        self.all.push(consumer.ready_chunks(TAKEN_OF_ONE));
+        self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
 
     /// Ends the consumer of a queue. Gives what has come before that, and what is about to come.
     pub(crate) fn close(&mut self, queue: usize) -> (Vec<ReceiveResult>, Vec<DeliveryStream>) {
-        let all = std::mem::take(&mut self.all).into_iter();
+        let streams = std::mem::take(&mut self.streams).into_iter();
         let (closed, others): (Vec<_>, Vec<_>) =
-            all.partition(|consumer: &ReadyChunks<Consumer>| consumer.get_ref().queue == queue);
-        self.all = others.into_iter().collect();
+            streams.partition(|consumer: &ReadyChunks<Consumer>| consumer.get_ref().queue == queue);
+        self.streams = others.into_iter().collect();
         let (received, rest): (Vec<_>, _) =
             closed.into_iter().map(|consumer| consumer.into_inner().stop()).unzip();
         (received.into_iter().flatten().collect(), rest)
@@ -107,7 +109,7 @@ impl Consumers {
 
     /// Subscribes to a queue again. It may have been deleted meanwhile, when nobody looked after it.
     pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
-        self.open_old(backend, settings, queue);
+        self.open_old_queue(backend, settings, queue);
         let (backend, settings, stop) = (backend.clone(), settings.clone(), CancellationToken::new());
         let consumer_stop = stop.clone();
         let subscribing = async move {
@@ -118,24 +120,24 @@ impl Consumers {
                     "can't look after the queue"
                 );
             }
-            subscribe(backend, settings, queue, &consumer_stop, Begins::Again).await
+            subscribe(backend, settings, queue, &consumer_stop, SubscribeReason::Resume).await
         };
         let stream = Box::pin(subscribing.try_flatten_stream());
         let consumer = Consumer::new(queue, stream, self.prefetches[queue].clone(), stop);
-        self.all.push(consumer.ready_chunks(TAKEN_OF_ONE));
+        self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
 
-    /// Adds to `taken` what has come, at least one.
-    pub(crate) async fn next(&mut self, taken: &mut Vec<ReceiveResult>) {
+    /// Adds to `batch` what has come, at least one.
+    pub(crate) async fn next_batch(&mut self, batch: &mut Vec<ReceiveResult>) {
         poll_fn(|cx| {
-            while taken.len() < TAKEN_AT_ONCE {
-                match self.all.poll_next_unpin(cx) {
-                    Poll::Ready(Some(received)) => taken.extend(received),
+            while batch.len() < BATCH_SIZE {
+                match self.streams.poll_next_unpin(cx) {
+                    Poll::Ready(Some(received)) => batch.extend(received),
                     // At an end of all, every queue is paused, or its consumer has ended, which was reported.
                     Poll::Ready(None) | Poll::Pending => break,
                 }
             }
-            if taken.is_empty() { Poll::Pending } else { Poll::Ready(()) }
+            if batch.is_empty() { Poll::Pending } else { Poll::Ready(()) }
         })
         .await;
     }
@@ -143,10 +145,10 @@ impl Consumers {
 
 /// Whether a queue has been consumed before.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Begins {
-    First,
+enum SubscribeReason {
+    Startup,
     /// So that somebody has deleted a queue that is missing, or taken a permission, and may give it back.
-    Again,
+    Resume,
 }
 
 /// Subscribes to a queue, as often as it takes while that may help.
@@ -155,10 +157,10 @@ async fn subscribe(
     settings: Arc<Settings>,
     queue: usize,
     stop: &CancellationToken,
-    begins: Begins,
+    reason: SubscribeReason,
 ) -> Result<DeliveryStream> {
     let queue = &settings.queues[queue];
-    let mut pause = FIRST_PAUSE;
+    let mut delay = MIN_RETRY_DELAY;
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
         {
@@ -169,19 +171,19 @@ async fn subscribe(
                 | Error::Backend(_)),
             ) => error,
             Err(error @ (Error::UnknownQueue(_) | Error::AccessRefused { .. }))
-                if begins == Begins::Again =>
+                if reason == SubscribeReason::Resume =>
             {
                 error
             }
             result => return result,
         };
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(delay).await;
         let health = backend.health().await;
         if !health.connected && health.reconnecting.is_none() {
             return Err(error);
         }
         warn!(queue = queue.name, error = with_sources(&error), "can't subscribe now: tried again");
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }
 
@@ -190,7 +192,7 @@ struct Consumer {
     stream: DeliveryStream,
     prefetch: Arc<Prefetch>,
     /// What came though the prefetch was full. A backend that keeps to it gives none, so that an end is seen at once.
-    early: Option<Result<Box<dyn Delivery>>>,
+    overflow: Option<Result<Box<dyn Delivery>>>,
     ended: bool,
     /// Ends the consumer.
     stop: CancellationToken,
@@ -205,9 +207,10 @@ impl Consumer {
     ) -> Result<Self> {
         let stop = CancellationToken::new();
         let consumer_stop = stop.clone();
-        let mut subscribing =
-            Box::pin(async move { subscribe(backend, settings, queue, &consumer_stop, Begins::First).await });
-        let stream = match tokio::time::timeout(LONGEST_WAIT, &mut subscribing).await {
+        let mut subscribing = Box::pin(async move {
+            subscribe(backend, settings, queue, &consumer_stop, SubscribeReason::Startup).await
+        });
+        let stream = match tokio::time::timeout(FIRST_SUBSCRIBE_TIMEOUT, &mut subscribing).await {
             Ok(subscribed) => subscribed?,
             Err(_) => Box::pin(subscribing.try_flatten_stream()),
         };
@@ -215,7 +218,7 @@ impl Consumer {
     }
 
     fn new(queue: usize, stream: DeliveryStream, prefetch: Arc<Prefetch>, stop: CancellationToken) -> Self {
-        Consumer { queue, stream, prefetch, early: None, ended: false, stop }
+        Consumer { queue, stream, prefetch, overflow: None, ended: false, stop }
     }
 
     /// Ends it. Nothing is left to the broker, which would count it as a redelivery. That a consumer fails just now is no matter:
@@ -223,13 +226,14 @@ impl Consumer {
     fn stop(mut self) -> (Vec<ReceiveResult>, DeliveryStream) {
         let mut received = Vec::new();
         while received.len() < self.prefetch.limit
-            && let Some(Some(one)) = self.next().now_or_never()
-            && matches!(one, Ok(_) | Err(ReceiveError { error: Some(Error::Malformed { .. }), .. }))
+            && let Some(Some(item)) = self.next().now_or_never()
+            && matches!(item, Ok(_) | Err(ReceiveError { error: Some(Error::Malformed { .. }), .. }))
         {
-            received.push(one);
+            received.push(item);
         }
-        let early = self.early.take().filter(|early| matches!(early, Ok(_) | Err(Error::Malformed { .. })));
-        received.extend(early.map(|early| self.with_permit(Some(early))));
+        let overflow =
+            self.overflow.take().filter(|overflow| matches!(overflow, Ok(_) | Err(Error::Malformed { .. })));
+        received.extend(overflow.map(|overflow| self.with_permit(Some(overflow))));
         self.stop.cancel();
         (received, self.stream)
     }
@@ -253,16 +257,16 @@ impl Stream for Consumer {
             return Poll::Ready(None);
         }
         let is_free = self.prefetch.poll_free(cx).is_ready();
-        let item = match self.early.take() {
-            Some(early) if is_free => Some(early),
-            Some(early) => {
-                self.early = Some(early);
+        let item = match self.overflow.take() {
+            Some(overflow) if is_free => Some(overflow),
+            Some(overflow) => {
+                self.overflow = Some(overflow);
                 return Poll::Pending;
             }
             None => ready!(self.stream.as_mut().poll_next(cx)),
         };
         if !is_free && item.is_some() {
-            self.early = item;
+            self.overflow = item;
             return Poll::Pending;
         }
         self.ended = item.is_none();

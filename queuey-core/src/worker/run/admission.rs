@@ -50,10 +50,10 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execut
     // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any worker.
     let may_wait =
         !job_type.is_empty() && shared.settings.registry.iter().any(|handler| handler.queue == queue.name);
-    let pause = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
-    let verdict = match pause {
+    let delay = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
+    let verdict = match delay {
         Some(delay) => {
-            if shared.unhandled_warnings.is_new(&job_type) {
+            if shared.unhandled_warnings.should_warn(&job_type) {
                 log!(
                     warn,
                     context.job,
@@ -73,11 +73,11 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execut
 /// Returns the next delay of a job that has waited for a handler for `waited`. The delay is about as long as the job
 /// has waited, in steps that double. Returns `None` if the job has waited for `limit`.
 fn unhandled_delay(waited: Duration, limit: Duration) -> Option<Duration> {
-    let mut pause = UNHANDLED_DELAY_RANGE.0;
-    while pause * 2 <= waited && pause < UNHANDLED_DELAY_RANGE.1 {
-        pause *= 2;
+    let mut delay = UNHANDLED_DELAY_RANGE.0;
+    while delay * 2 <= waited && delay < UNHANDLED_DELAY_RANGE.1 {
+        delay *= 2;
     }
-    (waited < limit).then_some(pause)
+    (waited < limit).then_some(delay)
 }
 
 /// Makes a dead letter of a job that was redelivered `count` times, which is above the limit of its queue.
@@ -103,7 +103,7 @@ pub(super) async fn count_redelivery(
     let settling =
         context.begin_settling(&*execution.delivery, JobOutcome::Redelivered, Some(Operation::Redeliver));
     let result = execution.delivery.settle(Settlement::Redeliver { next }).await;
-    settling.ended(&result);
+    settling.finish(&result);
     let (error, delivery) = match result {
         Ok(()) => {
             execution.stage.slot.republished();
@@ -130,12 +130,12 @@ mod tests {
 
     #[test]
     fn a_job_without_a_handler_waits_in_growing_pauses_for_about_the_limit() {
-        let (mut waited, mut pauses) = (Duration::ZERO, Vec::new());
-        while let Some(pause) = unhandled_delay(waited, Duration::from_secs(900)) {
-            pauses.push(pause.as_secs());
-            waited += pause;
+        let (mut waited, mut delays) = (Duration::ZERO, Vec::new());
+        while let Some(delay) = unhandled_delay(waited, Duration::from_secs(900)) {
+            delays.push(delay.as_secs());
+            waited += delay;
         }
-        assert_eq!(pauses, [5, 5, 10, 20, 40, 80, 160, 320, 320]);
+        assert_eq!(delays, [5, 5, 10, 20, 40, 80, 160, 320, 320]);
         assert_eq!(unhandled_delay(Duration::ZERO, Duration::ZERO), None);
     }
 }

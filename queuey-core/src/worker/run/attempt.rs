@@ -16,9 +16,9 @@ use crate::{
     observe::{Failure, Observation},
     retry::RetryPolicy,
     worker::{
-        backlog::redelivery::redeliveries,
+        backlog::redelivery::redelivery_count,
         delivery::InFlight,
-        handlers::registry::{Decoded, RegisteredHandler},
+        handlers::registry::{DecodedJob, RegisteredHandler},
         log::log,
         panic::{catch_panic, panic_message},
         settle::{context::DeliveryContext, judge::Outcome},
@@ -26,48 +26,48 @@ use crate::{
 };
 
 /// A run that comes back this much after its limit did not get there by waiting.
-const BLOCKED: Duration = Duration::from_millis(100);
+const TIMEOUT_OVERRUN_TOLERANCE: Duration = Duration::from_millis(100);
 
 /// Time between two awaits after which a run counts as blocking.
-const MAX_POLL: Duration = Duration::from_secs(1);
+const MAX_POLL_TIME: Duration = Duration::from_secs(1);
 
 /// An outcome, and the policy it is judged by.
 pub(crate) struct Attempt<'a> {
     pub(crate) outcome: Outcome,
-    pub(crate) policy: Policy<'a>,
+    pub(crate) policy: AttemptPolicy<'a>,
 }
 
 /// The policy that an attempt is judged by.
-pub(crate) enum Policy<'a> {
+pub(crate) enum AttemptPolicy<'a> {
     /// That of all jobs of its type.
-    OfType(&'a RetryPolicy),
+    JobType(&'a RetryPolicy),
     /// One that the handler has for this very job. It is rare, and so it takes no room elsewhere.
-    Own(Box<RetryPolicy>),
+    PerJob(Box<RetryPolicy>),
 }
 
-impl Deref for Policy<'_> {
+impl Deref for AttemptPolicy<'_> {
     type Target = RetryPolicy;
 
     fn deref(&self) -> &RetryPolicy {
         match self {
-            Policy::OfType(policy) => policy,
-            Policy::Own(policy) => policy,
+            AttemptPolicy::JobType(policy) => policy,
+            AttemptPolicy::PerJob(policy) => policy,
         }
     }
 }
 
 /// A job whose payload was read, and that runs when it is awaited: the handler within the layers.
-struct Ready<'a> {
+struct PreparedJob<'a> {
     run: BoxFuture<'static, JobResult>,
-    policy: Policy<'a>,
+    policy: AttemptPolicy<'a>,
 }
 
 /// What came of reading a payload.
 enum Prepared<'a> {
     /// It can be run.
-    Ready(Ready<'a>),
+    Ready(PreparedJob<'a>),
     /// It can't be read, which is an outcome already.
-    Over(Attempt<'a>),
+    Failed(Attempt<'a>),
 }
 
 /// Runs the job. A shutdown that took the delivery back has handed it back: then what the run came to is void.
@@ -79,7 +79,7 @@ pub(super) async fn run_attempt<'a>(
 ) -> Option<(Attempt<'a>, Box<dyn Delivery>)> {
     let signals = Signals::new(in_flight.clone());
     match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.settings.layers) {
-        Prepared::Over(attempt) => Some((attempt, delivery)),
+        Prepared::Failed(attempt) => Some((attempt, delivery)),
         Prepared::Ready(ready) => {
             let _observer = AttemptObserver::begin(context, in_flight, start_latency(context, &*delivery));
             in_flight.hold(delivery);
@@ -98,7 +98,7 @@ fn prepare<'a>(
     layers: &Layers,
 ) -> Prepared<'a> {
     let envelope = delivery.envelope();
-    let policy = Policy::OfType(&registered.policy);
+    let policy = AttemptPolicy::JobType(&registered.policy);
     let read = catch_panic(|| {
         let job = registered.handler.decode(&envelope.payload).map_err(|error| undecodable(&error))?;
         let own_policy = job.retry_policy();
@@ -106,27 +106,27 @@ fn prepare<'a>(
     });
     let (job, own_policy) = match read {
         Ok(Ok(read)) => read,
-        Ok(Err(outcome)) => return Prepared::Over(Attempt { outcome, policy }),
+        Ok(Err(outcome)) => return Prepared::Failed(Attempt { outcome, policy }),
         Err(panic) => {
-            return Prepared::Over(Attempt { outcome: outcome_of(Err(JobError::panicked(panic))), policy });
+            return Prepared::Failed(Attempt { outcome: outcome_of(Err(JobError::panicked(panic))), policy });
         }
     };
-    let policy = own_policy.map_or(policy, |policy| Policy::Own(Box::new(policy)));
+    let policy = own_policy.map_or(policy, |policy| AttemptPolicy::PerJob(Box::new(policy)));
     let mut ctx = JobContext::of(envelope, registered.job, queue, policy.max_attempts.max(1), signals);
-    ctx.redeliveries = redeliveries(delivery);
+    ctx.redeliveries = redelivery_count(delivery);
     let run = match registered.timeout {
         None if layers.is_empty() => job.run(ctx),
-        timeout => Next::new(layers.clone(), Box::new(move |ctx| bounded(job, ctx, timeout))).run(ctx),
+        timeout => Next::new(layers.clone(), Box::new(move |ctx| run_handler(job, ctx, timeout))).run(ctx),
     };
-    Prepared::Ready(Ready { run, policy })
+    Prepared::Ready(PreparedJob { run, policy })
 }
 
-impl<'a> Ready<'a> {
+impl<'a> PreparedJob<'a> {
     /// Runs the job.
     ///
     /// Panics are caught wherever they come from: the handler, a layer, the text of an error, a destructor.
     async fn run(self) -> Attempt<'a> {
-        let Ready { run, policy } = self;
+        let PreparedJob { run, policy } = self;
         let run = AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind();
         let outcome =
             run.await.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
@@ -135,8 +135,8 @@ impl<'a> Ready<'a> {
 }
 
 /// The handler within its time limit, its panics turned into failures.
-fn bounded(
-    job: Box<dyn Decoded>,
+fn run_handler(
+    job: Box<dyn DecodedJob>,
     ctx: JobContext,
     timeout: Option<Duration>,
 ) -> BoxFuture<'static, JobResult> {
@@ -157,16 +157,16 @@ pub async fn within<F>(limit: Duration, ctx: JobContext, run: impl FnOnce(JobCon
 where
     F: Future<Output = JobResult>,
 {
-    let (start, last_call, end) = (Instant::now(), last_call(limit), clock::after(limit));
-    let about = ctx.subject();
-    let run = run(ctx.last_call_at(Some(last_call)));
+    let (start, cancellation_time, end) = (Instant::now(), cancellation_time(limit), clock::after(limit));
+    let subject = ctx.subject();
+    let run = run(ctx.last_call_at(Some(cancellation_time)));
     let result = tokio::time::timeout_at(end, run).await.unwrap_or_else(|_| Err(JobError::timed_out(limit)));
     let took = start.elapsed();
     // Only an await lets a run be cut off.
-    if took > limit.saturating_add(BLOCKED) {
+    if took > limit.saturating_add(TIMEOUT_OVERRUN_TOLERANCE) {
         log!(
             warn,
-            about,
+            subject,
             ?took,
             ?limit,
             "the handler blocked its thread past its limit: use `tokio::task::spawn_blocking`"
@@ -174,7 +174,7 @@ where
     }
     match result {
         // It was told that its time is up. Handed back with no attempt spent, it would go round for ever.
-        Err(error) if error.kind() == JobErrorKind::Requeue && Instant::now() >= last_call => {
+        Err(error) if error.kind() == JobErrorKind::Requeue && Instant::now() >= cancellation_time => {
             Err(JobError::gave_up_in_time(limit))
         }
         result => result,
@@ -182,13 +182,13 @@ where
 }
 
 /// When `cancelled()` fires before a run is cut off: in its last tenth, at most a second before.
-fn last_call(timeout: Duration) -> Instant {
+fn cancellation_time(timeout: Duration) -> Instant {
     clock::after(timeout - (timeout / 10).min(Duration::from_secs(1)))
 }
 
 fn undecodable(error: &serde_json::Error) -> Outcome {
-    let at = format!("the payload does not fit at line {} column {}", error.line(), error.column());
-    Outcome::Undecodable { reason: error.to_string(), at }
+    let location = format!("the payload does not fit at line {} column {}", error.line(), error.column());
+    Outcome::Undecodable { reason: error.to_string(), location }
 }
 
 fn outcome_of(result: JobResult) -> Outcome {
@@ -252,7 +252,7 @@ async fn warn_of_blocking<T>(context: DeliveryContext<'_>, run: impl Future<Outp
         let began = std::time::Instant::now();
         let polled = run.as_mut().poll(cx);
         let took = began.elapsed();
-        if took >= MAX_POLL && !context.shared.health.liveness.runtime_ran_since(began) {
+        if took >= MAX_POLL_TIME && !context.shared.health.liveness.runtime_ran_since(began) {
             log!(
                 warn,
                 context.job,

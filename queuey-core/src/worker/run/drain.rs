@@ -29,19 +29,19 @@ impl Executor {
     /// Resolves when nothing is under way any more.
     pub(crate) async fn wait_until_idle(&mut self) {
         self.process_completions(Instant::now());
-        while self.idle.len() < self.runners.len() || !self.side_tasks.is_empty() {
+        while self.idle_runners.len() < self.runners.len() || !self.side_tasks.is_empty() {
             tokio::select! {
                 () = self.completions.notified() => self.process_completions(Instant::now()),
                 Some(_) = self.side_tasks.join_next() => {}
             }
         }
-        while let Some(idle) = self.idle.pop() {
-            self.runners.remove(idle).abort_and_join().await;
+        while let Some(index) = self.idle_runners.pop() {
+            self.runners.remove(index).abort_and_join().await;
         }
         self.requeue_tasks.wait_until_idle().await;
     }
 
-    /// Cuts off what runs, and waits at most `patience` for it to be gone: a handler that blocks its thread stays. What has run
+    /// Cuts off what runs, and waits at most `timeout` for it to be gone: a handler that blocks its thread stays. What has run
     /// to its end is being settled, and has as long for that.
     pub(crate) async fn abort(&mut self, timeout: Duration) {
         // What has ended by itself is not cut off.
@@ -72,9 +72,9 @@ impl Executor {
             let in_flight = runner.in_flight.as_ref()?;
             let delivery = in_flight.take()?;
             runner.abort();
-            let back = requeue_aborted(self.shared.clone(), in_flight.clone(), delivery);
-            let back = back.instrument(runner.trace_span.clone());
-            Some((in_flight.job_id, back))
+            let requeuing = requeue_aborted(self.shared.clone(), in_flight.clone(), delivery);
+            let requeuing = requeuing.instrument(runner.trace_span.clone());
+            Some((in_flight.job_id, requeuing))
         });
         taken.collect()
     }

@@ -18,8 +18,8 @@ use crate::{
     worker::{
         backlog::{
             queues::Arrival,
-            redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision, redeliveries},
-            scheduler::{QueueShape, Scheduler, SlotGrant},
+            redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision, redelivery_count},
+            scheduler::{QueueProperties, Scheduler, SlotGrant},
         },
         delivery::Execution,
         log::log,
@@ -43,11 +43,11 @@ pub(crate) struct Executor {
     own_requeues: OwnRequeues,
     pub(super) completions: Arc<CompletionQueue>,
     /// What came back and the scheduler is being told of; kept for its allocation.
-    back: Vec<Completion>,
+    completion_buffer: Vec<Completion>,
     timer: Timer,
     pub(super) runners: Slab<Runner>,
     /// Those that have no job, the last one first: what it used is still warm.
-    pub(super) idle: Vec<usize>,
+    pub(super) idle_runners: Vec<usize>,
     /// What is under way without a slot: reports of messages that are no jobs, and what was cut off and goes back.
     pub(super) side_tasks: JoinSet<()>,
     pub(super) requeue_tasks: RequeueTasks,
@@ -57,7 +57,7 @@ pub(crate) struct Executor {
 
 impl Executor {
     pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
-        let shapes = shared.settings.queues.iter().map(|queue| QueueShape {
+        let properties = shared.settings.queues.iter().map(|queue| QueueProperties {
             prefetch: queue.config.prefetch.into(),
             copies_come_first: queue.config.max_priority.is_some(),
         });
@@ -72,14 +72,14 @@ impl Executor {
             scheduler: Scheduler::new(
                 shared.settings.concurrency,
                 shared.settings.registry.limits(),
-                shapes.collect(),
+                properties.collect(),
             ),
             own_requeues: OwnRequeues::default(),
             completions: Arc::default(),
-            back: Vec::new(),
+            completion_buffer: Vec::new(),
             timer: Timer::default(),
             runners: Slab::new(),
-            idle: Vec::new(),
+            idle_runners: Vec::new(),
             side_tasks: JoinSet::new(),
             requeue_tasks: RequeueTasks::default(),
             report: RunReport::default(),
@@ -105,23 +105,23 @@ impl Executor {
         let (queue, delivery) = (&queues[execution.queue], &*execution.delivery);
         let is_own_requeue = self.own_requeues.take(delivery);
         let RedeliveryDecision { admission, poison_risk } =
-            RedeliveryDecision::of(delivery, queue.config.redelivery_limit, is_own_requeue);
+            RedeliveryDecision::new(delivery, queue.config.redelivery_limit, is_own_requeue);
         let envelope = delivery.envelope();
         queue.notify_delivered(delivery);
         execution.admission = admission;
         execution.handler = registry.index_of(&envelope.job_type);
-        let registered = execution.handler.map(|handler| registry.at(handler));
+        let registered = execution.handler.map(|handler| registry.get(handler));
         let arrival = Arrival {
             job_id: envelope.job_id,
             queue: execution.queue,
-            limit: registered.and_then(|registered| registered.limit),
-            priority: queue.rank(envelope.priority),
+            limit_index: registered.and_then(|registered| registered.limit_index),
+            priority: queue.effective_priority(envelope.priority),
             // A job without a handler never runs, so it can't crash this worker.
             poison_risk: registered.map_or(PoisonRisk::None, |_| poison_risk),
             needs_republish: registered.is_some() && admission == Admission::Republish,
-            overdue: clock::after(queue.max_pending_time()),
+            overdue_at: clock::after(queue.max_pending_time()),
         };
-        self.scheduler.arrived(arrival, execution);
+        self.scheduler.push(arrival, execution);
     }
 
     /// Reports a malformed message. Returns an error if the consumer has failed or ended.
@@ -166,20 +166,20 @@ impl Executor {
         let Some(limiter) = &mut self.rate_limiters[queue] else { return };
         limiter.went(1, now);
         if limiter.next() > now {
-            self.scheduler.rest(queue, limiter.next());
+            self.scheduler.throttle(queue, limiter.next());
         }
     }
 
     /// Takes back what jobs have given back.
     pub(super) fn process_completions(&mut self, now: Instant) {
-        let mut back = std::mem::take(&mut self.back);
-        self.completions.take(&mut back);
-        for back in back.drain(..) {
-            match back {
-                Completion::RunnerDone(runner, Some(ended)) => {
+        let mut buffer = std::mem::take(&mut self.completion_buffer);
+        self.completions.take(&mut buffer);
+        for completion in buffer.drain(..) {
+            match completion {
+                Completion::RunnerDone(runner, Some(result)) => {
                     self.runners[runner].mark_idle();
-                    self.idle.push(runner);
-                    ended.add_to(&mut self.report);
+                    self.idle_runners.push(runner);
+                    result.add_to(&mut self.report);
                 }
                 Completion::RunnerDone(runner, None) => {
                     drop(self.runners.remove(runner));
@@ -189,14 +189,14 @@ impl Executor {
                     }
                 }
                 Completion::NotRepublished(job_id, queue) => {
-                    self.scheduler.not_republished(job_id);
+                    self.scheduler.on_not_republished(job_id);
                     self.apply_rate_limit(queue, now);
                 }
-                Completion::Released(slot) => self.scheduler.released(slot, now),
-                Completion::Republished(slot) => self.scheduler.republished(slot, now),
+                Completion::Released(slot) => self.scheduler.on_released(slot, now),
+                Completion::Republished(slot) => self.scheduler.on_republished(slot, now),
             }
         }
-        self.back = back;
+        self.completion_buffer = buffer;
     }
 
     /// Opens the span of a job, and passes the job to an idle or a new runner.
@@ -216,7 +216,8 @@ impl Executor {
             traced.unwrap_or_else(|| info_span!("job", %job_id, job_type, queue = queue_name, attempt));
         let slot = SlotGuard::new(slot, &self.completions);
         let execution = execution.start(slot, self.shared.shutdown.clone());
-        let runner = self.idle.pop().unwrap_or_else(|| self.runners.insert(Runner::new(self.shared.clone())));
+        let runner =
+            self.idle_runners.pop().unwrap_or_else(|| self.runners.insert(Runner::new(self.shared.clone())));
         self.runners[runner].trace_span = trace_span;
         self.runners[runner].run(runner, execution, span, &self.completions);
     }
@@ -226,33 +227,33 @@ impl Executor {
         let (settings, delivery) = (&self.shared.settings, &*execution.delivery);
         let (queue, envelope) = (&settings.queues[execution.queue], delivery.envelope());
         let policy =
-            execution.handler.map_or(&queue.config.retry, |handler| &settings.registry.at(handler).policy);
+            execution.handler.map_or(&queue.config.retry, |handler| &settings.registry.get(handler).policy);
         Starting {
             job: Subject::new(envelope, &envelope.job_type, queue.name),
             envelope,
             max_attempts: policy.max_attempts.max(1),
-            redeliveries: redeliveries(delivery),
+            redeliveries: redelivery_count(delivery),
         }
     }
 
     /// Resolves when something ended or time is up, so that more may start.
-    pub(crate) async fn progress(&mut self) {
+    pub(crate) async fn wait_for_progress(&mut self) {
         tokio::select! {
             biased;
             () = self.completions.notified() => {}
             Some(_) = self.side_tasks.join_next() => {}
             () = self.requeue_tasks.join_next() => {}
-            () = self.timer.at(self.scheduler.deadline()) => self.on_timer(),
+            () = self.timer.sleep_until(self.scheduler.deadline()) => self.on_timer(),
         }
     }
 
     fn on_timer(&mut self) {
         let now = Instant::now();
         if let Some(job_id) = self.scheduler.end_long_isolation(now) {
-            self.warn_of_long_run(job_id);
+            self.warn_of_long_isolation(job_id);
         }
-        for group in self.scheduler.tick(now, |pending| notify_if_lost(&self.shared, pending)) {
-            if self.scheduler.is_closed(group[0].queue) {
+        for group in self.scheduler.on_timer(now, |pending| notify_if_lost(&self.shared, pending)) {
+            if self.scheduler.is_paused(group[0].queue) {
                 self.requeue_tasks.republish_all(&self.shared, group[0].queue, group);
                 continue;
             }
@@ -269,7 +270,7 @@ impl Executor {
         }
     }
 
-    fn warn_of_long_run(&self, job_id: Uuid) {
+    fn warn_of_long_isolation(&self, job_id: Uuid) {
         let mut all = self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref());
         let Some(in_flight) = all.find(|in_flight| in_flight.job_id == job_id) else { return };
         in_flight.inspect(|delivery| {
@@ -286,11 +287,11 @@ impl Executor {
 
 impl Pausable for Executor {
     fn pause(&mut self, queue: usize) {
-        self.scheduler.close(queue, true);
+        self.scheduler.set_paused(queue, true);
     }
 
     fn resume(&mut self, queue: usize) {
-        self.scheduler.close(queue, false);
+        self.scheduler.set_paused(queue, false);
     }
 
     fn accept_buffered(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()> {

@@ -17,7 +17,7 @@ use crate::{
     job_error::JobErrorKind,
     settlement::Settlement,
     worker::{
-        backlog::redelivery::{Admission, redeliveries},
+        backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight, Started},
         handlers::registry::RegisteredHandler,
         run::{
@@ -47,7 +47,7 @@ async fn execute(shared: &WorkerShared, mut execution: Execution<Started>) -> Di
     }
 
     // 2. Find the handler.
-    let Some(registered) = execution.handler.map(|index| shared.settings.registry.at(index)) else {
+    let Some(registered) = execution.handler.map(|index| shared.settings.registry.get(index)) else {
         return Box::pin(defer_unhandled(shared, execution)).await;
     };
     let queue = &shared.settings.queues[execution.queue];
@@ -99,7 +99,7 @@ fn judge_and_settle<'a>(
 ) -> impl Future<Output = ()> + Send + use<'a> {
     let case = || Case {
         envelope: delivery.envelope(),
-        redeliveries: redeliveries(&*delivery),
+        redeliveries: redelivery_count(&*delivery),
         policy: &policy,
         max_deferrals: registered.max_deferrals,
         deferral_priority: context.queue.config.deferral_priority(),

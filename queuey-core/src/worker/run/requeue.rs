@@ -18,14 +18,14 @@ use crate::{
 };
 
 /// How long a consumer may take to end.
-const LONGEST_END: Duration = Duration::from_secs(5);
+const CONSUMER_CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The groups that are on their way back.
 #[derive(Default)]
 pub(crate) struct RequeueTasks {
     tasks: JoinSet<bool>,
     /// How many deliveries each task hands back.
-    groups: HashMap<Id, u64>,
+    group_sizes: HashMap<Id, u64>,
     /// How many have gone back after the stop.
     returned: u64,
 }
@@ -37,10 +37,10 @@ impl RequeueTasks {
         let (deliveries, permits): (Vec<_>, _) =
             group.into_iter().map(|pending| (pending.delivery, pending.permit)).unzip();
         let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
-        self.begin(shared, count, permits, async move {
-            let back =
+        self.spawn(shared, count, permits, async move {
+            let settle =
                 |delivery| requeue_unstarted(&task_shared, &task_shared.settings.queues[queue], delivery);
-            join_all(deliveries.into_iter().map(back)).await;
+            join_all(deliveries.into_iter().map(settle)).await;
         });
     }
 
@@ -49,11 +49,11 @@ impl RequeueTasks {
         let split = |pending: Execution| ((pending.delivery, pending.admission), pending.permit);
         let (deliveries, permits): (Vec<_>, _) = group.into_iter().map(split).unzip();
         let (task_shared, count) = (shared.clone(), deliveries.len() as u64);
-        self.begin(shared, count, permits, async move {
-            let back = |(delivery, admission)| {
+        self.spawn(shared, count, permits, async move {
+            let settle = |(delivery, admission)| {
                 republish_unstarted(&task_shared, &task_shared.settings.queues[queue], delivery, admission)
             };
-            join_all(deliveries.into_iter().map(back)).await;
+            join_all(deliveries.into_iter().map(settle)).await;
         });
     }
 
@@ -65,48 +65,48 @@ impl RequeueTasks {
         rest: DeliveryStream,
     ) {
         let task_shared = shared.clone();
-        self.begin(shared, 0, Vec::new(), async move {
-            let back =
+        self.spawn(shared, 0, Vec::new(), async move {
+            let settle =
                 |received| republish_received(&task_shared, &task_shared.settings.queues[queue], received);
             // Where it does not end in time, the broker counts what it hands back.
-            let _ = timeout(LONGEST_END, rest.for_each_concurrent(None, back)).await;
+            let _ = timeout(CONSUMER_CANCEL_TIMEOUT, rest.for_each_concurrent(None, settle)).await;
         });
     }
 
-    fn begin(
+    fn spawn(
         &mut self,
         shared: &Arc<WorkerShared>,
         count: u64,
         permits: Vec<PrefetchPermit>,
-        back: impl Future<Output = ()> + Send + 'static,
+        settle: impl Future<Output = ()> + Send + 'static,
     ) {
         let shared = shared.clone();
         let task = self.tasks.spawn(async move {
             let _permits = permits;
-            back.await;
+            settle.await;
             shared.shutdown.is_cancelled()
         });
-        self.groups.insert(task.id(), count);
+        self.group_sizes.insert(task.id(), count);
     }
 
     /// Resolves when a group has gone back; never where none is on its way.
     pub(crate) async fn join_next(&mut self) {
         match self.tasks.join_next_with_id().await {
-            Some(ended) => self.ended(ended),
+            Some(result) => self.on_task_ended(result),
             None => std::future::pending().await,
         }
     }
 
     /// Resolves when all have gone back.
     pub(crate) async fn wait_until_idle(&mut self) {
-        while let Some(ended) = self.tasks.join_next_with_id().await {
-            self.ended(ended);
+        while let Some(result) = self.tasks.join_next_with_id().await {
+            self.on_task_ended(result);
         }
     }
 
-    fn ended(&mut self, ended: Result<(Id, bool), JoinError>) {
-        let (id, during_shutdown) = ended.unwrap_or_else(|error| (error.id(), true));
-        let count = self.groups.remove(&id).unwrap_or_default();
+    fn on_task_ended(&mut self, result: Result<(Id, bool), JoinError>) {
+        let (id, during_shutdown) = result.unwrap_or_else(|error| (error.id(), true));
+        let count = self.group_sizes.remove(&id).unwrap_or_default();
         if during_shutdown {
             self.returned += count;
         }
@@ -114,6 +114,6 @@ impl RequeueTasks {
 
     /// How many have gone back since the stop, with those that do when they are dropped.
     pub(crate) fn returned(&self) -> u64 {
-        self.returned + self.groups.values().sum::<u64>()
+        self.returned + self.group_sizes.values().sum::<u64>()
     }
 }

@@ -32,8 +32,8 @@ impl Schedules {
     /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or can't
     /// create the job.
     pub(crate) fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
-        let of_queue = self.by_queue.iter().filter(|one| self.settings.queues[one.queue].name == queue);
-        let scheduled = of_queue.filter_map(|one| one.find(&schedule)).next()?;
+        let of_queue = self.by_queue.iter().filter(|entry| self.settings.queues[entry.queue].name == queue);
+        let scheduled = of_queue.filter_map(|entry| entry.find(&schedule)).next()?;
         let firing = Firing {
             schedule,
             tick,
@@ -59,7 +59,7 @@ pub(crate) struct QueueSchedules {
 impl QueueSchedules {
     /// The schedule of this name.
     pub(crate) fn find(&self, name: &str) -> Option<&Scheduled> {
-        self.rules.iter().position(|rule| rule.name == name).map(|place| &self.scheduled[place])
+        self.rules.iter().position(|rule| rule.name == name).map(|index| &self.scheduled[index])
     }
 }
 
@@ -68,53 +68,56 @@ pub(crate) fn collect_schedules(
     set: TypeId,
     queues: &[&'static str],
     registry: &Registry,
-    given: Vec<Scheduled>,
-    mistakes: &mut Vec<BuildError>,
+    added: Vec<Scheduled>,
+    errors: &mut Vec<BuildError>,
 ) -> Vec<QueueSchedules> {
-    let is_kept = |one: &Scheduled| registry.find(one.job).is_some() && queues.contains(&one.queue);
-    let mut all: Vec<Scheduled> = ScheduleRegistration::all(set).filter(is_kept).collect();
+    let is_handled = |entry: &Scheduled| registry.find(entry.job).is_some() && queues.contains(&entry.queue);
+    let mut all: Vec<Scheduled> = ScheduleRegistration::all(set).filter(is_handled).collect();
     // The order of registrations is the linker's.
-    all.sort_by_key(|one| one.job);
-    for one in given {
-        if is_kept(&one) {
-            all.push(one);
+    all.sort_by_key(|entry| entry.job);
+    for entry in added {
+        if is_handled(&entry) {
+            all.push(entry);
         } else {
-            let why =
-                format!("this worker does not consume queue `{}`, or has no handler for the job", one.queue);
-            mistakes.push(mistake(&one, why));
+            let why = format!(
+                "this worker does not consume queue `{}`, or has no handler for the job",
+                entry.queue
+            );
+            errors.push(schedule_error(&entry, why));
         }
     }
-    let rules = rules(&all, mistakes);
-    let of = |queue: usize| {
+    let rules = resolve_rules(&all, errors);
+    let for_queue = |queue: usize| {
         let (rules, scheduled): (Vec<_>, Vec<_>) =
-            rules.iter().filter(|(_, one)| one.queue == queues[queue]).cloned().unzip();
+            rules.iter().filter(|(_, entry)| entry.queue == queues[queue]).cloned().unzip();
         QueueSchedules { queue, rules: rules.into(), scheduled }
     };
-    (0..queues.len()).map(of).filter(|schedules| !schedules.rules.is_empty()).collect()
+    (0..queues.len()).map(for_queue).filter(|schedules| !schedules.rules.is_empty()).collect()
 }
 
 /// Each schedule with its rule. One name is one schedule, for its last firing is kept by it.
-fn rules(all: &[Scheduled], mistakes: &mut Vec<BuildError>) -> Vec<(Rule, Scheduled)> {
-    let (mut places, mut rules): (HashMap<&str, usize>, Vec<(Rule, Scheduled)>) = Default::default();
-    for one in all {
-        let place = places.entry(one.job).or_default();
-        match one.schedule.resolve(one.job, *place) {
+fn resolve_rules(all: &[Scheduled], errors: &mut Vec<BuildError>) -> Vec<(Rule, Scheduled)> {
+    let (mut next_indexes, mut rules): (HashMap<&str, usize>, Vec<(Rule, Scheduled)>) = Default::default();
+    for entry in all {
+        let index = next_indexes.entry(entry.job).or_default();
+        match entry.schedule.resolve(entry.job, *index) {
             Ok(rule) => {
-                let same =
-                    |(other, first): &&(Rule, Scheduled)| other.name == rule.name && first.queue == one.queue;
+                let same = |(other, first): &&(Rule, Scheduled)| {
+                    other.name == rule.name && first.queue == entry.queue
+                };
                 if let Some((_, first)) = rules.iter().find(same) {
                     let why = format!("the one at {} has the name `{}` too", first.place, rule.name);
-                    mistakes.push(mistake(one, why));
+                    errors.push(schedule_error(entry, why));
                 }
-                rules.push((rule, one.clone()));
+                rules.push((rule, entry.clone()));
             }
-            Err(why) => mistakes.push(mistake(one, why)),
+            Err(why) => errors.push(schedule_error(entry, why)),
         }
-        *place += 1;
+        *index += 1;
     }
     rules
 }
 
-fn mistake(one: &Scheduled, why: String) -> BuildError {
-    BuildError::Schedule { job: one.job, place: one.place, why }
+fn schedule_error(entry: &Scheduled, why: String) -> BuildError {
+    BuildError::Schedule { job: entry.job, place: entry.place, why }
 }

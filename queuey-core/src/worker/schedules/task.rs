@@ -24,29 +24,29 @@ use crate::{
 };
 
 /// The pause before a place is taken again, and the longest one.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+const RESUBSCRIBE_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
 /// How long what is under way may take to end when the worker stops firing.
-const LAST_ANSWERS: Duration = Duration::from_secs(2);
+const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long what a leader knew is worth telling, in milliseconds. Later its last firings may be older than those of a queue that was
 /// made anew.
-const REMEMBERED_FOR: u64 = 30_000;
+const MAX_CARRYOVER_AGE_MS: u64 = 30_000;
 
 /// The longest sleep: the clock may have been set meanwhile.
-const LOOK: Duration = Duration::from_secs(60);
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How often a worker looks at itself while an answer is awaited.
-const PULSE: Duration = Duration::from_millis(500);
+const FREEZE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// After so much more a process has stood still: less than it takes to lose a connection for that.
-const STOOD_STILL: Duration = Duration::from_secs(2);
+const FREEZE_THRESHOLD: Duration = Duration::from_secs(2);
 
 /// After this long a tick counts as made up for.
-const CAUGHT_UP: Duration = Duration::from_secs(60);
+const CATCH_UP_THRESHOLD: Duration = Duration::from_secs(60);
 
 /// How long they may take to end once all jobs have. What is under way then is known to whoever comes next.
-const LAST_MOMENT: Duration = Duration::from_millis(250);
+const JOIN_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Those who keep the schedules of a worker, one for each queue. They end when it shuts down, or are dropped.
 pub(crate) struct ScheduleTasks(JoinSet<()>);
@@ -62,27 +62,31 @@ pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, schedules: &Arc<S
 
 impl ScheduleTasks {
     /// Resolves when they have given up their places, or a moment later.
-    pub(crate) async fn ended(mut self) {
+    pub(crate) async fn join(mut self) {
         let _ =
-            tokio::time::timeout(LAST_MOMENT, async { while self.0.join_next().await.is_some() {} }).await;
+            tokio::time::timeout(JOIN_TIMEOUT, async { while self.0.join_next().await.is_some() {} }).await;
     }
 }
 
 async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, index: usize) {
     let of_queue = &schedules.by_queue[index];
     let queue = &schedules.settings.queues[of_queue.queue];
-    let (mut known, mut pause) = (Known::default(), PAUSES.0);
+    let (mut carryover, mut delay) = (Carryover::default(), RESUBSCRIBE_DELAY_RANGE.0);
     while !schedules.shutdown.is_cancelled() {
-        let taken = tokio::select! {
-            taken = backend.take_seat(&queue.config) => taken,
+        let subscribed = tokio::select! {
+            subscribed = backend.take_seat(&queue.config) => subscribed,
             () = schedules.shutdown.cancelled() => return,
         };
-        match taken {
-            Ok((seat, notices)) => {
+        match subscribed {
+            Ok((subscription, notices)) => {
                 let since = Instant::now();
-                let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*seat, known);
-                known = task.run(notices).await;
-                pause = if since.elapsed() > PAUSES.1 { PAUSES.0 } else { pause };
+                let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*subscription, carryover);
+                carryover = task.run(notices).await;
+                delay = if since.elapsed() > RESUBSCRIBE_DELAY_RANGE.1 {
+                    RESUBSCRIBE_DELAY_RANGE.0
+                } else {
+                    delay
+                };
             }
             Err(error) => {
                 warn!(
@@ -93,7 +97,7 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(pause) => pause = (pause * 2).min(PAUSES.1),
+            () = tokio::time::sleep(delay) => delay = (delay * 2).min(RESUBSCRIBE_DELAY_RANGE.1),
             () = schedules.shutdown.cancelled() => {}
         }
     }
@@ -101,18 +105,18 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
 
 /// What a worker knows of its last place, to tell it at the next one.
 #[derive(Default)]
-struct Known {
+struct Carryover {
     firings: Vec<Firing>,
     /// When it lost the place.
-    at: u64,
+    ended_at_ms: u64,
     /// Jobs whose fate is unknown.
-    unsure: Vec<(Firing, Box<Envelope>)>,
+    unconfirmed: Vec<(Firing, Box<Envelope>)>,
 }
 
 /// Something published whose answer is awaited.
-enum Asked {
+enum Publish {
     Fired(Firing, Instant),
-    Told(Notice),
+    Notice(Notice),
     Repeated(Doubt),
 }
 
@@ -137,14 +141,14 @@ struct ScheduleTask<'a> {
     shutdown: &'a Cancellation,
     schedules: &'a QueueSchedules,
     queue: &'a ConsumedQueue,
-    seat: &'a dyn Seat,
+    subscription: &'a dyn Seat,
     leader: Leader,
-    asked: FuturesUnordered<BoxFuture<'a, (Asked, Told)>>,
+    publishes: FuturesUnordered<BoxFuture<'a, (Publish, Told)>>,
     /// Jobs that were fired, or whose fate is unknown, until the broker has answered.
-    unsure: Vec<(Firing, Box<Envelope>)>,
+    unconfirmed: Vec<(Firing, Box<Envelope>)>,
     leadership: Option<LeadershipGuard<'a>>,
     /// When it was known last that the process runs.
-    awake: Instant,
+    last_active: Instant,
 }
 
 impl<'a> ScheduleTask<'a> {
@@ -152,83 +156,100 @@ impl<'a> ScheduleTask<'a> {
         shutdown: &'a Cancellation,
         schedules: &'a QueueSchedules,
         queue: &'a ConsumedQueue,
-        seat: &'a dyn Seat,
-        known: Known,
+        subscription: &'a dyn Seat,
+        carryover: Carryover,
     ) -> Self {
         // Six times within what the broker allows a worker to hold something. Where the queue has a longer limit that is not the one
         // of its schedules.
         let renewal = clock::millis(queue.max_pending_time().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
-        let leader = Leader::new(schedules.rules.clone(), seat.name(), renewal, clock::passed_ms());
-        let (asked, unsure) = (FuturesUnordered::new(), known.unsure);
-        let awake = Instant::now();
-        let task =
-            ScheduleTask { shutdown, schedules, queue, seat, leader, asked, unsure, leadership: None, awake };
-        if known.at + REMEMBERED_FOR > clock::passed_ms() {
-            known.firings.into_iter().for_each(|firing| task.tell(Notice::Fired(firing)));
+        let leader = Leader::new(schedules.rules.clone(), subscription.name(), renewal, clock::passed_ms());
+        let (publishes, unconfirmed) = (FuturesUnordered::new(), carryover.unconfirmed);
+        let last_active = Instant::now();
+        let task = ScheduleTask {
+            shutdown,
+            schedules,
+            queue,
+            subscription,
+            leader,
+            publishes,
+            unconfirmed,
+            leadership: None,
+            last_active,
+        };
+        if carryover.ended_at_ms + MAX_CARRYOVER_AGE_MS > clock::passed_ms() {
+            carryover.firings.into_iter().for_each(|firing| task.publish_notice(Notice::Fired(firing)));
         }
-        for (firing, job) in &task.unsure {
-            task.tell(Notice::Doubt { firing: firing.clone(), job: job.clone() });
+        for (firing, job) in &task.unconfirmed {
+            task.publish_notice(Notice::Doubt { firing: firing.clone(), job: job.clone() });
         }
         task
     }
 
     /// Does what is to be done until the place is lost or the worker stops.
-    async fn run(mut self, mut notices: Notices) -> Known {
+    async fn run(mut self, mut notices: Notices) -> Carryover {
         let stop = self.shutdown.cancelled();
         tokio::pin!(stop);
-        while let Some(until) = self.act().await {
-            let longest = if self.asked.is_empty() { clock::stretched(LOOK) } else { PULSE };
+        while let Some(until) = self.run_due_actions().await {
+            let longest = if self.publishes.is_empty() {
+                clock::stretched(CLOCK_POLL_INTERVAL)
+            } else {
+                FREEZE_POLL_INTERVAL
+            };
             let wait = Duration::from_millis(until.saturating_sub(clock::passed_ms())).min(longest);
             tokio::select! {
                 biased;
                 () = &mut stop => break,
-                Some((asked, told)) = self.asked.next() => self.hear(asked, &told),
+                Some((publish, result)) = self.publishes.next() => self.on_publish_result(publish, &result),
                 received = notices.next() => match received {
                     Some(received) => self.leader.receive(received, clock::passed_ms()),
                     None => break,
                 },
                 () = tokio::time::sleep(wait) => {}
             }
-            if self.awake.elapsed() > wait + STOOD_STILL {
+            if self.last_active.elapsed() > wait + FREEZE_THRESHOLD {
                 // The process was frozen. Another worker may be the leader now, which this one would notice only later. A job without an
                 // answer stays in doubt, because the broker may have died meanwhile.
                 break;
             }
-            self.awake = Instant::now();
+            self.last_active = Instant::now();
         }
-        let answers = async {
-            while let Some((asked, told)) = self.asked.next().await {
-                self.hear(asked, &told);
+        let confirms = async {
+            while let Some((publish, result)) = self.publishes.next().await {
+                self.on_publish_result(publish, &result);
             }
         };
-        let _ = tokio::time::timeout(LAST_ANSWERS, answers).await;
-        self.seat.leave().await;
-        Known { firings: self.leader.into_last_firings(), at: clock::passed_ms(), unsure: self.unsure }
+        let _ = tokio::time::timeout(FINAL_CONFIRM_TIMEOUT, confirms).await;
+        self.subscription.leave().await;
+        Carryover {
+            firings: self.leader.into_last_firings(),
+            ended_at_ms: clock::passed_ms(),
+            unconfirmed: self.unconfirmed,
+        }
     }
 
     /// Does all there is to do now. Gives when there will be more, or nothing where the place is to be given up.
-    async fn act(&mut self) -> Option<u64> {
+    async fn run_due_actions(&mut self) -> Option<u64> {
         loop {
             match self.leader.next(clock::passed_ms()) {
                 Next::Wait(until) => return Some(until),
                 Next::Act(Action::Fire(firing)) => self.fire(firing),
-                Next::Act(Action::Tell(notice)) => self.tell(notice),
+                Next::Act(Action::Tell(notice)) => self.publish_notice(notice),
                 Next::Act(Action::Repeat(doubt)) => {
-                    let seat = self.seat;
-                    self.asked.push(Box::pin(async move {
-                        let told = seat.repeat(&doubt.job).await;
-                        (Asked::Repeated(doubt), told)
+                    let subscription = self.subscription;
+                    self.publishes.push(Box::pin(async move {
+                        let result = subscription.repeat(&doubt.job).await;
+                        (Publish::Repeated(doubt), result)
                     }));
                 }
                 Next::Act(Action::Answer(reply_to, listing)) => {
-                    self.seat.answer(&reply_to, &listing).await;
-                    self.awake = Instant::now();
+                    self.subscription.answer(&reply_to, &listing).await;
+                    self.last_active = Instant::now();
                 }
                 Next::Act(Action::LetGo(number)) => {
-                    self.seat.let_go(number).await;
-                    self.awake = Instant::now();
+                    self.subscription.let_go(number).await;
+                    self.last_active = Instant::now();
                 }
-                Next::Act(Action::Forget(firing)) => self.is_sure_of(&firing),
+                Next::Act(Action::Forget(firing)) => self.remove_unconfirmed(&firing),
                 Next::Act(Action::Lead) => {
                     info!(queue = self.queue.name, "worker fires the schedules of the queue from now on");
                     let queue = self.queue;
@@ -265,52 +286,52 @@ impl<'a> ScheduleTask<'a> {
                 return self.leader.pass(&firing);
             }
         };
-        self.unsure.push((firing.clone(), job.clone()));
-        let (seat, since) = (self.seat, Instant::now());
-        self.asked.push(Box::pin(async move {
-            let told = seat.fire(&job, &firing).await;
-            (Asked::Fired(firing, since), told)
+        self.unconfirmed.push((firing.clone(), job.clone()));
+        let (subscription, since) = (self.subscription, Instant::now());
+        self.publishes.push(Box::pin(async move {
+            let result = subscription.fire(&job, &firing).await;
+            (Publish::Fired(firing, since), result)
         }));
     }
 
-    fn tell(&self, notice: Notice) {
-        let seat = self.seat;
-        self.asked.push(Box::pin(async move {
-            let told = seat.tell(&notice).await;
-            (Asked::Told(notice), told)
+    fn publish_notice(&self, notice: Notice) {
+        let subscription = self.subscription;
+        self.publishes.push(Box::pin(async move {
+            let result = subscription.tell(&notice).await;
+            (Publish::Notice(notice), result)
         }));
     }
 
     /// Takes an answer in.
-    fn hear(&mut self, asked: Asked, told: &Told) {
+    fn on_publish_result(&mut self, publish: Publish, result: &Told) {
         let now = clock::passed_ms();
-        match asked {
-            Asked::Fired(firing, since) => {
-                self.leader.answer(&firing, told, now);
-                if matches!(told, Told::Kept) {
-                    self.is_sure_of(&firing);
+        match publish {
+            Publish::Fired(firing, since) => {
+                self.leader.answer(&firing, result, now);
+                if matches!(result, Told::Kept) {
+                    self.remove_unconfirmed(&firing);
                 }
-                if !matches!(told, Told::InDoubt) {
-                    self.observe(&firing, told, since);
+                if !matches!(result, Told::InDoubt) {
+                    self.notify_fired(&firing, result, since);
                 }
             }
-            Asked::Told(Notice::Fired(firing)) => self.leader.answer(&firing, told, now),
-            Asked::Told(Notice::Doubt { firing, .. }) if matches!(told, Told::Kept) => {
-                self.is_sure_of(&firing);
+            Publish::Notice(Notice::Fired(firing)) => self.leader.answer(&firing, result, now),
+            Publish::Notice(Notice::Doubt { firing, .. }) if matches!(result, Told::Kept) => {
+                self.remove_unconfirmed(&firing);
             }
-            Asked::Told(_) => {}
-            Asked::Repeated(doubt) => self.leader.answer_repeat(doubt, told, now),
+            Publish::Notice(_) => {}
+            Publish::Repeated(doubt) => self.leader.answer_repeat(doubt, result, now),
         }
     }
 
-    fn is_sure_of(&mut self, firing: &Firing) {
-        self.unsure.retain(|(unsure, _)| unsure != firing);
+    fn remove_unconfirmed(&mut self, firing: &Firing) {
+        self.unconfirmed.retain(|(unconfirmed, _)| unconfirmed != firing);
     }
 
-    fn observe(&self, firing: &Firing, told: &Told, since: Instant) {
+    fn notify_fired(&self, firing: &Firing, result: &Told, since: Instant) {
         let (queue, schedule) = (self.queue.name, firing.schedule.as_str());
         let (operation, took) = (Operation::Fire, since.elapsed());
-        let error = if let Told::Refused(error) = told { Some(error) } else { None };
+        let error = if let Told::Refused(error) = result { Some(error) } else { None };
         self.queue.notify(&Observation::Published { queue, operation, took, error });
         if let Some(error) = error {
             let error = with_sources(error);
@@ -319,6 +340,11 @@ impl<'a> ScheduleTask<'a> {
         }
         let late = Duration::from_millis(clock::passed_ms().saturating_sub(firing.tick));
         debug!(queue, schedule, tick = firing.tick, ?late, "schedule fired");
-        self.queue.notify(&Observation::Fired { queue, schedule, late, caught_up: late > CAUGHT_UP });
+        self.queue.notify(&Observation::Fired {
+            queue,
+            schedule,
+            late,
+            caught_up: late > CATCH_UP_THRESHOLD,
+        });
     }
 }

@@ -35,11 +35,11 @@ pub(crate) struct SettlementObserver<'a> {
     outcome: JobOutcome,
     /// What is published for it.
     operation: Option<Operation>,
-    since: Option<Instant>,
+    started_at: Option<Instant>,
     age: Duration,
     /// How much later the job runs again.
     delay: Option<Duration>,
-    has_ended: bool,
+    is_finished: bool,
 }
 
 impl<'a> DeliveryContext<'a> {
@@ -108,20 +108,28 @@ impl<'a> DeliveryContext<'a> {
         outcome: JobOutcome,
         operation: Option<Operation>,
     ) -> SettlementObserver<'a> {
-        let (since, age) = (self.observers.now(), self.age(delivery));
-        SettlementObserver { context: self, outcome, operation, since, age, delay: None, has_ended: false }
+        let (started_at, age) = (self.observers.now(), self.age(delivery));
+        SettlementObserver {
+            context: self,
+            outcome,
+            operation,
+            started_at,
+            age,
+            delay: None,
+            is_finished: false,
+        }
     }
 
     /// Tells that the delivery is gone without having been settled.
     pub(crate) fn notify_dropped(&self, delivery: &dyn Delivery, outcome: JobOutcome) {
-        self.ended(outcome, Duration::ZERO, self.age(delivery), None);
+        self.notify_settled(outcome, Duration::ZERO, self.age(delivery), None);
     }
 
     fn age(&self, delivery: &dyn Delivery) -> Duration {
         if self.observers.is_empty() { Duration::ZERO } else { delivery.envelope().age() }
     }
 
-    fn ended(&self, outcome: JobOutcome, took: Duration, age: Duration, delay: Option<Duration>) {
+    fn notify_settled(&self, outcome: JobOutcome, took: Duration, age: Duration, delay: Option<Duration>) {
         let DeliveryContext { job, ran, failure, .. } = *self;
         self.notify(&Observation::Settled { job, outcome, ran, failure, took, age, delay });
     }
@@ -129,17 +137,17 @@ impl<'a> DeliveryContext<'a> {
 
 impl SettlementObserver<'_> {
     /// What came before it, such as a hook, does not count.
-    pub(crate) fn begins(&mut self, settlement: &Settlement) {
+    pub(crate) fn on_backend_call(&mut self, settlement: &Settlement) {
         if let Settlement::Retry { delay, .. } | Settlement::Defer { delay, .. } = settlement {
             self.delay = Some(*delay);
         }
-        self.since = self.context.observers.now();
+        self.started_at = self.context.observers.now();
     }
 
     /// Tells what came of it.
-    pub(crate) fn ended(mut self, result: &Result<(), SettleError>) {
-        self.has_ended = true;
-        let (context, took) = (self.context, self.took());
+    pub(crate) fn finish(mut self, result: &Result<(), SettleError>) {
+        self.is_finished = true;
+        let (context, took) = (self.context, self.elapsed());
         let (outcome, error) = match result {
             Ok(()) => (Some(self.outcome), None),
             Err(SettleError { error, delivery: None }) => (Some(JobOutcome::Lost), Some(error)),
@@ -158,19 +166,19 @@ impl SettlementObserver<'_> {
         }
         if let Some(outcome) = outcome {
             let delay = self.delay.filter(|_| outcome == self.outcome);
-            context.ended(outcome, took, self.age, delay);
+            context.notify_settled(outcome, took, self.age, delay);
         }
     }
 
-    fn took(&self) -> Duration {
-        self.since.map_or(Duration::ZERO, |since| since.elapsed())
+    fn elapsed(&self) -> Duration {
+        self.started_at.map_or(Duration::ZERO, |started_at| started_at.elapsed())
     }
 }
 
 impl Drop for SettlementObserver<'_> {
     fn drop(&mut self) {
-        if !self.has_ended {
-            self.context.ended(JobOutcome::Aborted, self.took(), self.age, None);
+        if !self.is_finished {
+            self.context.notify_settled(JobOutcome::Aborted, self.elapsed(), self.age, None);
         }
     }
 }

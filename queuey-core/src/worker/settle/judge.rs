@@ -20,7 +20,7 @@ pub(crate) enum Outcome {
     /// The handler answered with an error, panicked or ran out of time.
     Failed { kind: JobErrorKind, reason: String, failure: Failure },
     /// The payload does not have the job's shape. The reason may quote it, and so is kept out of the log.
-    Undecodable { reason: String, at: String },
+    Undecodable { reason: String, location: String },
 }
 
 impl Outcome {
@@ -67,25 +67,27 @@ impl Verdict {
 pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Verdict {
     let (kind, reason) = match outcome {
         Outcome::Succeeded => return Verdict { settlement: Settlement::Ack, reason: String::new() },
-        Outcome::Undecodable { reason, at } => {
+        Outcome::Undecodable { reason, location } => {
             let settlement = Settlement::DeadLetter { cause: DeadLetterCause::Decode, reason };
-            return Verdict { settlement, reason: at };
+            return Verdict { settlement, reason: location };
         }
         Outcome::Failed { kind, reason, .. } => (kind, reason),
     };
     let case = &case();
     match kind {
-        JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) if case.stopping => requeue(case, reason),
-        JobErrorKind::Retryable => failed(case, None, reason),
-        JobErrorKind::RetryAfter(delay) => failed(case, Some(delay), reason),
+        JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) if case.stopping => republish(case, reason),
+        JobErrorKind::Retryable => retry_or_give_up(case, None, reason),
+        JobErrorKind::RetryAfter(delay) => retry_or_give_up(case, Some(delay), reason),
         JobErrorKind::Fatal => Verdict::dead(DeadLetterCause::Fatal, reason),
-        JobErrorKind::Deferred(delay) | JobErrorKind::RateLimited(delay) => deferred(case, delay, reason),
+        JobErrorKind::Deferred(delay) | JobErrorKind::RateLimited(delay) => {
+            defer_or_give_up(case, delay, reason)
+        }
         JobErrorKind::Discard => Verdict { settlement: Settlement::Discard, reason },
-        JobErrorKind::Requeue => requeue(case, reason),
+        JobErrorKind::Requeue => republish(case, reason),
     }
 }
 
-fn failed(case: &Case<'_>, own_delay: Option<Duration>, reason: String) -> Verdict {
+fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String) -> Verdict {
     let attempt = case.envelope.attempt;
     match case.policy.decide_with(attempt, case.age, case.random) {
         RetryDecision::Retry { delay } => {
@@ -106,7 +108,7 @@ fn failed(case: &Case<'_>, own_delay: Option<Duration>, reason: String) -> Verdi
     }
 }
 
-fn deferred(case: &Case<'_>, delay: Duration, reason: String) -> Verdict {
+fn defer_or_give_up(case: &Case<'_>, delay: Duration, reason: String) -> Verdict {
     let next = case.envelope.deferred(case.deferral_priority);
     match case.max_deferrals {
         Some(max) if next.deferrals > max => {
@@ -122,7 +124,7 @@ fn deferred(case: &Case<'_>, delay: Duration, reason: String) -> Verdict {
 
 /// A confirmed copy with all counters as they were, so that no broker counts it as a failure. In a shutdown it keeps its
 /// place; else it joins the back, for at the top it would come straight back and hold up its queue.
-fn requeue(case: &Case<'_>, reason: String) -> Verdict {
+fn republish(case: &Case<'_>, reason: String) -> Verdict {
     let mut next = case.envelope.clone();
     next.redeliveries = case.redeliveries;
     if case.stopping {
@@ -174,7 +176,13 @@ mod tests {
         let table = [
             (1, 0, false, Outcome::Succeeded, "Ack"),
             (9, 0, true, Outcome::Succeeded, "Ack"),
-            (1, 0, false, Outcome::Undecodable { reason: "why".into(), at: "1:2".into() }, "decode: why"),
+            (
+                1,
+                0,
+                false,
+                Outcome::Undecodable { reason: "why".into(), location: "1:2".into() },
+                "decode: why",
+            ),
             (1, 0, false, failure(Retryable), "retry 2 in 5s at priority 0"),
             (2, 0, false, failure(RetryAfter(SECOND)), "retry 3 in 1s at priority 0"),
             (3, 0, false, failure(Retryable), "exhausted: max attempts (3) exhausted after attempt 3: why"),

@@ -13,7 +13,7 @@ use crate::{
     observe::{JobOutcome, Observation, Operation, Subject},
     settlement::Settlement,
     worker::{
-        backlog::redelivery::{Admission, RedeliveryDecision, redeliveries},
+        backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         log::log,
         panic::panic_message,
         settings::ConsumedQueue,
@@ -26,22 +26,22 @@ use crate::{
 const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a job is kept that nothing can become of, so that it does not go round without a pause.
-const HAND_BACK_PAUSE: Duration = Duration::from_secs(5);
+const UNDELIVERABLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
 /// A deferral whose number is a multiple of this is worth a warning.
-const MANY_DEFERRALS: u32 = 100;
+const DEFERRALS_PER_WARNING: u32 = 100;
 
 /// Acknowledges the delivery of a job that is done. Most come to this, and so it is apart, and small.
 pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
-    if !is_there(context, &*delivery) {
+    if !check_not_lost(context, &*delivery) {
         return;
     }
     info!("job succeeded");
     let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
     let acknowledged = delivery.settle(Settlement::Ack).await;
-    settling.ended(&acknowledged);
-    if let Some((error, delivery)) = left_over(context, acknowledged) {
-        Box::pin(give_up(context, delivery, error)).await;
+    settling.finish(&acknowledged);
+    if let Some((error, delivery)) = into_retriable(context, acknowledged) {
+        Box::pin(dead_letter_undeliverable(context, delivery, error)).await;
     }
 }
 
@@ -51,10 +51,10 @@ pub(crate) async fn apply_verdict(
     delivery: Box<dyn Delivery>,
     verdict: Verdict,
 ) {
-    let is_hand_back = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
-    let Some((error, delivery)) = settle(context, delivery, verdict).await else { return };
-    if !is_hand_back {
-        return give_up(context, delivery, error).await;
+    let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
+    let Some((error, delivery)) = try_settle(context, delivery, verdict).await else { return };
+    if !is_republish {
+        return dead_letter_undeliverable(context, delivery, error).await;
     }
     log!(
         warn,
@@ -66,10 +66,10 @@ pub(crate) async fn apply_verdict(
 }
 
 /// Makes a dead letter of what nothing else can become of.
-async fn give_up(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, error: String) {
+async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, error: String) {
     let reason = format!("what was to follow can never be published: {error}");
     let undeliverable = Verdict::dead(DeadLetterCause::Undeliverable, reason);
-    let Some((error, delivery)) = settle(context, delivery, undeliverable).await else { return };
+    let Some((error, delivery)) = try_settle(context, delivery, undeliverable).await else { return };
     log!(
         error,
         context.job,
@@ -77,7 +77,7 @@ async fn give_up(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, erro
         "the dead letter can't be published either: the job is handed back in a while"
     );
     tokio::select! {
-        () = tokio::time::sleep(HAND_BACK_PAUSE) => {}
+        () = tokio::time::sleep(UNDELIVERABLE_REQUEUE_DELAY) => {}
         () = context.shared.shutdown.cancelled() => {}
     }
     requeue(context, delivery, JobOutcome::Requeued).await;
@@ -109,7 +109,7 @@ pub(crate) async fn republish_unstarted(
     let next = match admission {
         Admission::Run => {
             let mut next = delivery.envelope().clone();
-            next.redeliveries = redeliveries(&*delivery);
+            next.redeliveries = redelivery_count(&*delivery);
             next
         }
         Admission::Republish => delivery.envelope().redelivered(),
@@ -132,7 +132,7 @@ pub(crate) async fn republish_received(
         Ok(delivery) => {
             queue.notify_delivered(&*delivery);
             let admission =
-                RedeliveryDecision::of(&*delivery, queue.config.redelivery_limit, false).admission;
+                RedeliveryDecision::new(&*delivery, queue.config.redelivery_limit, false).admission;
             republish_unstarted(shared, queue, delivery, admission).await;
         }
         Err(Error::Malformed { queue: name, reason, body }) => {
@@ -146,25 +146,29 @@ pub(crate) async fn republish_received(
 /// Hands a delivery back as it is.
 pub(crate) async fn requeue(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
     let settling = context.begin_settling(&*delivery, outcome, None);
-    let handed_back = delivery.settle(Settlement::Requeue).await;
-    settling.ended(&handed_back);
+    let requeued = delivery.settle(Settlement::Requeue).await;
+    settling.finish(&requeued);
     // Dropping a delivery that came back hands it back as well.
-    if let Some((error, delivery)) = left_over(context, handed_back) {
+    if let Some((error, delivery)) = into_retriable(context, requeued) {
         warn_of_lost(context, &error);
         context.notify_dropped(&*delivery, JobOutcome::Lost);
     }
 }
 
 /// What is left of a settlement that did not succeed, and why.
-type Unsettled = Option<(String, Box<dyn Delivery>)>;
+type Retriable = Option<(String, Box<dyn Delivery>)>;
 
 /// Settles once. Gives the delivery back where another settlement may still succeed.
-async fn settle(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, verdict: Verdict) -> Unsettled {
-    if !is_there(context, &*delivery) {
+async fn try_settle(
+    context: DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    verdict: Verdict,
+) -> Retriable {
+    if !check_not_lost(context, &*delivery) {
         return None;
     }
-    announce(context.job, &verdict);
-    let (outcome, operation) = told(&verdict.settlement);
+    log_verdict(context.job, &verdict);
+    let (outcome, operation) = outcome_and_operation(&verdict.settlement);
     let mut settling = context.begin_settling(&*delivery, outcome, operation);
     if let Settlement::DeadLetter { cause, reason } = &verdict.settlement {
         let dead = DeadLetter {
@@ -175,13 +179,13 @@ async fn settle(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, verdi
         };
         call_dead_letter_hook(context, dead).await;
     }
-    settling.begins(&verdict.settlement);
+    settling.on_backend_call(&verdict.settlement);
     let settled = delivery.settle(verdict.settlement).await;
-    settling.ended(&settled);
-    left_over(context, settled)
+    settling.finish(&settled);
+    into_retriable(context, settled)
 }
 
-fn is_there(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
+fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
     let is_lost = delivery.is_lost();
     if is_lost {
         warn_of_lost(context, "its channel is gone");
@@ -190,7 +194,7 @@ fn is_there(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
     !is_lost
 }
 
-fn left_over(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Unsettled {
+fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
     let SettleError { error, delivery } = settled.err()?;
     let error = with_sources(&error);
     if delivery.is_none() {
@@ -210,7 +214,7 @@ fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
 }
 
 /// What becomes of a delivery by its settlement, and what is published for it.
-fn told(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
+fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
     match settlement {
         Settlement::Ack => (JobOutcome::Succeeded, None),
         Settlement::Discard => (JobOutcome::Discarded, None),
@@ -225,22 +229,24 @@ fn told(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
 }
 
 /// Says in the log what becomes of the job.
-fn announce(about: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
+fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
     let reason = &*shortened(reason);
     match settlement {
         Settlement::Ack => info!("job succeeded"),
         Settlement::Discard => info!(reason, "job discarded"),
         Settlement::Retry { delay, .. } => {
-            log!(warn, about, reason, ?delay, "attempt failed, job will be retried");
+            log!(warn, subject, reason, ?delay, "attempt failed, job will be retried");
         }
-        Settlement::Defer { next, delay } if next.deferrals > 0 && next.deferrals % MANY_DEFERRALS == 0 => {
-            log!(warn, about, reason, ?delay, deferrals = next.deferrals, "job deferred many times");
+        Settlement::Defer { next, delay }
+            if next.deferrals > 0 && next.deferrals % DEFERRALS_PER_WARNING == 0 =>
+        {
+            log!(warn, subject, reason, ?delay, deferrals = next.deferrals, "job deferred many times");
         }
         Settlement::Defer { next, delay } => {
             info!(reason, ?delay, deferrals = next.deferrals, "job deferred");
         }
         Settlement::DeadLetter { cause, .. } => {
-            log!(error, about, %cause, reason, "job given up on: dead letter");
+            log!(error, subject, %cause, reason, "job given up on: dead letter");
         }
         Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
             info!(reason, "job handed back");
@@ -250,7 +256,7 @@ fn announce(about: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
 
 async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
     if let Some(hook) = &context.shared.settings.dead_letter_hook
-        && let Some(trouble) = guarded(|| hook.dead_letter(dead)).await
+        && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
     {
         context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
         log!(error, context.job, "dead-letter hook {trouble}: gone on without it");
@@ -264,7 +270,7 @@ pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueu
     let bytes = malformed.body.len();
     error!(queue = queue.name, bytes, "message is no job: put aside as a dead letter, with the reason");
     if let Some(hook) = &shared.settings.dead_letter_hook
-        && let Some(trouble) = guarded(|| hook.malformed(malformed)).await
+        && let Some(trouble) = run_hook(|| hook.malformed(malformed)).await
     {
         queue.observers.tell(&Observation::HookFailed { queue: queue.name });
         error!(queue = queue.name, "dead-letter hook {trouble}: gone on without it");
@@ -272,7 +278,7 @@ pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueu
 }
 
 /// Awaits a hook. A panic or a timeout in it is told, not obeyed.
-async fn guarded<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String> {
+async fn run_hook<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String> {
     let run = AssertUnwindSafe(async move { tokio::time::timeout(HOOK_TIMEOUT, start()).await });
     match run.catch_unwind().await {
         Ok(Ok(())) => None,

@@ -23,25 +23,25 @@ struct Job {
 enum Event {
     Arrives {
         queue: usize,
-        limit: Option<usize>,
+        limit_index: Option<usize>,
         priority: u8,
         poison_risk: PoisonRisk,
         needs_republish: bool,
     },
     /// A run ends; one that is replaced by a copy was published.
     Ends {
-        which: usize,
+        index: usize,
     },
     /// A redelivery runs without a copy.
     CannotCopy {
-        which: usize,
+        index: usize,
     },
     /// A copy comes back.
     Returns {
-        which: usize,
+        index: usize,
     },
     Lost {
-        which: usize,
+        index: usize,
     },
     Passes {
         seconds: u64,
@@ -49,20 +49,20 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    use PoisonRisk::{Counted, None, Suspect};
-    let poison_risk = prop_oneof![4 => Just(None), 2 => Just(Counted), 2 => Just(Suspect)];
+    use PoisonRisk::{None, Redelivered, Suspect};
+    let poison_risk = prop_oneof![4 => Just(None), 2 => Just(Redelivered), 2 => Just(Suspect)];
     let arrives = (0..3_usize, prop::option::of(0..2_usize), 0..3_u8, poison_risk, any::<bool>()).prop_map(
-        |(queue, limit, priority, poison_risk, needs_republish)| {
+        |(queue, limit_index, priority, poison_risk, needs_republish)| {
             let needs_republish = needs_republish && poison_risk != None;
-            Event::Arrives { queue, limit, priority, poison_risk, needs_republish }
+            Event::Arrives { queue, limit_index, priority, poison_risk, needs_republish }
         },
     );
     prop_oneof![
         6 => arrives,
-        4 => any::<usize>().prop_map(|which| Event::Ends { which }),
-        1 => any::<usize>().prop_map(|which| Event::CannotCopy { which }),
-        3 => any::<usize>().prop_map(|which| Event::Returns { which }),
-        1 => any::<usize>().prop_map(|which| Event::Lost { which }),
+        4 => any::<usize>().prop_map(|index| Event::Ends { index }),
+        1 => any::<usize>().prop_map(|index| Event::CannotCopy { index }),
+        3 => any::<usize>().prop_map(|index| Event::Returns { index }),
+        1 => any::<usize>().prop_map(|index| Event::Lost { index }),
         1 => (0..90_u64).prop_map(|seconds| Event::Passes { seconds }),
     ]
 }
@@ -77,9 +77,9 @@ struct Model {
     running: Vec<(Slot, Job)>,
     /// Copies that were published, and the slot they may be kept in.
     published: Vec<Job>,
-    kept: Option<Uuid>,
+    reserved: Option<Uuid>,
     /// What ran alone for so long that others may start beside it.
-    not_alone: Option<Uuid>,
+    isolation_expired: Option<Uuid>,
     arrived: usize,
     started: usize,
     dropped: usize,
@@ -88,18 +88,22 @@ struct Model {
 
 impl Model {
     fn new(concurrency: usize, prefetch: usize) -> Self {
-        let shape = |copies_come_first| QueueShape { prefetch, copies_come_first };
+        let properties = |copies_come_first| QueueProperties { prefetch, copies_come_first };
         let now = Instant::now();
         Model {
-            scheduler: Scheduler::new(concurrency, &LIMITS, vec![shape(true), shape(true), shape(false)]),
+            scheduler: Scheduler::new(
+                concurrency,
+                &LIMITS,
+                vec![properties(true), properties(true), properties(false)],
+            ),
             concurrency,
             now,
             start: now,
             waiting: Vec::new(),
             running: Vec::new(),
             published: Vec::new(),
-            kept: None,
-            not_alone: None,
+            reserved: None,
+            isolation_expired: None,
             arrived: 0,
             started: 0,
             dropped: 0,
@@ -107,25 +111,33 @@ impl Model {
         }
     }
 
-    fn happen(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         match *event {
-            Event::Arrives { queue, limit, priority, poison_risk, needs_republish } => {
-                let overdue = self.now + Duration::from_secs(900);
+            Event::Arrives { queue, limit_index, priority, poison_risk, needs_republish } => {
+                let overdue_at = self.now + Duration::from_secs(900);
                 let job_id = Uuid::now_v7();
                 self.arrive(
-                    Arrival { job_id, queue, limit, priority, poison_risk, needs_republish, overdue },
+                    Arrival {
+                        job_id,
+                        queue,
+                        limit_index,
+                        priority,
+                        poison_risk,
+                        needs_republish,
+                        overdue_at,
+                    },
                     false,
                 );
             }
-            Event::Ends { which } => self.end(which),
-            Event::CannotCopy { which } => self.cannot_copy(which),
-            Event::Returns { which } => self.come_back(which),
-            Event::Lost { which } => {
-                if let Some(job) = pick(&self.waiting, which) {
+            Event::Ends { index } => self.end(index),
+            Event::CannotCopy { index } => self.cannot_copy(index),
+            Event::Returns { index } => self.deliver_copy(index),
+            Event::Lost { index } => {
+                if let Some(job) = pick(&self.waiting, index) {
                     job.lost.set(true);
                 }
             }
-            Event::Passes { seconds } => self.pass(Duration::from_secs(seconds)),
+            Event::Passes { seconds } => self.advance(Duration::from_secs(seconds)),
         }
         self.start_all();
     }
@@ -134,60 +146,60 @@ impl Model {
         let job = Job { arrival, first, number: self.arrived, lost: Rc::default() };
         self.arrived += 1;
         self.waiting.push(job.clone());
-        self.scheduler.arrived(arrival, job);
+        self.scheduler.push(arrival, job);
     }
 
-    fn cannot_copy(&mut self, which: usize) {
+    fn cannot_copy(&mut self, index: usize) {
         let count = self.running.len().max(1);
-        let Some((slot, job)) = self.running.get_mut(which % count) else { return };
+        let Some((slot, job)) = self.running.get_mut(index % count) else { return };
         if std::mem::take(&mut job.arrival.needs_republish) {
-            self.scheduler.not_republished(slot.job_id);
+            self.scheduler.on_not_republished(slot.job_id);
         }
     }
 
-    fn end(&mut self, which: usize) {
+    fn end(&mut self, index: usize) {
         if self.running.is_empty() {
             return;
         }
-        let (slot, job) = self.running.remove(which % self.running.len());
+        let (slot, job) = self.running.remove(index % self.running.len());
         if !job.arrival.needs_republish {
-            return self.scheduler.released(slot, self.now);
+            return self.scheduler.on_released(slot, self.now);
         }
         if self.is_isolated(&slot) && job.arrival.queue < 2 {
-            self.kept = Some(job.arrival.job_id);
+            self.reserved = Some(job.arrival.job_id);
         }
-        self.scheduler.republished(slot, self.now);
+        self.scheduler.on_republished(slot, self.now);
         self.published.push(job);
     }
 
-    fn come_back(&mut self, which: usize) {
+    fn deliver_copy(&mut self, index: usize) {
         if self.published.is_empty() {
             return;
         }
-        let job = self.published.remove(which % self.published.len());
-        let overdue = self.now + Duration::from_secs(900);
-        let first = self.scheduler.copies.is_expected(job.arrival.job_id);
-        self.arrive(Arrival { needs_republish: false, overdue, ..job.arrival }, first);
+        let job = self.published.remove(index % self.published.len());
+        let overdue_at = self.now + Duration::from_secs(900);
+        let first = self.scheduler.republishes.is_expected(job.arrival.job_id);
+        self.arrive(Arrival { needs_republish: false, overdue_at, ..job.arrival }, first);
     }
 
-    fn pass(&mut self, time: Duration) {
+    fn advance(&mut self, time: Duration) {
         self.now += time;
         if let Some(job_id) = self.scheduler.end_long_isolation(self.now) {
             assert!(self.running.iter().any(|(slot, _)| slot.is_isolated() && slot.job_id == job_id));
-            self.not_alone = Some(job_id);
+            self.isolation_expired = Some(job_id);
         }
-        let groups = self.scheduler.tick(self.now, |job| job.lost.get());
+        let groups = self.scheduler.on_timer(self.now, |job| job.lost.get());
         for group in &groups {
             assert!(group.windows(2).all(|pair| pair[0].number < pair[1].number), "out of order: {group:?}");
-            assert!(group.iter().any(|job| job.arrival.overdue <= self.now));
+            assert!(group.iter().any(|job| job.arrival.overdue_at <= self.now));
             let queue = group[0].arrival.queue;
             self.returned += group.len();
             self.waiting.retain(|job| !group.iter().any(|other| other.number == job.number));
             let left = self.waiting.iter().filter(|job| job.arrival.queue == queue);
             assert!(left.clone().all(|job| job.lost.get()), "not all of the queue went back");
         }
-        if self.scheduler.kept.is_none() {
-            self.kept = None;
+        if self.scheduler.reserved.is_none() {
+            self.reserved = None;
         }
     }
 
@@ -199,35 +211,38 @@ impl Model {
             self.started += 1;
         }
         self.check_that_nothing_else_may_start();
-        if self.scheduler.kept.is_none() {
-            self.kept = None;
+        if self.scheduler.reserved.is_none() {
+            self.reserved = None;
         }
     }
 
     fn is_isolated(&self, slot: &Slot) -> bool {
-        slot.is_isolated() && self.not_alone != Some(slot.job_id)
+        slot.is_isolated() && self.isolation_expired != Some(slot.job_id)
     }
 
-    fn allows(&self, limit: Option<usize>) -> bool {
-        let at_it = self.running.iter().filter(|(_, job)| job.arrival.limit == limit).count();
-        limit.is_none_or(|limit| at_it < LIMITS[limit])
+    fn allows(&self, limit_index: Option<usize>) -> bool {
+        let running = self.running.iter().filter(|(_, job)| job.arrival.limit_index == limit_index).count();
+        limit_index.is_none_or(|limit_index| running < LIMITS[limit_index])
     }
 
     fn check(&mut self, job: &Job, slot: &Slot) {
         assert!(!job.lost.get());
         assert!(self.waiting.iter().any(|waiting| waiting.number == job.number), "started twice: {job:?}");
-        if self.kept == Some(job.arrival.job_id) {
+        if self.reserved == Some(job.arrival.job_id) {
             assert!(self.running.is_empty() && slot.is_isolated());
-            self.kept = None;
+            self.reserved = None;
             return;
         }
-        assert!(self.kept.is_none(), "started in the slot of another: {job:?}");
+        assert!(self.reserved.is_none(), "started in the slot of another: {job:?}");
         assert!(self.running.len() < self.concurrency);
         assert!(!self.running.iter().any(|(slot, _)| self.is_isolated(slot)), "beside one that runs alone");
-        assert!(self.allows(job.arrival.limit), "past its handler's limit");
+        assert!(self.allows(job.arrival.limit_index), "past its handler's limit");
         let is_suspect = job.arrival.poison_risk == PoisonRisk::Suspect;
         assert_eq!(slot.is_isolated(), is_suspect && self.running.is_empty());
-        assert!(!is_suspect || slot.is_isolated() || self.now - self.start >= isolation::WAIT, "not alone");
+        assert!(
+            !is_suspect || slot.is_isolated() || self.now - self.start >= isolation::ISOLATION_WAIT_TIMEOUT,
+            "not alone"
+        );
         let key = |job: &Job| {
             let rank = (!job.first, std::cmp::Reverse(job.arrival.priority));
             // Of the suspects, what is a copy already goes first.
@@ -237,7 +252,7 @@ impl Model {
             other.arrival.queue == job.arrival.queue
                 && other.arrival.poison_risk == job.arrival.poison_risk
                 && !other.lost.get()
-                && self.allows(other.arrival.limit)
+                && self.allows(other.arrival.limit_index)
                 && key(other) < key(job)
         });
         assert!(before.is_none(), "{before:?} before {job:?}");
@@ -246,10 +261,10 @@ impl Model {
     fn check_that_nothing_else_may_start(&self) {
         let suspects_wait = self.waiting.iter().any(|job| job.arrival.poison_risk == PoisonRisk::Suspect);
         let alone = self.running.iter().any(|(slot, _)| self.is_isolated(slot));
-        if suspects_wait || alone || self.kept.is_some() || self.running.len() >= self.concurrency {
+        if suspects_wait || alone || self.reserved.is_some() || self.running.len() >= self.concurrency {
             return;
         }
-        let missed = self.waiting.iter().find(|job| !job.lost.get() && self.allows(job.arrival.limit));
+        let missed = self.waiting.iter().find(|job| !job.lost.get() && self.allows(job.arrival.limit_index));
         assert!(missed.is_none(), "{missed:?} may start, and does not");
     }
 
@@ -263,28 +278,28 @@ impl Model {
                 return;
             }
             if !self.published.is_empty() {
-                self.happen(&Event::Returns { which: 0 });
+                self.apply(&Event::Returns { index: 0 });
             } else if !self.running.is_empty() {
-                self.happen(&Event::Ends { which: 0 });
+                self.apply(&Event::Ends { index: 0 });
             } else {
                 let deadline =
                     self.scheduler.deadline().expect("what waits while nothing runs waits for a time");
-                self.pass(deadline.saturating_duration_since(self.now));
+                self.advance(deadline.saturating_duration_since(self.now));
                 self.start_all();
             }
         }
         panic!("these wait for ever: {:?}", self.waiting);
     }
 
-    fn count_what_is_left(&mut self) {
+    fn count_dropped(&mut self) {
         let left: usize = self.scheduler.clear().iter().map(Vec::len).sum();
         let lost_and_seen = self.waiting.len() - left;
         self.dropped += lost_and_seen;
     }
 }
 
-fn pick<T>(from: &[T], which: usize) -> Option<&T> {
-    (!from.is_empty()).then(|| &from[which % from.len()])
+fn pick<T>(from: &[T], index: usize) -> Option<&T> {
+    (!from.is_empty()).then(|| &from[index % from.len()])
 }
 
 proptest! {
@@ -295,12 +310,12 @@ proptest! {
         events in prop::collection::vec(event(), 0..120),
     ) {
         let mut model = Model::new(concurrency, prefetch);
-        events.iter().for_each(|event| model.happen(event));
+        events.iter().for_each(|event| model.apply(event));
         model.finish();
         let left = model.waiting.len();
-        model.count_what_is_left();
+        model.count_dropped();
         prop_assert_eq!(model.started + model.returned + left, model.arrived, "lost or doubled");
-        prop_assert!(model.scheduler.slots.nothing_runs());
+        prop_assert!(model.scheduler.slots.is_idle());
         prop_assert_eq!(model.scheduler.deadline(), None);
     }
 
@@ -320,8 +335,8 @@ proptest! {
             .collect();
         random.shuffle(&mut kinds);
         for (poison_risk, queue) in kinds.into_iter().zip(&queues) {
-            let (job_id, overdue) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
-            let arrival = Arrival { job_id, queue: *queue, limit: None, priority: 0, poison_risk, needs_republish: false, overdue };
+            let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
+            let arrival = Arrival { job_id, queue: *queue, limit_index: None, priority: 0, poison_risk, needs_republish: false, overdue_at };
             model.arrive(arrival, false);
         }
         let mut order = VecDeque::new();
@@ -330,7 +345,7 @@ proptest! {
             model.start_all();
             let new = model.running.iter().skip(before);
             order.extend(new.map(|(_, job)| job.arrival.poison_risk == PoisonRisk::Suspect));
-            model.happen_without_starting();
+            model.end_oldest_run();
         }
         let order = Vec::from(order);
         for (at, suspect) in order.iter().enumerate() {
@@ -344,15 +359,15 @@ proptest! {
     #[test]
     fn no_queue_waits_more_than_one_round(arrivals in prop::collection::vec((0..3_usize, prop::option::of(0..2_usize)), 0..60)) {
         let mut model = Model::new(1, 100);
-        for (queue, limit) in &arrivals {
-            let (job_id, overdue) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
+        for (queue, limit_index) in &arrivals {
+            let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
             let poison_risk = PoisonRisk::None;
-            model.arrive(Arrival { job_id, queue: *queue, limit: *limit, priority: 0, poison_risk, needs_republish: false, overdue }, false);
+            model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, overdue_at }, false);
         }
         let mut order = Vec::new();
         while let Some((item, SlotGrant { slot, .. })) = model.scheduler.next(model.now, |_| false) {
             order.push(item.arrival.queue);
-            model.scheduler.released(slot, model.now);
+            model.scheduler.on_released(slot, model.now);
         }
         prop_assert_eq!(order.len(), arrivals.len());
         for queue in 0..3 {
@@ -364,29 +379,37 @@ proptest! {
 
 impl Model {
     /// The run that began first ends.
-    fn happen_without_starting(&mut self) {
+    fn end_oldest_run(&mut self) {
         self.end(0);
     }
 }
 
 fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arrival {
-    let overdue = Instant::now() + Duration::from_secs(900);
-    Arrival { job_id: Uuid::now_v7(), queue, limit: None, priority: 0, poison_risk, needs_republish, overdue }
+    let overdue_at = Instant::now() + Duration::from_secs(900);
+    Arrival {
+        job_id: Uuid::now_v7(),
+        queue,
+        limit_index: None,
+        priority: 0,
+        poison_risk,
+        needs_republish,
+        overdue_at,
+    }
 }
 
 #[test]
 fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
     // W03
-    for (queue, kept) in [(0, true), (2, false)] {
+    for (queue, reserved) in [(0, true), (2, false)] {
         let mut model = Model::new(4, 10);
         model.arrive(arrival(queue, PoisonRisk::Suspect, true), false);
         model.start_all();
         model.arrive(arrival(1, PoisonRisk::None, false), false);
-        model.happen(&Event::Ends { which: 0 });
-        assert_eq!(model.running.len(), usize::from(!kept), "queue {queue}");
-        model.happen(&Event::Returns { which: 0 });
+        model.apply(&Event::Ends { index: 0 });
+        assert_eq!(model.running.len(), usize::from(!reserved), "queue {queue}");
+        model.apply(&Event::Returns { index: 0 });
         let runs_alone = model.running.iter().any(|(slot, _)| slot.is_isolated());
-        assert_eq!(runs_alone, kept, "queue {queue}");
+        assert_eq!(runs_alone, reserved, "queue {queue}");
         model.finish();
     }
 }
@@ -402,8 +425,8 @@ fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
     model.start_all();
     assert_eq!(model.running.len(), 1, "the slot is taken until the redelivery is settled");
     let (slot, job) = model.running.remove(0);
-    model.kept = Some(job.arrival.job_id);
-    model.scheduler.republished(slot, model.now);
+    model.reserved = Some(job.arrival.job_id);
+    model.scheduler.on_republished(slot, model.now);
     model.start_all();
     assert!(model.running.len() == 1 && model.running[0].0.is_isolated());
 }
@@ -411,13 +434,13 @@ fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
 #[test]
 fn no_suspect_starts_while_the_copy_of_another_is_about_to_come() {
     let mut model = Model::new(4, 10);
-    model.arrive(arrival(0, PoisonRisk::Counted, true), false);
+    model.arrive(arrival(0, PoisonRisk::Redelivered, true), false);
     model.start_all();
     model.arrive(arrival(1, PoisonRisk::Suspect, true), false);
-    model.happen(&Event::Ends { which: 0 });
+    model.apply(&Event::Ends { index: 0 });
     assert!(model.running.is_empty(), "the copy would wait while the suspect runs, and be counted with it");
-    model.happen(&Event::Returns { which: 0 });
-    assert_eq!(model.running[0].1.arrival.poison_risk, PoisonRisk::Counted);
+    model.apply(&Event::Returns { index: 0 });
+    assert_eq!(model.running[0].1.arrival.poison_risk, PoisonRisk::Redelivered);
     model.finish();
 }
 
@@ -427,7 +450,7 @@ fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_th
         let mut model = Model::new(4, prefetch);
         (0..=waiting).for_each(|_| model.arrive(arrival(2, PoisonRisk::Suspect, true), false));
         model.start_all();
-        model.happen(&Event::Ends { which: 0 });
+        model.apply(&Event::Ends { index: 0 });
         assert_eq!(model.running.len(), running, "prefetch {prefetch}");
         model.finish();
     }
@@ -445,8 +468,8 @@ fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
     model.start_all();
     assert_eq!(model.running.len(), 1, "the suspect waits for what runs");
     model.waiting[0].lost.set(true);
-    let look = model.scheduler.deadline().expect("suspects that wait are looked at");
-    model.pass(look - model.now);
+    let next_poll = model.scheduler.deadline().expect("suspects that wait are looked at");
+    model.advance(next_poll - model.now);
     model.start_all();
     assert_eq!(model.running.len(), 2);
 }
@@ -454,26 +477,27 @@ fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
 #[test]
 fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
     let (start, pause) = (Instant::now(), Duration::from_millis(100));
-    let mut scheduler = Scheduler::new(4, &[], vec![QueueShape { prefetch: 100, copies_come_first: false }]);
+    let mut scheduler =
+        Scheduler::new(4, &[], vec![QueueProperties { prefetch: 100, copies_come_first: false }]);
     for poison_risk in std::iter::once(PoisonRisk::Suspect).chain([PoisonRisk::None; 50]) {
-        let (job_id, overdue) = (Uuid::now_v7(), start + Duration::from_secs(900));
+        let (job_id, overdue_at) = (Uuid::now_v7(), start + Duration::from_secs(900));
         let arrival = Arrival {
             job_id,
             queue: 0,
-            limit: None,
+            limit_index: None,
             priority: 0,
             poison_risk,
             needs_republish: false,
-            overdue,
+            overdue_at,
         };
-        scheduler.arrived(arrival, poison_risk);
+        scheduler.push(arrival, poison_risk);
     }
     let starts = (0..50).map(|round| {
         let now = start + pause * round;
         let (item, SlotGrant { slot, .. }) = scheduler.next(now, |_| false).expect("nothing runs");
-        scheduler.rest(0, now + pause);
+        scheduler.throttle(0, now + pause);
         assert!(scheduler.next(now, |_| false).is_none());
-        scheduler.released(slot, now);
+        scheduler.on_released(slot, now);
         item
     });
     assert!(starts.take(20).any(|poison_risk| poison_risk == PoisonRisk::Suspect));
