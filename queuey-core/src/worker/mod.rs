@@ -13,37 +13,49 @@ use crate::{
     observe::Observation,
     queue::QueueSet,
     retry::RetryPolicy,
+    worker::{
+        control::listener::spawn_listener,
+        health::{
+            heartbeat::{RunGuard, next_heartbeat},
+            liveness::RunStage,
+        },
+        pause::reconciler::PauseReconciler,
+        receive::Consumers,
+        run::executor::Executor,
+        schedules::task::spawn_schedule_tasks,
+        shared::WorkerShared,
+        shutdown::{StopSignals, close_backend, drain, next_stop_request, run_until_stopped},
+    },
 };
 
+mod log;
+mod panic;
 mod report;
+mod stats;
 mod handlers;
-mod plan;
-mod receive;
-mod scheduler;
+mod settings;
+mod backlog;
+mod slot_guard;
 mod delivery;
-mod crew;
-mod beside;
+mod receive;
+mod pause;
+mod schedules;
+mod control;
+mod health;
+mod shared;
+mod settle;
+mod run;
+mod handle;
 mod shutdown;
 mod builder;
 
-pub use beside::control::host;
 pub use builder::WorkerBuilder;
-pub use delivery::attempt::within;
+pub use control::state::host;
+pub use handle::WorkerHandle;
 pub use handlers::discovery::{Found, HandlerRegistration, Wanted};
-pub use plan::stats::{Counts, Stats};
 pub use report::RunReport;
-pub use shutdown::WorkerHandle;
-
-use beside::{
-    control::hear,
-    leading::keep_schedules,
-    life::{Life, next_beat},
-    pausing::Pausing,
-};
-use crew::{Crew, intake::take_in};
-use plan::{Plan, vitals::Stage};
-use receive::Sources;
-use shutdown::{StopSignals, close, drain, next_request, until};
+pub use run::attempt::within;
+pub use stats::{Counts, Stats};
 
 /// Consumes the queues of a set and runs its jobs. Built by [`Worker::builder`], ended by its [`WorkerHandle`].
 ///
@@ -92,19 +104,14 @@ use shutdown::{StopSignals, close, drain, next_request, until};
 #[must_use = "a worker does nothing until it is run"]
 pub struct Worker<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<dyn Backend>,
-    plan: Arc<Plan>,
+    shared: Arc<WorkerShared>,
     types: PhantomData<fn(&B) -> Q>,
 }
 
 impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
-    /// Begins to build a worker on a backend.
-    pub fn builder(backend: Arc<B>) -> WorkerBuilder<Q, B> {
-        WorkerBuilder::new(backend)
-    }
-
     /// What stops the worker and tells how it stands. It works before [`run`](Self::run) and after.
     pub fn handle(&self) -> WorkerHandle {
-        WorkerHandle(self.plan.clone())
+        WorkerHandle(self.shared.clone())
     }
 
     /// The retry policy of a job in this worker, after all overrides; `None` where it has no handler here. A handler may have
@@ -114,7 +121,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.plan.registry.find(J::NAME).map(|registered| &registered.policy)
+        self.shared.settings.registry.find(J::NAME).map(|registered| &registered.policy)
     }
 
     /// Runs jobs until [`WorkerHandle::shutdown`], then drains within the `shutdown_timeout`: deliveries that have not
@@ -130,7 +137,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     ///
     /// Dropping the future aborts what runs; every delivery in hand goes back to its queue.
     pub async fn run(self) -> Result<RunReport> {
-        run(self.backend, self.plan).await
+        run(self.backend, self.shared).await
     }
 
     /// [`run`](Self::run), with the shutdown begun when `stop` resolves.
@@ -140,7 +147,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     /// See [`run`](Self::run).
     pub async fn run_until(self, stop: impl Future<Output = ()>) -> Result<RunReport> {
         let handle = self.handle();
-        until(self.run(), stop, handle).await
+        run_until_stopped(self.run(), stop, handle).await
     }
 
     /// Runs the worker until SIGINT or SIGTERM (Ctrl-C on Windows) begins its shutdown. Another signal, at least a
@@ -150,24 +157,28 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     ///
     /// See [`run`](Self::run); [`Error::Backend`] where the process can't listen to signals.
     pub async fn run_until_signal(self) -> Result<RunReport> {
-        run_until_signal(self.backend, self.plan).await
+        run_until_signal(self.backend, self.shared).await
     }
 }
 
 // The futures are boxed, so that the runtime is compiled here and not again for each queue set of a program.
 
 /// Runs a worker until it ends, and returns its report.
-fn run(backend: Arc<dyn Backend>, plan: Arc<Plan>) -> BoxFuture<'static, Result<RunReport>> {
+fn run(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>) -> BoxFuture<'static, Result<RunReport>> {
     Box::pin(async move {
-        let _life = Life::begin(&plan);
-        let (ended, report) = run_jobs(&backend, &plan).await;
-        let _ = plan.report.set(report.clone());
-        close(&*backend, &plan).await;
+        let mut run_guard = RunGuard::begin(&shared.health);
+        let (ended, report) = run_jobs(&backend, &shared).await;
+        let _ = shared.report.set(report.clone());
+        run_guard.mark_finished();
+        close_backend(&*backend, &shared).await;
         ended.map(|()| report)
     })
 }
 
-fn run_until_signal(backend: Arc<dyn Backend>, plan: Arc<Plan>) -> BoxFuture<'static, Result<RunReport>> {
+fn run_until_signal(
+    backend: Arc<dyn Backend>,
+    shared: Arc<WorkerShared>,
+) -> BoxFuture<'static, Result<RunReport>> {
     Box::pin(async move {
         let mut signals = StopSignals::listen()
             .map_err(|error| Error::backend(format!("the process can't listen to signals: {error}")))?;
@@ -176,88 +187,92 @@ fn run_until_signal(backend: Arc<dyn Backend>, plan: Arc<Plan>) -> BoxFuture<'st
             info!(
                 "signal received: worker shuts down; another signal, a second later or more, stops it at once"
             );
-            plan.shutdown.cancel();
-            next_request(&mut signals, Instant::now()).await;
+            shared.shutdown.cancel();
+            next_stop_request(&mut signals, Instant::now()).await;
             info!("second signal received: worker stops at once");
-            plan.stop_now.cancel();
+            shared.stop_now.cancel();
             std::future::pending().await
         };
         tokio::select! {
-            ended = run(backend, plan.clone()) => ended,
+            ended = run(backend, shared.clone()) => ended,
             never = signalled => never,
         }
     })
 }
 
 /// A run, told to those who observe whatever becomes of it.
-struct Observed<'a>(&'a Plan);
+struct RunObserver<'a>(&'a WorkerShared);
 
-impl<'a> Observed<'a> {
-    fn begin(plan: &'a Plan) -> Self {
-        plan.observers.tell(&Observation::Running { slots: plan.concurrency });
-        Observed(plan)
+impl<'a> RunObserver<'a> {
+    fn begin(shared: &'a WorkerShared) -> Self {
+        shared.settings.observers.tell(&Observation::Running { slots: shared.settings.concurrency });
+        RunObserver(shared)
     }
 }
 
-impl Drop for Observed<'_> {
+impl Drop for RunObserver<'_> {
     fn drop(&mut self) {
-        self.0.observers.tell(&Observation::Stopped { slots: self.0.concurrency });
+        self.0.settings.observers.tell(&Observation::Stopped { slots: self.0.settings.concurrency });
     }
 }
 
 /// Subscribes, works and drains.
-async fn run_jobs(backend: &Arc<dyn Backend>, plan: &Arc<Plan>) -> (Result<()>, RunReport) {
-    let mut crew = Crew::new(plan.clone());
-    let _observed = Observed::begin(plan);
-    let _hearing = hear(backend, plan).await;
-    let mut pausing = Pausing::begin(plan, &mut crew);
+async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Result<()>, RunReport) {
+    let mut executor = Executor::new(shared.clone());
+    let _observer = RunObserver::begin(shared);
+    let _listener = match &shared.control {
+        Some(control) => Some(spawn_listener(backend, control).await),
+        None => None,
+    };
+    let mut reconciler =
+        PauseReconciler::begin(shared.settings.clone(), shared.pauses.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
-        () = plan.shutdown.cancelled() => return (Ok(()), RunReport::default()),
-        opened = Sources::open(backend, plan, |queue| pausing.is_paused(queue)) => opened,
+        () = shared.shutdown.cancelled() => return (Ok(()), RunReport::default()),
+        opened = Consumers::open(backend, &shared.settings, |queue| reconciler.is_paused(queue)) => opened,
     };
-    let mut sources = match opened {
-        Ok(sources) => sources,
+    let mut consumers = match opened {
+        Ok(consumers) => consumers,
         Err(error) => return (Err(error), RunReport::default()),
     };
-    info!(queues = ?plan.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = plan.concurrency, "worker runs");
-    plan.vitals.enter(Stage::Working);
-    let keepers = keep_schedules(backend, plan);
-    let stopped = work(backend, plan, &mut pausing, &mut sources, &mut crew).await;
+    info!(queues = ?shared.settings.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
+    shared.health.liveness.set_stage(RunStage::Working);
+    let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules);
+    let stopped = main_loop(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A worker that has lost a consumer comes to its end like any other.
-    plan.shutdown.cancel();
-    plan.vitals.enter(Stage::Draining);
-    let report = drain(&**backend, plan, sources, crew).await;
-    keepers.ended().await;
+    shared.shutdown.cancel();
+    shared.health.liveness.set_stage(RunStage::Draining);
+    let report = drain(&**backend, shared, consumers, executor).await;
+    schedule_tasks.join().await;
     (stopped, report)
 }
 
 /// Runs jobs until the shutdown begins or a consumer ends.
-async fn work(
+async fn main_loop(
     backend: &Arc<dyn Backend>,
-    plan: &Arc<Plan>,
-    pausing: &mut Pausing,
-    sources: &mut Sources,
-    crew: &mut Crew,
+    shared: &Arc<WorkerShared>,
+    reconciler: &mut PauseReconciler,
+    consumers: &mut Consumers,
+    executor: &mut Executor,
 ) -> Result<()> {
-    let shutdown = plan.shutdown.cancelled();
+    let shutdown = shared.shutdown.cancelled();
     tokio::pin!(shutdown);
-    let mut taken = Vec::new();
-    let beat = next_beat();
-    tokio::pin!(beat);
-    while !plan.shutdown.is_cancelled() {
-        pausing.follow(backend, plan, sources, crew)?;
-        crew.start();
+    let mut batch = Vec::new();
+    let heartbeat = next_heartbeat();
+    tokio::pin!(heartbeat);
+    while !shared.shutdown.is_cancelled() {
+        reconciler.reconcile(backend, consumers, executor)?;
+        executor.start_ready();
         // Where everything is ready at once, others of the runtime still have their turn.
         tokio::task::coop::consume_budget().await;
         tokio::select! {
             biased;
             () = &mut shutdown => {}
-            () = crew.progress() => {}
-            () = pausing.due(plan) => {}
-            () = sources.next(&mut taken) => take_in(plan, crew, &mut taken)?,
+            () = executor.wait_for_progress() => {}
+            () = reconciler.wait_for_change() => {}
+            () = consumers.next_batch(&mut batch) => executor.accept_all(&mut batch)?,
             // An idle worker comes round, too.
-            () = &mut beat => beat.set(next_beat()),
+            () = &mut heartbeat => heartbeat.set(next_heartbeat()),
         }
     }
     Ok(())
@@ -265,6 +280,8 @@ async fn work(
 
 impl<Q, B: Backend + ?Sized> fmt::Debug for Worker<Q, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Worker").field("concurrency", &self.plan.concurrency).finish_non_exhaustive()
+        f.debug_struct("Worker")
+            .field("concurrency", &self.shared.settings.concurrency)
+            .finish_non_exhaustive()
     }
 }

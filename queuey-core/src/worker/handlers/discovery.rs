@@ -17,7 +17,7 @@ use crate::{
     handler::FnHandler,
     job::Job,
     job_error::JobResult,
-    worker::handlers::registry::Registered,
+    worker::handlers::registry::RegisteredHandler,
 };
 
 /// What `#[handler]` leaves behind for workers to find: that the function exists, where, and how it is made a handler.
@@ -90,16 +90,16 @@ impl Wanted<'_> {
         let mut handler = FnHandler::<J, F>::new(run);
         handler.timeout = self.timeout;
         handler.concurrency = self.concurrency;
-        Found(Some(Registered::new(handler, self.origin)))
+        Found(Some(RegisteredHandler::new(handler, self.origin)))
     }
 }
 
 /// A function as a handler, if its job is of the worker's set.
-pub struct Found(Option<Registered>);
+pub struct Found(Option<RegisteredHandler>);
 
 /// A handler, which may run if nothing is missing.
 struct Candidate {
-    handler: Registered,
+    handler: RegisteredHandler,
     missing: Vec<BuildError>,
 }
 
@@ -107,16 +107,16 @@ impl Candidate {
     /// The functions for jobs of a queue set that are linked into the program, in the order of the source.
     fn all(set: TypeId, states: &States) -> Vec<Candidate> {
         let linked = inventory::iter::<HandlerRegistration>();
-        let mut of_set: Vec<Candidate> =
-            linked.filter_map(|registration| Self::of(registration, set, states)).collect();
-        of_set.sort_by_key(|candidate| {
+        let mut candidates: Vec<Candidate> =
+            linked.filter_map(|registration| Self::new(registration, set, states)).collect();
+        candidates.sort_by_key(|candidate| {
             let place = candidate.handler.origin.place;
             (place.file, place.line)
         });
-        of_set
+        candidates
     }
 
-    fn of(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
+    fn new(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
         let origin = registration.origin;
         let mut wanted =
             Wanted { set, states, origin, missing: Vec::new(), timeout: None, concurrency: None };
@@ -133,7 +133,7 @@ impl Candidate {
 }
 
 /// Where the functions are that a worker for this queue set would find, by the names of their jobs.
-pub(crate) fn undiscovered(set: TypeId) -> HashMap<&'static str, Origin> {
+pub(crate) fn discoverable_origins(set: TypeId) -> HashMap<&'static str, Origin> {
     let candidates = Candidate::all(set, &States::default()).into_iter();
     candidates.map(|candidate| (candidate.handler.job, candidate.handler.origin)).collect()
 }
@@ -143,11 +143,11 @@ pub(crate) fn undiscovered(set: TypeId) -> HashMap<&'static str, Origin> {
 /// One that lacks a state is a mistake where its queue is consumed; a worker of other queues does without it.
 pub(crate) fn discover(
     set: TypeId,
-    added: &[Registered],
+    added: &[RegisteredHandler],
     states: &States,
     is_consumed: &dyn Fn(&str) -> bool,
-    mistakes: &mut Vec<BuildError>,
-) -> Vec<Registered> {
+    errors: &mut Vec<BuildError>,
+) -> Vec<RegisteredHandler> {
     let candidates = Candidate::all(set, states);
     if candidates.is_empty() {
         warn!(
@@ -156,26 +156,26 @@ pub(crate) fn discover(
     }
     let is_replaced = |job: &str| added.iter().any(|handler| handler.job == job);
     let candidates = candidates.into_iter().filter(|candidate| !is_replaced(candidate.handler.job));
-    one_for_each_job(candidates, is_consumed, mistakes)
+    one_handler_per_job(candidates, is_consumed, errors)
 }
 
-fn one_for_each_job(
+fn one_handler_per_job(
     candidates: impl Iterator<Item = Candidate>,
     is_consumed: &dyn Fn(&str) -> bool,
-    mistakes: &mut Vec<BuildError>,
-) -> Vec<Registered> {
-    let (mut handlers, mut first_of) = (Vec::new(), HashMap::new());
+    errors: &mut Vec<BuildError>,
+) -> Vec<RegisteredHandler> {
+    let (mut handlers, mut first_origins) = (Vec::new(), HashMap::new());
     for Candidate { handler, missing } in candidates {
         let (job, second) = (handler.job, handler.origin);
         let is_complete = missing.is_empty();
-        mistakes.extend(missing.into_iter().filter(|_| is_consumed(handler.queue)));
-        match first_of.entry(job) {
+        errors.extend(missing.into_iter().filter(|_| is_consumed(handler.queue)));
+        match first_origins.entry(job) {
             Entry::Vacant(entry) => {
                 entry.insert(second);
                 handlers.extend(is_complete.then_some(handler));
             }
             Entry::Occupied(entry) => {
-                mistakes.push(BuildError::DuplicateHandler { job, first: *entry.get(), second });
+                errors.push(BuildError::DuplicateHandler { job, first: *entry.get(), second });
             }
         }
     }

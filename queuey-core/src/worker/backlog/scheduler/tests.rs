@@ -1,0 +1,504 @@
+//! The scheduler beside a plain model: lists of what waits and what runs, looked through from end to end.
+
+use std::{cell::Cell, collections::VecDeque, rc::Rc, time::Duration};
+
+use proptest::prelude::*;
+use uuid::Uuid;
+
+use super::*;
+use crate::worker::backlog::isolation;
+
+const LIMITS: [usize; 2] = [1, 2];
+
+#[derive(Debug, Clone)]
+struct Job {
+    arrival: Arrival,
+    first: bool,
+    number: usize,
+    lost: Rc<Cell<bool>>,
+}
+
+/// What happens in a worker.
+#[derive(Debug, Clone)]
+enum Event {
+    Arrives {
+        queue: usize,
+        limit_index: Option<usize>,
+        priority: u8,
+        poison_risk: PoisonRisk,
+        needs_republish: bool,
+    },
+    /// A run ends; one that is replaced by a copy was published.
+    Ends {
+        index: usize,
+    },
+    /// A redelivery runs without a copy.
+    CannotCopy {
+        index: usize,
+    },
+    /// A copy comes back.
+    Returns {
+        index: usize,
+    },
+    Lost {
+        index: usize,
+    },
+    Passes {
+        seconds: u64,
+    },
+}
+
+fn event() -> impl Strategy<Value = Event> {
+    use PoisonRisk::{None, Redelivered, Suspect};
+    let poison_risk = prop_oneof![4 => Just(None), 2 => Just(Redelivered), 2 => Just(Suspect)];
+    let arrives = (0..3_usize, prop::option::of(0..2_usize), 0..3_u8, poison_risk, any::<bool>()).prop_map(
+        |(queue, limit_index, priority, poison_risk, needs_republish)| {
+            let needs_republish = needs_republish && poison_risk != None;
+            Event::Arrives { queue, limit_index, priority, poison_risk, needs_republish }
+        },
+    );
+    prop_oneof![
+        6 => arrives,
+        4 => any::<usize>().prop_map(|index| Event::Ends { index }),
+        1 => any::<usize>().prop_map(|index| Event::CannotCopy { index }),
+        3 => any::<usize>().prop_map(|index| Event::Returns { index }),
+        1 => any::<usize>().prop_map(|index| Event::Lost { index }),
+        1 => (0..90_u64).prop_map(|seconds| Event::Passes { seconds }),
+    ]
+}
+
+/// The plain model, around the scheduler it watches.
+struct Model {
+    scheduler: Scheduler<Job>,
+    concurrency: usize,
+    now: Instant,
+    start: Instant,
+    waiting: Vec<Job>,
+    running: Vec<(Slot, Job)>,
+    /// Copies that were published, and the slot they may be kept in.
+    published: Vec<Job>,
+    reserved: Option<Uuid>,
+    /// What ran alone for so long that others may start beside it.
+    isolation_expired: Option<Uuid>,
+    arrived: usize,
+    started: usize,
+    dropped: usize,
+    returned: usize,
+}
+
+impl Model {
+    fn new(concurrency: usize, prefetch: usize) -> Self {
+        let properties = |copies_come_first| QueueProperties { prefetch, copies_come_first };
+        let now = Instant::now();
+        Model {
+            scheduler: Scheduler::new(
+                concurrency,
+                &LIMITS,
+                vec![properties(true), properties(true), properties(false)],
+            ),
+            concurrency,
+            now,
+            start: now,
+            waiting: Vec::new(),
+            running: Vec::new(),
+            published: Vec::new(),
+            reserved: None,
+            isolation_expired: None,
+            arrived: 0,
+            started: 0,
+            dropped: 0,
+            returned: 0,
+        }
+    }
+
+    fn apply(&mut self, event: &Event) {
+        match *event {
+            Event::Arrives { queue, limit_index, priority, poison_risk, needs_republish } => {
+                let overdue_at = self.now + Duration::from_secs(900);
+                let job_id = Uuid::now_v7();
+                self.arrive(
+                    Arrival {
+                        job_id,
+                        queue,
+                        limit_index,
+                        priority,
+                        poison_risk,
+                        needs_republish,
+                        overdue_at,
+                    },
+                    false,
+                );
+            }
+            Event::Ends { index } => self.end(index),
+            Event::CannotCopy { index } => self.cannot_copy(index),
+            Event::Returns { index } => self.deliver_copy(index),
+            Event::Lost { index } => {
+                if let Some(job) = pick(&self.waiting, index) {
+                    job.lost.set(true);
+                }
+            }
+            Event::Passes { seconds } => self.advance(Duration::from_secs(seconds)),
+        }
+        self.start_all();
+    }
+
+    fn arrive(&mut self, arrival: Arrival, first: bool) {
+        let job = Job { arrival, first, number: self.arrived, lost: Rc::default() };
+        self.arrived += 1;
+        self.waiting.push(job.clone());
+        self.scheduler.push(arrival, job);
+    }
+
+    fn cannot_copy(&mut self, index: usize) {
+        let count = self.running.len().max(1);
+        let Some((slot, job)) = self.running.get_mut(index % count) else { return };
+        if std::mem::take(&mut job.arrival.needs_republish) {
+            self.scheduler.on_not_republished(slot.job_id);
+        }
+    }
+
+    fn end(&mut self, index: usize) {
+        if self.running.is_empty() {
+            return;
+        }
+        let (slot, job) = self.running.remove(index % self.running.len());
+        if !job.arrival.needs_republish {
+            return self.scheduler.on_released(slot, self.now);
+        }
+        if self.is_isolated(&slot) && job.arrival.queue < 2 {
+            self.reserved = Some(job.arrival.job_id);
+        }
+        self.scheduler.on_republished(slot, self.now);
+        self.published.push(job);
+    }
+
+    fn deliver_copy(&mut self, index: usize) {
+        if self.published.is_empty() {
+            return;
+        }
+        let job = self.published.remove(index % self.published.len());
+        let overdue_at = self.now + Duration::from_secs(900);
+        let first = self.scheduler.republishes.is_expected(job.arrival.job_id);
+        self.arrive(Arrival { needs_republish: false, overdue_at, ..job.arrival }, first);
+    }
+
+    fn advance(&mut self, time: Duration) {
+        self.now += time;
+        if let Some(job_id) = self.scheduler.end_long_isolation(self.now) {
+            assert!(self.running.iter().any(|(slot, _)| slot.is_isolated() && slot.job_id == job_id));
+            self.isolation_expired = Some(job_id);
+        }
+        let groups = self.scheduler.on_timer(self.now, |job| job.lost.get());
+        for group in &groups {
+            assert!(group.windows(2).all(|pair| pair[0].number < pair[1].number), "out of order: {group:?}");
+            assert!(group.iter().any(|job| job.arrival.overdue_at <= self.now));
+            let queue = group[0].arrival.queue;
+            self.returned += group.len();
+            self.waiting.retain(|job| !group.iter().any(|other| other.number == job.number));
+            let left = self.waiting.iter().filter(|job| job.arrival.queue == queue);
+            assert!(left.clone().all(|job| job.lost.get()), "not all of the queue went back");
+        }
+        if self.scheduler.reserved.is_none() {
+            self.reserved = None;
+        }
+    }
+
+    fn start_all(&mut self) {
+        while let Some((item, SlotGrant { slot, .. })) = self.scheduler.next(self.now, |job| job.lost.get()) {
+            self.check(&item, &slot);
+            self.waiting.retain(|job| job.number != item.number);
+            self.running.push((slot, item));
+            self.started += 1;
+        }
+        self.check_that_nothing_else_may_start();
+        if self.scheduler.reserved.is_none() {
+            self.reserved = None;
+        }
+    }
+
+    fn is_isolated(&self, slot: &Slot) -> bool {
+        slot.is_isolated() && self.isolation_expired != Some(slot.job_id)
+    }
+
+    fn allows(&self, limit_index: Option<usize>) -> bool {
+        let running = self.running.iter().filter(|(_, job)| job.arrival.limit_index == limit_index).count();
+        limit_index.is_none_or(|limit_index| running < LIMITS[limit_index])
+    }
+
+    fn check(&mut self, job: &Job, slot: &Slot) {
+        assert!(!job.lost.get());
+        assert!(self.waiting.iter().any(|waiting| waiting.number == job.number), "started twice: {job:?}");
+        if self.reserved == Some(job.arrival.job_id) {
+            assert!(self.running.is_empty() && slot.is_isolated());
+            self.reserved = None;
+            return;
+        }
+        assert!(self.reserved.is_none(), "started in the slot of another: {job:?}");
+        assert!(self.running.len() < self.concurrency);
+        assert!(!self.running.iter().any(|(slot, _)| self.is_isolated(slot)), "beside one that runs alone");
+        assert!(self.allows(job.arrival.limit_index), "past its handler's limit");
+        let is_suspect = job.arrival.poison_risk == PoisonRisk::Suspect;
+        assert_eq!(slot.is_isolated(), is_suspect && self.running.is_empty());
+        assert!(
+            !is_suspect || slot.is_isolated() || self.now - self.start >= isolation::ISOLATION_WAIT_TIMEOUT,
+            "not alone"
+        );
+        let key = |job: &Job| {
+            let rank = (!job.first, std::cmp::Reverse(job.arrival.priority));
+            // Of the suspects, what is a copy already goes first.
+            (if is_suspect { Err(job.arrival.needs_republish) } else { Ok(rank) }, job.number)
+        };
+        let before = self.waiting.iter().find(|other| {
+            other.arrival.queue == job.arrival.queue
+                && other.arrival.poison_risk == job.arrival.poison_risk
+                && !other.lost.get()
+                && self.allows(other.arrival.limit_index)
+                && key(other) < key(job)
+        });
+        assert!(before.is_none(), "{before:?} before {job:?}");
+    }
+
+    fn check_that_nothing_else_may_start(&self) {
+        let suspects_wait = self.waiting.iter().any(|job| job.arrival.poison_risk == PoisonRisk::Suspect);
+        let alone = self.running.iter().any(|(slot, _)| self.is_isolated(slot));
+        if suspects_wait || alone || self.reserved.is_some() || self.running.len() >= self.concurrency {
+            return;
+        }
+        let missed = self.waiting.iter().find(|job| !job.lost.get() && self.allows(job.arrival.limit_index));
+        assert!(missed.is_none(), "{missed:?} may start, and does not");
+    }
+
+    /// Lets everything come to its end: each run ends, each copy comes, and where nothing happens, time passes.
+    fn finish(&mut self) {
+        for _ in 0..100 * (self.arrived + 10) {
+            if self.waiting.iter().all(|job| job.lost.get())
+                && self.running.is_empty()
+                && self.published.is_empty()
+            {
+                return;
+            }
+            if !self.published.is_empty() {
+                self.apply(&Event::Returns { index: 0 });
+            } else if !self.running.is_empty() {
+                self.apply(&Event::Ends { index: 0 });
+            } else {
+                let deadline =
+                    self.scheduler.deadline().expect("what waits while nothing runs waits for a time");
+                self.advance(deadline.saturating_duration_since(self.now));
+                self.start_all();
+            }
+        }
+        panic!("these wait for ever: {:?}", self.waiting);
+    }
+
+    fn count_dropped(&mut self) {
+        let left: usize = self.scheduler.clear().iter().map(Vec::len).sum();
+        let lost_and_seen = self.waiting.len() - left;
+        self.dropped += lost_and_seen;
+    }
+}
+
+fn pick<T>(from: &[T], index: usize) -> Option<&T> {
+    (!from.is_empty()).then(|| &from[index % from.len()])
+}
+
+proptest! {
+    #[test]
+    fn it_does_what_a_plain_model_allows_and_nobody_waits_for_ever(
+        concurrency in 1..5_usize,
+        prefetch in 1..6_usize,
+        events in prop::collection::vec(event(), 0..120),
+    ) {
+        let mut model = Model::new(concurrency, prefetch);
+        events.iter().for_each(|event| model.apply(event));
+        model.finish();
+        let left = model.waiting.len();
+        model.count_dropped();
+        prop_assert_eq!(model.started + model.returned + left, model.arrived, "lost or doubled");
+        prop_assert!(model.scheduler.slots.is_idle());
+        prop_assert_eq!(model.scheduler.deadline(), None);
+    }
+
+    #[test]
+    fn suspects_and_the_others_take_turns(
+        concurrency in 1..5_usize,
+        suspects in 1..20_usize,
+        others in 1..40_usize,
+        queues in prop::collection::vec(0..3_usize, 60),
+        seed in any::<u64>(),
+    ) {
+        // W03: each start is followed through; nobody waits for more than the runs of a turn of the other side.
+        let mut model = Model::new(concurrency, 100);
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut kinds: Vec<_> = std::iter::repeat_n(PoisonRisk::Suspect, suspects)
+            .chain(std::iter::repeat_n(PoisonRisk::None, others))
+            .collect();
+        random.shuffle(&mut kinds);
+        for (poison_risk, queue) in kinds.into_iter().zip(&queues) {
+            let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
+            let arrival = Arrival { job_id, queue: *queue, limit_index: None, priority: 0, poison_risk, needs_republish: false, overdue_at };
+            model.arrive(arrival, false);
+        }
+        let mut order = VecDeque::new();
+        while !model.waiting.is_empty() {
+            let before = model.running.len();
+            model.start_all();
+            let new = model.running.iter().skip(before);
+            order.extend(new.map(|(_, job)| job.arrival.poison_risk == PoisonRisk::Suspect));
+            model.end_oldest_run();
+        }
+        let order = Vec::from(order);
+        for (at, suspect) in order.iter().enumerate() {
+            let same = order[..at].iter().filter(|other| *other == suspect).count();
+            let of_the_other_side = at - same;
+            let bound = if *suspect { (same + 1) * concurrency } else { same / concurrency + 1 };
+            prop_assert!(of_the_other_side <= bound, "at {}: {:?}", at, order);
+        }
+    }
+
+    #[test]
+    fn no_queue_waits_more_than_one_round(arrivals in prop::collection::vec((0..3_usize, prop::option::of(0..2_usize)), 0..60)) {
+        let mut model = Model::new(1, 100);
+        for (queue, limit_index) in &arrivals {
+            let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
+            let poison_risk = PoisonRisk::None;
+            model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, overdue_at }, false);
+        }
+        let mut order = Vec::new();
+        while let Some((item, SlotGrant { slot, .. })) = model.scheduler.next(model.now, |_| false) {
+            order.push(item.arrival.queue);
+            model.scheduler.on_released(slot, model.now);
+        }
+        prop_assert_eq!(order.len(), arrivals.len());
+        for queue in 0..3 {
+            let at: Vec<_> = (0..order.len()).filter(|at| order[*at] == queue).collect();
+            prop_assert!(at.windows(2).all(|pair| pair[1] - pair[0] <= 3));
+        }
+    }
+}
+
+impl Model {
+    /// The run that began first ends.
+    fn end_oldest_run(&mut self) {
+        self.end(0);
+    }
+}
+
+fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arrival {
+    let overdue_at = Instant::now() + Duration::from_secs(900);
+    Arrival {
+        job_id: Uuid::now_v7(),
+        queue,
+        limit_index: None,
+        priority: 0,
+        poison_risk,
+        needs_republish,
+        overdue_at,
+    }
+}
+
+#[test]
+fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
+    // W03
+    for (queue, reserved) in [(0, true), (2, false)] {
+        let mut model = Model::new(4, 10);
+        model.arrive(arrival(queue, PoisonRisk::Suspect, true), false);
+        model.start_all();
+        model.arrive(arrival(1, PoisonRisk::None, false), false);
+        model.apply(&Event::Ends { index: 0 });
+        assert_eq!(model.running.len(), usize::from(!reserved), "queue {queue}");
+        model.apply(&Event::Returns { index: 0 });
+        let runs_alone = model.running.iter().any(|(slot, _)| slot.is_isolated());
+        assert_eq!(runs_alone, reserved, "queue {queue}");
+        model.finish();
+    }
+}
+
+#[test]
+fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
+    let mut model = Model::new(4, 10);
+    let suspect = arrival(0, PoisonRisk::Suspect, true);
+    model.arrive(suspect, false);
+    model.start_all();
+    model.arrive(Arrival { needs_republish: false, ..suspect }, true);
+    model.arrive(arrival(0, PoisonRisk::None, false), false);
+    model.start_all();
+    assert_eq!(model.running.len(), 1, "the slot is taken until the redelivery is settled");
+    let (slot, job) = model.running.remove(0);
+    model.reserved = Some(job.arrival.job_id);
+    model.scheduler.on_republished(slot, model.now);
+    model.start_all();
+    assert!(model.running.len() == 1 && model.running[0].0.is_isolated());
+}
+
+#[test]
+fn no_suspect_starts_while_the_copy_of_another_is_about_to_come() {
+    let mut model = Model::new(4, 10);
+    model.arrive(arrival(0, PoisonRisk::Redelivered, true), false);
+    model.start_all();
+    model.arrive(arrival(1, PoisonRisk::Suspect, true), false);
+    model.apply(&Event::Ends { index: 0 });
+    assert!(model.running.is_empty(), "the copy would wait while the suspect runs, and be counted with it");
+    model.apply(&Event::Returns { index: 0 });
+    assert_eq!(model.running[0].1.arrival.poison_risk, PoisonRisk::Redelivered);
+    model.finish();
+}
+
+#[test]
+fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_they_fill_the_prefetch() {
+    for (prefetch, waiting, running) in [(4, 2, 0), (2, 2, 1)] {
+        let mut model = Model::new(4, prefetch);
+        (0..=waiting).for_each(|_| model.arrive(arrival(2, PoisonRisk::Suspect, true), false));
+        model.start_all();
+        model.apply(&Event::Ends { index: 0 });
+        assert_eq!(model.running.len(), running, "prefetch {prefetch}");
+        model.finish();
+    }
+}
+
+#[test]
+fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
+    // W15
+    let mut model = Model::new(4, 10);
+    model.arrive(arrival(0, PoisonRisk::None, false), false);
+    model.start_all();
+    model.arrive(arrival(0, PoisonRisk::Suspect, true), false);
+    model.start_all();
+    model.arrive(arrival(1, PoisonRisk::None, false), false);
+    model.start_all();
+    assert_eq!(model.running.len(), 1, "the suspect waits for what runs");
+    model.waiting[0].lost.set(true);
+    let next_poll = model.scheduler.deadline().expect("suspects that wait are looked at");
+    model.advance(next_poll - model.now);
+    model.start_all();
+    assert_eq!(model.running.len(), 2);
+}
+
+#[test]
+fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
+    let (start, pause) = (Instant::now(), Duration::from_millis(100));
+    let mut scheduler =
+        Scheduler::new(4, &[], vec![QueueProperties { prefetch: 100, copies_come_first: false }]);
+    for poison_risk in std::iter::once(PoisonRisk::Suspect).chain([PoisonRisk::None; 50]) {
+        let (job_id, overdue_at) = (Uuid::now_v7(), start + Duration::from_secs(900));
+        let arrival = Arrival {
+            job_id,
+            queue: 0,
+            limit_index: None,
+            priority: 0,
+            poison_risk,
+            needs_republish: false,
+            overdue_at,
+        };
+        scheduler.push(arrival, poison_risk);
+    }
+    let starts = (0..50).map(|round| {
+        let now = start + pause * round;
+        let (item, SlotGrant { slot, .. }) = scheduler.next(now, |_| false).expect("nothing runs");
+        scheduler.throttle(0, now + pause);
+        assert!(scheduler.next(now, |_| false).is_none());
+        scheduler.on_released(slot, now);
+        item
+    });
+    assert!(starts.take(20).any(|poison_risk| poison_risk == PoisonRisk::Suspect));
+}

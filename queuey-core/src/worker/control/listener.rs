@@ -1,0 +1,187 @@
+//! Does what all workers are told together, for as long as this one runs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio::{sync::oneshot, task::JoinHandle};
+use tracing::{info, warn};
+
+use crate::{
+    backend::Backend,
+    clock,
+    control::{Change, ControlState, Event, Member, Request},
+    error::with_sources,
+    pause::Pause,
+    worker::control::state::Control,
+};
+
+/// How long a worker waits to know what is paused before it begins all the same.
+const INITIAL_STATE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause before a lost place is taken again, and the longest one.
+const REJOIN_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(10));
+
+/// How often markers are looked for.
+const MARKER_POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The task that hears. It ends with the run.
+pub(crate) struct ListenerTask(JoinHandle<()>);
+
+impl Drop for ListenerTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Begins to hear, and waits until it is known what is paused: of that nothing is to start.
+pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Control>) -> ListenerTask {
+    let (ready, is_ready) = oneshot::channel();
+    let task = ListenerTask(match &control.log.name {
+        Some(log) => tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), ready)),
+        None => tokio::spawn(poll_markers(backend.clone(), control.clone(), ready)),
+    });
+    tokio::select! {
+        _ = is_ready => {}
+        () = control.shutdown.cancelled() => {}
+        () = tokio::time::sleep(INITIAL_STATE_TIMEOUT) => warn!("it is not known which queues are paused: begun all the same"),
+    }
+    task
+}
+
+/// Hears the control log, and joins it again whenever the place is lost.
+async fn follow_log(
+    backend: Arc<dyn Backend>,
+    control: Arc<Control>,
+    log: String,
+    ready: oneshot::Sender<()>,
+) {
+    let (mut ready, mut state, mut delay) = (Some(ready), ControlState::default(), REJOIN_DELAY_RANGE.0);
+    loop {
+        match Member::join(&*backend, &log, state.clone()).await {
+            Ok(member) => {
+                control.apply_shared_pauses(&state, member.state());
+                ready.take().map(|ready| ready.send(()));
+                delay = REJOIN_DELAY_RANGE.0;
+                state = ControlListener {
+                    control: &control,
+                    member,
+                    pending_rate_limits: BTreeMap::new(),
+                    published_revision: 0,
+                }
+                .listen()
+                .await;
+            }
+            Err(error) => {
+                warn!(log, error = with_sources(&error), "the control log can't be heard: tried again");
+            }
+        }
+        tokio::time::sleep(delay).await;
+        delay = (delay * 2).min(REJOIN_DELAY_RANGE.1);
+    }
+}
+
+/// Looks for markers, where there can be no log.
+async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: oneshot::Sender<()>) {
+    let (mut ready, mut state) = (Some(ready), ControlState::default());
+    // Queues whose marker can't be checked. Each gets one warning until a check succeeds.
+    let mut unchecked = BTreeSet::new();
+    loop {
+        let mut paused = Vec::new();
+        let old = control.settings.queues.iter().filter_map(|queue| queue.config.drains.as_deref());
+        for queue in control.settings.queues.iter().map(|queue| queue.name).chain(old) {
+            let marked = backend.is_marked(queue).await;
+            match &marked {
+                Ok(_) => _ = unchecked.remove(queue),
+                Err(error) if unchecked.insert(queue.to_owned()) => {
+                    let error = with_sources(error);
+                    warn!(
+                        queue,
+                        error, "cannot check whether the queue is paused: this worker misses a pause of it"
+                    );
+                }
+                Err(_) => {}
+            }
+            // A failed check keeps the last known state.
+            if marked.unwrap_or_else(|_| state.paused.contains_key(queue)) {
+                paused.push(queue.to_owned());
+            }
+        }
+        let next =
+            ControlState::default().changed(&Change::Pause(paused, Pause::new("a marker queue", "")), "", 0);
+        control.apply_shared_pauses(&state, &next);
+        state = next;
+        ready.take().map(|ready| ready.send(()));
+        tokio::time::sleep(MARKER_POLL_INTERVAL).await;
+    }
+}
+
+/// A worker that hears.
+struct ControlListener<'a> {
+    control: &'a Control,
+    member: Member,
+    /// The queues that jobs of this worker want to be paused everywhere, until that is known to all.
+    pending_rate_limits: BTreeMap<&'static str, Pause>,
+    /// The revision that would have it so. One is told at a time.
+    published_revision: u64,
+}
+
+impl ControlListener<'_> {
+    /// Hears until the place is lost, and gives what held then.
+    async fn listen(mut self) -> ControlState {
+        loop {
+            self.publish_rate_limit().await;
+            tokio::select! {
+                event = self.member.next() => match event {
+                    Some(event) => self.on_event(event).await,
+                    None => return self.member.into_state(),
+                },
+                () = self.control.pauses.rate_limited() => {
+                    let limits = self.control.pauses.take_rate_limits().into_iter().zip(&self.control.settings.queues);
+                    self.pending_rate_limits.extend(limits.filter_map(|(pause, queue)| Some((queue.name, pause?))));
+                }
+            }
+        }
+    }
+
+    /// Tells the others of a limit that holds for them as well. Where somebody else was first with his own, it is told again.
+    async fn publish_rate_limit(&mut self) {
+        let (state, now) = (self.member.state(), clock::now_ms());
+        self.pending_rate_limits.retain(|queue, pause| pause.lasts(now) && !state.covers(queue, pause));
+        let Some((queue, pause)) =
+            self.pending_rate_limits.first_key_value().filter(|_| state.rev >= self.published_revision)
+        else {
+            return;
+        };
+        self.published_revision = state.rev + 1;
+        let (queue, pause) = (*queue, pause.clone());
+        let change = Change::Pause(vec![queue.to_owned()], pause.clone());
+        if let Err(error) = self.member.tell(&change, &pause.by).await {
+            warn!(queue, error = with_sources(&error), "the other workers can't be told of a rate limit");
+            self.pending_rate_limits.clear();
+            self.published_revision = 0;
+        }
+    }
+
+    async fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Changed { before } => self.control.apply_shared_pauses(&before, self.member.state()),
+            Event::Asked(Request::Report, Some(reply_to)) => {
+                let report = self.control.worker_report().await;
+                self.member.answer(&reply_to, &report.to_bytes()).await;
+            }
+            Event::Asked(Request::Scheduled { queue, schedule, tick }, Some(reply_to)) => {
+                if let Some(job) = self.control.schedules.scheduled_job(&queue, schedule, tick) {
+                    self.member.answer(&reply_to, &job.to_bytes()).await;
+                }
+            }
+            Event::Asked(Request::Drain(id), _) if self.control.log.worker_id == id => {
+                info!("an operator wants this worker to shut down");
+                self.control.shutdown.cancel();
+            }
+            Event::Asked(..) => {}
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The schedules that a worker keeps, checked, queue by queue.
+
+use std::{any::TypeId, collections::HashMap, sync::Arc};
+
+use tracing::warn;
+
+use crate::{
+    cancellation::Cancellation,
+    envelope::Envelope,
+    error::{BuildError, with_sources},
+    recurring::{Firing, Rule, ScheduleRegistration, Scheduled},
+    worker::{handlers::registry::Registry, settings::Settings},
+};
+
+/// All schedules of a worker.
+pub(crate) struct Schedules {
+    /// One entry for each queue that has schedules.
+    pub(super) by_queue: Vec<QueueSchedules>,
+    pub(super) settings: Arc<Settings>,
+    pub(super) shutdown: Arc<Cancellation>,
+}
+
+impl Schedules {
+    pub(crate) fn new(
+        by_queue: Vec<QueueSchedules>,
+        settings: Arc<Settings>,
+        shutdown: Arc<Cancellation>,
+    ) -> Self {
+        Schedules { by_queue, settings, shutdown }
+    }
+
+    /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or can't
+    /// create the job.
+    pub(crate) fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
+        let of_queue = self.by_queue.iter().filter(|entry| self.settings.queues[entry.queue].name == queue);
+        let scheduled = of_queue.filter_map(|entry| entry.find(&schedule)).next()?;
+        let firing = Firing {
+            schedule,
+            tick,
+            generation: 0,
+            rule: String::new(),
+            by: String::new(),
+            unknown_since: None,
+        };
+        let job = scheduled.envelope(&firing);
+        job.inspect_err(|error| warn!(queue, error = with_sources(error), "a scheduled job can't be made"))
+            .ok()
+    }
+}
+
+/// The schedules of one queue, in two lists of the same order.
+pub(crate) struct QueueSchedules {
+    /// The place of the queue in the plan.
+    pub(crate) queue: usize,
+    pub(crate) rules: Arc<[Rule]>,
+    pub(crate) scheduled: Vec<Scheduled>,
+}
+
+impl QueueSchedules {
+    /// The schedule of this name.
+    pub(crate) fn find(&self, name: &str) -> Option<&Scheduled> {
+        self.rules.iter().position(|rule| rule.name == name).map(|index| &self.scheduled[index])
+    }
+}
+
+/// Puts the schedules in order: those of the consumed jobs that are handled here, and all that the worker was given.
+pub(crate) fn collect_schedules(
+    set: TypeId,
+    queues: &[&'static str],
+    registry: &Registry,
+    added: Vec<Scheduled>,
+    errors: &mut Vec<BuildError>,
+) -> Vec<QueueSchedules> {
+    let is_handled = |entry: &Scheduled| registry.find(entry.job).is_some() && queues.contains(&entry.queue);
+    let mut all: Vec<Scheduled> = ScheduleRegistration::all(set).filter(is_handled).collect();
+    // The order of registrations is the linker's.
+    all.sort_by_key(|entry| entry.job);
+    for entry in added {
+        if is_handled(&entry) {
+            all.push(entry);
+        } else {
+            let why = format!(
+                "this worker does not consume queue `{}`, or has no handler for the job",
+                entry.queue
+            );
+            errors.push(schedule_error(&entry, why));
+        }
+    }
+    let rules = resolve_rules(&all, errors);
+    let for_queue = |queue: usize| {
+        let (rules, scheduled): (Vec<_>, Vec<_>) =
+            rules.iter().filter(|(_, entry)| entry.queue == queues[queue]).cloned().unzip();
+        QueueSchedules { queue, rules: rules.into(), scheduled }
+    };
+    (0..queues.len()).map(for_queue).filter(|schedules| !schedules.rules.is_empty()).collect()
+}
+
+/// Each schedule with its rule. One name is one schedule, for its last firing is kept by it.
+fn resolve_rules(all: &[Scheduled], errors: &mut Vec<BuildError>) -> Vec<(Rule, Scheduled)> {
+    let (mut next_indexes, mut rules): (HashMap<&str, usize>, Vec<(Rule, Scheduled)>) = Default::default();
+    for entry in all {
+        let index = next_indexes.entry(entry.job).or_default();
+        match entry.schedule.resolve(entry.job, *index) {
+            Ok(rule) => {
+                let same = |(other, first): &&(Rule, Scheduled)| {
+                    other.name == rule.name && first.queue == entry.queue
+                };
+                if let Some((_, first)) = rules.iter().find(same) {
+                    let why = format!("the one at {} has the name `{}` too", first.place, rule.name);
+                    errors.push(schedule_error(entry, why));
+                }
+                rules.push((rule, entry.clone()));
+            }
+            Err(why) => errors.push(schedule_error(entry, why)),
+        }
+        *index += 1;
+    }
+    rules
+}
+
+fn schedule_error(entry: &Scheduled, why: String) -> BuildError {
+    BuildError::Schedule { job: entry.job, place: entry.place, why }
+}

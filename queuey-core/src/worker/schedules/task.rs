@@ -1,0 +1,350 @@
+//! Keeps the schedules of a queue: a place there for as long as the worker runs, and whatever the
+//! [leader](crate::recurring) decides.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use jiff::Timestamp;
+use tokio::{task::JoinSet, time::Instant};
+use tracing::{debug, error, info, warn};
+
+use crate::{
+    BoxFuture,
+    backend::Backend,
+    cancellation::Cancellation,
+    clock,
+    envelope::Envelope,
+    error::with_sources,
+    observe::{Observation, Operation},
+    recurring::{Action, Doubt, Firing, Leader, Next, Notice, Notices, Seat, Told},
+    worker::{
+        schedules::table::{QueueSchedules, Schedules},
+        settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
+    },
+};
+
+/// The pause before a place is taken again, and the longest one.
+const RESUBSCRIBE_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+
+/// How long what is under way may take to end when the worker stops firing.
+const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long what a leader knew is worth telling, in milliseconds. Later its last firings may be older than those of a queue that was
+/// made anew.
+const MAX_CARRYOVER_AGE_MS: u64 = 30_000;
+
+/// The longest sleep: the clock may have been set meanwhile.
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How often a worker looks at itself while an answer is awaited.
+const FREEZE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// After so much more a process has stood still: less than it takes to lose a connection for that.
+const FREEZE_THRESHOLD: Duration = Duration::from_secs(2);
+
+/// After this long a tick counts as made up for.
+const CATCH_UP_THRESHOLD: Duration = Duration::from_secs(60);
+
+/// How long they may take to end once all jobs have. What is under way then is known to whoever comes next.
+const JOIN_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Those who keep the schedules of a worker, one for each queue. They end when it shuts down, or are dropped.
+pub(crate) struct ScheduleTasks(JoinSet<()>);
+
+/// Begins to keep the schedules of all queues.
+pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, schedules: &Arc<Schedules>) -> ScheduleTasks {
+    let mut schedule_tasks = JoinSet::new();
+    for index in 0..schedules.by_queue.len() {
+        schedule_tasks.spawn(run_for_queue(backend.clone(), schedules.clone(), index));
+    }
+    ScheduleTasks(schedule_tasks)
+}
+
+impl ScheduleTasks {
+    /// Resolves when they have given up their places, or a moment later.
+    pub(crate) async fn join(mut self) {
+        let _ =
+            tokio::time::timeout(JOIN_TIMEOUT, async { while self.0.join_next().await.is_some() {} }).await;
+    }
+}
+
+async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, index: usize) {
+    let of_queue = &schedules.by_queue[index];
+    let queue = &schedules.settings.queues[of_queue.queue];
+    let (mut carryover, mut delay) = (Carryover::default(), RESUBSCRIBE_DELAY_RANGE.0);
+    while !schedules.shutdown.is_cancelled() {
+        let subscribed = tokio::select! {
+            subscribed = backend.take_seat(&queue.config) => subscribed,
+            () = schedules.shutdown.cancelled() => return,
+        };
+        match subscribed {
+            Ok((subscription, notices)) => {
+                let since = Instant::now();
+                let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*subscription, carryover);
+                carryover = task.run(notices).await;
+                delay = if since.elapsed() > RESUBSCRIBE_DELAY_RANGE.1 {
+                    RESUBSCRIBE_DELAY_RANGE.0
+                } else {
+                    delay
+                };
+            }
+            Err(error) => {
+                warn!(
+                    queue = queue.name,
+                    error = with_sources(&error),
+                    "no place at the schedules: tried again"
+                );
+            }
+        }
+        tokio::select! {
+            () = tokio::time::sleep(delay) => delay = (delay * 2).min(RESUBSCRIBE_DELAY_RANGE.1),
+            () = schedules.shutdown.cancelled() => {}
+        }
+    }
+}
+
+/// What a worker knows of its last place, to tell it at the next one.
+#[derive(Default)]
+struct Carryover {
+    firings: Vec<Firing>,
+    /// When it lost the place.
+    ended_at_ms: u64,
+    /// Jobs whose fate is unknown.
+    unconfirmed: Vec<(Firing, Box<Envelope>)>,
+}
+
+/// Something published whose answer is awaited.
+enum Publish {
+    Fired(Firing, Instant),
+    Notice(Notice),
+    Repeated(Doubt),
+}
+
+/// Tells observers that a worker fires the schedules of a queue, and when it does no more, whatever ends that.
+struct LeadershipGuard<'a>(&'a ConsumedQueue);
+
+impl<'a> LeadershipGuard<'a> {
+    fn begin(queue: &'a ConsumedQueue) -> Self {
+        queue.notify(&Observation::Leading { queue: queue.name, leads: true });
+        LeadershipGuard(queue)
+    }
+}
+
+impl Drop for LeadershipGuard<'_> {
+    fn drop(&mut self) {
+        self.0.notify(&Observation::Leading { queue: self.0.name, leads: false });
+    }
+}
+
+/// A worker in its place at the schedules of a queue.
+struct ScheduleTask<'a> {
+    shutdown: &'a Cancellation,
+    schedules: &'a QueueSchedules,
+    queue: &'a ConsumedQueue,
+    subscription: &'a dyn Seat,
+    leader: Leader,
+    publishes: FuturesUnordered<BoxFuture<'a, (Publish, Told)>>,
+    /// Jobs that were fired, or whose fate is unknown, until the broker has answered.
+    unconfirmed: Vec<(Firing, Box<Envelope>)>,
+    leadership: Option<LeadershipGuard<'a>>,
+    /// When it was known last that the process runs.
+    last_active: Instant,
+}
+
+impl<'a> ScheduleTask<'a> {
+    fn new(
+        shutdown: &'a Cancellation,
+        schedules: &'a QueueSchedules,
+        queue: &'a ConsumedQueue,
+        subscription: &'a dyn Seat,
+        carryover: Carryover,
+    ) -> Self {
+        // Six times within what the broker allows a worker to hold something. Where the queue has a longer limit that is not the one
+        // of its schedules.
+        let renewal = clock::millis(queue.max_pending_time().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
+        let leader = Leader::new(schedules.rules.clone(), subscription.name(), renewal, clock::passed_ms());
+        let (publishes, unconfirmed) = (FuturesUnordered::new(), carryover.unconfirmed);
+        let last_active = Instant::now();
+        let task = ScheduleTask {
+            shutdown,
+            schedules,
+            queue,
+            subscription,
+            leader,
+            publishes,
+            unconfirmed,
+            leadership: None,
+            last_active,
+        };
+        if carryover.ended_at_ms + MAX_CARRYOVER_AGE_MS > clock::passed_ms() {
+            carryover.firings.into_iter().for_each(|firing| task.publish_notice(Notice::Fired(firing)));
+        }
+        for (firing, job) in &task.unconfirmed {
+            task.publish_notice(Notice::Doubt { firing: firing.clone(), job: job.clone() });
+        }
+        task
+    }
+
+    /// Does what is to be done until the place is lost or the worker stops.
+    async fn run(mut self, mut notices: Notices) -> Carryover {
+        let stop = self.shutdown.cancelled();
+        tokio::pin!(stop);
+        while let Some(until) = self.run_due_actions().await {
+            let longest = if self.publishes.is_empty() {
+                clock::stretched(CLOCK_POLL_INTERVAL)
+            } else {
+                FREEZE_POLL_INTERVAL
+            };
+            let wait = Duration::from_millis(until.saturating_sub(clock::passed_ms())).min(longest);
+            tokio::select! {
+                biased;
+                () = &mut stop => break,
+                Some((publish, result)) = self.publishes.next() => self.on_publish_result(publish, &result),
+                received = notices.next() => match received {
+                    Some(received) => self.leader.receive(received, clock::passed_ms()),
+                    None => break,
+                },
+                () = tokio::time::sleep(wait) => {}
+            }
+            if self.last_active.elapsed() > wait + FREEZE_THRESHOLD {
+                // The process was frozen. Another worker may be the leader now, which this one would notice only later. A job without an
+                // answer stays in doubt, because the broker may have died meanwhile.
+                break;
+            }
+            self.last_active = Instant::now();
+        }
+        let confirms = async {
+            while let Some((publish, result)) = self.publishes.next().await {
+                self.on_publish_result(publish, &result);
+            }
+        };
+        let _ = tokio::time::timeout(FINAL_CONFIRM_TIMEOUT, confirms).await;
+        self.subscription.leave().await;
+        Carryover {
+            firings: self.leader.into_last_firings(),
+            ended_at_ms: clock::passed_ms(),
+            unconfirmed: self.unconfirmed,
+        }
+    }
+
+    /// Does all there is to do now. Gives when there will be more, or nothing where the place is to be given up.
+    async fn run_due_actions(&mut self) -> Option<u64> {
+        loop {
+            match self.leader.next(clock::passed_ms()) {
+                Next::Wait(until) => return Some(until),
+                Next::Act(Action::Fire(firing)) => self.fire(firing),
+                Next::Act(Action::Tell(notice)) => self.publish_notice(notice),
+                Next::Act(Action::Repeat(doubt)) => {
+                    let subscription = self.subscription;
+                    self.publishes.push(Box::pin(async move {
+                        let result = subscription.repeat(&doubt.job).await;
+                        (Publish::Repeated(doubt), result)
+                    }));
+                }
+                Next::Act(Action::Answer(reply_to, listing)) => {
+                    self.subscription.answer(&reply_to, &listing).await;
+                    self.last_active = Instant::now();
+                }
+                Next::Act(Action::LetGo(number)) => {
+                    self.subscription.let_go(number).await;
+                    self.last_active = Instant::now();
+                }
+                Next::Act(Action::Forget(firing)) => self.remove_unconfirmed(&firing),
+                Next::Act(Action::Lead) => {
+                    info!(queue = self.queue.name, "worker fires the schedules of the queue from now on");
+                    let queue = self.queue;
+                    self.leadership.get_or_insert_with(|| LeadershipGuard::begin(queue));
+                }
+                Next::Act(Action::WarnOfZone { schedule, fired, own }) => {
+                    let time = |ms| Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok();
+                    warn!(
+                        queue = self.queue.name,
+                        schedule,
+                        fired_at = ?time(fired),
+                        own_tick = ?time(own),
+                        "another worker fired this schedule at a time when it is not due in this worker: give all workers the same time zone data (tzdata)"
+                    );
+                }
+                Next::Act(Action::Leave) => {
+                    warn!(
+                        queue = self.queue.name,
+                        "the broker refuses the schedules, or lost what was told of one: place taken anew"
+                    );
+                    return None;
+                }
+            }
+        }
+    }
+
+    fn fire(&mut self, firing: Firing) {
+        let Some(scheduled) = self.schedules.find(&firing.schedule) else { return self.leader.pass(&firing) };
+        let job = match scheduled.envelope(&firing) {
+            Ok(job) => Box::new(job),
+            Err(error) => {
+                let (schedule, error) = (&firing.schedule, with_sources(&error));
+                error!(schedule, tick = firing.tick, error, "a tick has no job, and is left out");
+                return self.leader.pass(&firing);
+            }
+        };
+        self.unconfirmed.push((firing.clone(), job.clone()));
+        let (subscription, since) = (self.subscription, Instant::now());
+        self.publishes.push(Box::pin(async move {
+            let result = subscription.fire(&job, &firing).await;
+            (Publish::Fired(firing, since), result)
+        }));
+    }
+
+    fn publish_notice(&self, notice: Notice) {
+        let subscription = self.subscription;
+        self.publishes.push(Box::pin(async move {
+            let result = subscription.tell(&notice).await;
+            (Publish::Notice(notice), result)
+        }));
+    }
+
+    /// Takes an answer in.
+    fn on_publish_result(&mut self, publish: Publish, result: &Told) {
+        let now = clock::passed_ms();
+        match publish {
+            Publish::Fired(firing, since) => {
+                self.leader.answer(&firing, result, now);
+                if matches!(result, Told::Kept) {
+                    self.remove_unconfirmed(&firing);
+                }
+                if !matches!(result, Told::InDoubt) {
+                    self.notify_fired(&firing, result, since);
+                }
+            }
+            Publish::Notice(Notice::Fired(firing)) => self.leader.answer(&firing, result, now),
+            Publish::Notice(Notice::Doubt { firing, .. }) if matches!(result, Told::Kept) => {
+                self.remove_unconfirmed(&firing);
+            }
+            Publish::Notice(_) => {}
+            Publish::Repeated(doubt) => self.leader.answer_repeat(doubt, result, now),
+        }
+    }
+
+    fn remove_unconfirmed(&mut self, firing: &Firing) {
+        self.unconfirmed.retain(|(unconfirmed, _)| unconfirmed != firing);
+    }
+
+    fn notify_fired(&self, firing: &Firing, result: &Told, since: Instant) {
+        let (queue, schedule) = (self.queue.name, firing.schedule.as_str());
+        let (operation, took) = (Operation::Fire, since.elapsed());
+        let error = if let Told::Refused(error) = result { Some(error) } else { None };
+        self.queue.notify(&Observation::Published { queue, operation, took, error });
+        if let Some(error) = error {
+            let error = with_sources(error);
+            warn!(queue, schedule, tick = firing.tick, error, "a schedule can't be fired: tried again");
+            return;
+        }
+        let late = Duration::from_millis(clock::passed_ms().saturating_sub(firing.tick));
+        debug!(queue, schedule, tick = firing.tick, ?late, "schedule fired");
+        self.queue.notify(&Observation::Fired {
+            queue,
+            schedule,
+            late,
+            caught_up: late > CATCH_UP_THRESHOLD,
+        });
+    }
+}

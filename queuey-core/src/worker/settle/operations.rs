@@ -1,0 +1,288 @@
+//! Carries a verdict out: the hook hears of it, the delivery is settled, it is logged and counted.
+
+use std::{panic::AssertUnwindSafe, time::Duration};
+
+use futures_util::FutureExt;
+use tracing::{error, info};
+
+use crate::{
+    BoxFuture,
+    backend::{Delivery, SettleError},
+    dead_letter::{DeadLetter, DeadLetterCause, Malformed},
+    error::{Error, shortened, with_sources},
+    observe::{JobOutcome, Observation, Operation, Subject},
+    settlement::Settlement,
+    worker::{
+        backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
+        log::log,
+        panic::panic_message,
+        settings::ConsumedQueue,
+        settle::{context::DeliveryContext, judge::Verdict},
+        shared::WorkerShared,
+    },
+};
+
+/// How long a dead-letter hook is waited for.
+const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a job is kept that nothing can become of, so that it does not go round without a pause.
+const UNDELIVERABLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
+
+/// A deferral whose number is a multiple of this is worth a warning.
+const DEFERRALS_PER_WARNING: u32 = 100;
+
+/// Acknowledges the delivery of a job that is done. Most come to this, and so it is apart, and small.
+pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
+    if !check_not_lost(context, &*delivery) {
+        return;
+    }
+    info!("job succeeded");
+    let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
+    let acknowledged = delivery.settle(Settlement::Ack).await;
+    settling.finish(&acknowledged);
+    if let Some((error, delivery)) = into_retriable(context, acknowledged) {
+        Box::pin(dead_letter_undeliverable(context, delivery, error)).await;
+    }
+}
+
+/// Carries a verdict out. One that can never succeed becomes a dead letter; a hand-back has another way.
+pub(crate) async fn apply_verdict(
+    context: DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    verdict: Verdict,
+) {
+    let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
+    let Some((error, delivery)) = try_settle(context, delivery, verdict).await else { return };
+    if !is_republish {
+        return dead_letter_undeliverable(context, delivery, error).await;
+    }
+    log!(
+        warn,
+        context.job,
+        error,
+        "the job can't be published anew: the broker hands it out again, and counts that"
+    );
+    requeue(context, delivery, JobOutcome::Requeued).await;
+}
+
+/// Makes a dead letter of what nothing else can become of.
+async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, error: String) {
+    let reason = format!("what was to follow can never be published: {error}");
+    let undeliverable = Verdict::dead(DeadLetterCause::Undeliverable, reason);
+    let Some((error, delivery)) = try_settle(context, delivery, undeliverable).await else { return };
+    log!(
+        error,
+        context.job,
+        error,
+        "the dead letter can't be published either: the job is handed back in a while"
+    );
+    tokio::select! {
+        () = tokio::time::sleep(UNDELIVERABLE_REQUEUE_DELAY) => {}
+        () = context.shared.shutdown.cancelled() => {}
+    }
+    requeue(context, delivery, JobOutcome::Requeued).await;
+}
+
+/// Hands a delivery back that did not start.
+pub(crate) async fn requeue_unstarted(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
+    delivery: Box<dyn Delivery>,
+) {
+    let job_type = delivery.envelope().job_type.clone();
+    requeue(
+        DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery),
+        delivery,
+        JobOutcome::Requeued,
+    )
+    .await;
+}
+
+/// Gives a delivery back that did not start and is not wanted for a while. A copy takes its place, for the broker may count a
+/// hand-back as a redelivery; what it has counted before is written into the copy.
+pub(crate) async fn republish_unstarted(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
+    delivery: Box<dyn Delivery>,
+    admission: Admission,
+) {
+    let next = match admission {
+        Admission::Run => {
+            let mut next = delivery.envelope().clone();
+            next.redeliveries = redelivery_count(&*delivery);
+            next
+        }
+        Admission::Republish => delivery.envelope().redelivered(),
+        _ => return requeue_unstarted(shared, queue, delivery).await,
+    };
+    let job_type = next.job_type.clone();
+    let verdict =
+        Verdict { settlement: Settlement::Redeliver { next }, reason: "its queue is paused".to_owned() };
+    apply_verdict(DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery), delivery, verdict)
+        .await;
+}
+
+/// Gives back what a consumer had for a queue that is paused.
+pub(crate) async fn republish_received(
+    shared: &WorkerShared,
+    queue: &ConsumedQueue,
+    received: Result<Box<dyn Delivery>, Error>,
+) {
+    match received {
+        Ok(delivery) => {
+            queue.notify_delivered(&*delivery);
+            let admission =
+                RedeliveryDecision::new(&*delivery, queue.config.redelivery_limit, false).admission;
+            republish_unstarted(shared, queue, delivery, admission).await;
+        }
+        Err(Error::Malformed { queue: name, reason, body }) => {
+            report_malformed(shared, queue, Malformed::new(name, reason, body.0)).await;
+        }
+        // It has ended anyway.
+        Err(_) => {}
+    }
+}
+
+/// Hands a delivery back as it is.
+pub(crate) async fn requeue(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
+    let settling = context.begin_settling(&*delivery, outcome, None);
+    let requeued = delivery.settle(Settlement::Requeue).await;
+    settling.finish(&requeued);
+    // Dropping a delivery that came back hands it back as well.
+    if let Some((error, delivery)) = into_retriable(context, requeued) {
+        warn_of_lost(context, &error);
+        context.notify_dropped(&*delivery, JobOutcome::Lost);
+    }
+}
+
+/// What is left of a settlement that did not succeed, and why.
+type Retriable = Option<(String, Box<dyn Delivery>)>;
+
+/// Settles once. Gives the delivery back where another settlement may still succeed.
+async fn try_settle(
+    context: DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    verdict: Verdict,
+) -> Retriable {
+    if !check_not_lost(context, &*delivery) {
+        return None;
+    }
+    log_verdict(context.job, &verdict);
+    let (outcome, operation) = outcome_and_operation(&verdict.settlement);
+    let mut settling = context.begin_settling(&*delivery, outcome, operation);
+    if let Settlement::DeadLetter { cause, reason } = &verdict.settlement {
+        let dead = DeadLetter {
+            envelope: delivery.envelope().clone(),
+            cause: *cause,
+            reason: reason.clone(),
+            max_attempts: context.max_attempts,
+        };
+        call_dead_letter_hook(context, dead).await;
+    }
+    settling.on_backend_call(&verdict.settlement);
+    let settled = delivery.settle(verdict.settlement).await;
+    settling.finish(&settled);
+    into_retriable(context, settled)
+}
+
+fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
+    let is_lost = delivery.is_lost();
+    if is_lost {
+        warn_of_lost(context, "its channel is gone");
+        context.notify_dropped(delivery, JobOutcome::Lost);
+    }
+    !is_lost
+}
+
+fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
+    let SettleError { error, delivery } = settled.err()?;
+    let error = with_sources(&error);
+    if delivery.is_none() {
+        warn_of_lost(context, &error);
+    }
+    delivery.map(|delivery| (error, delivery))
+}
+
+/// One warning a job. That a connection was lost, with all that was under way on it, is the backend's to say.
+fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
+    log!(
+        warn,
+        context.job,
+        error,
+        "delivery lost before it was settled: the broker will hand the job out again"
+    );
+}
+
+/// What becomes of a delivery by its settlement, and what is published for it.
+fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
+    match settlement {
+        Settlement::Ack => (JobOutcome::Succeeded, None),
+        Settlement::Discard => (JobOutcome::Discarded, None),
+        Settlement::Retry { .. } => (JobOutcome::Retried, Some(Operation::Retry)),
+        Settlement::Defer { .. } => (JobOutcome::Deferred, Some(Operation::Defer)),
+        Settlement::DeadLetter { cause, .. } => (JobOutcome::Dead(*cause), Some(Operation::DeadLetter)),
+        Settlement::Redeliver { .. } | Settlement::Rejoin { .. } => {
+            (JobOutcome::Requeued, Some(Operation::Requeue))
+        }
+        Settlement::Requeue => (JobOutcome::Requeued, None),
+    }
+}
+
+/// Says in the log what becomes of the job.
+fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
+    let reason = &*shortened(reason);
+    match settlement {
+        Settlement::Ack => info!("job succeeded"),
+        Settlement::Discard => info!(reason, "job discarded"),
+        Settlement::Retry { delay, .. } => {
+            log!(warn, subject, reason, ?delay, "attempt failed, job will be retried");
+        }
+        Settlement::Defer { next, delay }
+            if next.deferrals > 0 && next.deferrals % DEFERRALS_PER_WARNING == 0 =>
+        {
+            log!(warn, subject, reason, ?delay, deferrals = next.deferrals, "job deferred many times");
+        }
+        Settlement::Defer { next, delay } => {
+            info!(reason, ?delay, deferrals = next.deferrals, "job deferred");
+        }
+        Settlement::DeadLetter { cause, .. } => {
+            log!(error, subject, %cause, reason, "job given up on: dead letter");
+        }
+        Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
+            info!(reason, "job handed back");
+        }
+    }
+}
+
+async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
+    if let Some(hook) = &context.shared.settings.dead_letter_hook
+        && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
+    {
+        context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
+        log!(error, context.job, "dead-letter hook {trouble}: gone on without it");
+    }
+}
+
+/// Reports a message that is no job.
+pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueue, malformed: Malformed) {
+    queue.notify(&Observation::Malformed { queue: queue.name });
+    // The reason quotes the message, so it is left to the hook and the dead letter.
+    let bytes = malformed.body.len();
+    error!(queue = queue.name, bytes, "message is no job: put aside as a dead letter, with the reason");
+    if let Some(hook) = &shared.settings.dead_letter_hook
+        && let Some(trouble) = run_hook(|| hook.malformed(malformed)).await
+    {
+        queue.observers.tell(&Observation::HookFailed { queue: queue.name });
+        error!(queue = queue.name, "dead-letter hook {trouble}: gone on without it");
+    }
+}
+
+/// Awaits a hook. A panic or a timeout in it is told, not obeyed.
+async fn run_hook<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String> {
+    let run = AssertUnwindSafe(async move { tokio::time::timeout(HOOK_TIMEOUT, start()).await });
+    match run.catch_unwind().await {
+        Ok(Ok(())) => None,
+        Ok(Err(_)) => Some("took longer than 30 s".to_owned()),
+        Err(panic) => Some(format!("panicked ({})", shortened(&panic_message(panic)))),
+    }
+}
