@@ -20,18 +20,19 @@ mod rows;
 mod health;
 
 use crate::{
-    connection::{Context, Dialler, Failed, Last, Link, Reporter},
+    amqp::{
+        connection::{Context, Dialler, Failed, Last, Link, Reporter},
+        publisher::Publisher,
+    },
     consumer::Consumers,
     control::{is_marked, join_control, prepare_control},
+    delay::{Holds, Wait},
     delivery::{Desk, Target},
     error::{failure, with_sources},
-    hold::{Holds, Wait},
     message::Message,
     options::RabbitMqOptions,
-    publisher::Publisher,
     schedules::{schedules, take_seat},
-    starting::Starting,
-    topology::{Topology, short},
+    topology::{Starting, Topology, short},
 };
 
 /// How long what was settled may take to reach the broker before the backend closes.

@@ -22,8 +22,10 @@ use tokio::sync::Mutex;
 use tracing::debug;
 
 use crate::{
-    channels::Channel,
-    connection::{Context, Link, Live},
+    amqp::{
+        channels::Channel,
+        connection::{Context, Link, Live},
+    },
     error::{Refusal, failure, said},
     topology::{DeclareError, pause_marker_name, short},
 };

@@ -1,27 +1,23 @@
 //! The RabbitMQ backend of queuey: the only crate of the project that talks to a broker.
 //!
-//! The way of a job, and the files in its order: a message is published and confirmed (`publisher`), held where it has
-//! to wait (`hold`), received (`consumer`) and settled, its successor first (`delivery`). What exists on the broker and
-//! why is in [`topology`]; what lives on over lost connections in `connection`.
+//! The crate has two layers. `amqp` keeps connections alive, publishes with confirms and writes acknowledgements. The
+//! modules above it handle jobs: `message` encodes a job, `delay` delays it, `consumer` receives it and `delivery` settles
+//! it. [`topology`] describes the queues on the broker.
 
 mod error;
 mod reconnect;
 mod address;
 mod credentials;
 mod options;
-mod channels;
+mod amqp;
 pub mod topology;
 mod message;
-mod connection;
-mod publisher;
-mod hold;
-mod acks;
+mod blocked_settlements;
+mod delay;
 mod delivery;
-mod malformed;
 mod consumer;
 mod schedules;
 mod control;
-mod starting;
 mod backend;
 mod operate;
 

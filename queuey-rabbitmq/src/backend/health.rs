@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 use queuey_core::Health;
 
 use super::Shared;
-use crate::connection::{Link, State};
+use crate::amqp::connection::{Link, State};
 
 impl Shared {
     /// Returns the state of both connections and of all queues.

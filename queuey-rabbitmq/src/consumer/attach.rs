@@ -18,9 +18,11 @@ use lapin::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    acks::{Acks, Signals},
-    channels::Channel,
-    connection::Live,
+    amqp::{
+        acks::{Acks, Signals},
+        channels::Channel,
+        connection::Live,
+    },
     delivery::{Custody, Desk, Source, Target},
     error::{PRECONDITION_FAILED, Refusal},
     topology::{DeclareError, jobs_consumer},

@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 
 use super::attach::Attached;
 use crate::{
-    connection::Live,
+    amqp::connection::Live,
     error::{Lasting, said},
 };
 

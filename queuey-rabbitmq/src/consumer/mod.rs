@@ -15,7 +15,7 @@ mod ending;
 mod subscription;
 
 use crate::{
-    connection::Link,
+    amqp::connection::Link,
     delivery::{Desk, Target},
 };
 use subscription::{Item, Subscription};

@@ -20,13 +20,12 @@ mod again;
 
 use super::{
     attach::{Attached, CANCEL_TIMEOUT},
-    ending::{Ending, Refused, after_failure, ending},
+    ending::{Ending, after_failure, ending},
 };
 use crate::{
-    connection::{HEALTHY, Link},
-    delivery::{Custody, Desk, MessageKey, RabbitMqDelivery, Source, Target},
+    amqp::connection::{HEALTHY, Link},
+    delivery::{Custody, Desk, MessageKey, RabbitMqDelivery, Source, Target, put_aside},
     error::{failure, said},
-    malformed::put_aside,
     options::ConnectionEvent,
     topology::DeclareError,
 };

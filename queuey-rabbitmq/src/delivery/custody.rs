@@ -18,9 +18,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, debug, info};
 
 use super::{desk::Successor, outlook::Outlook, settled::MessageKey, source::Source};
-
 use crate::{
-    acks::End,
+    amqp::acks::End,
     error::{failure, with_sources},
     message::warn_of,
     topology::{ACK_TIMEOUT, consumer_timeout},

@@ -12,12 +12,15 @@ use queuey_core::{Error, Result};
 use tracing::warn;
 use uuid::Uuid;
 
-use super::{held_up::HeldUp, settled::Settled};
+use super::settled::Settled;
 use crate::{
-    connection::{Context, Link, Live},
-    hold::{Holds, Wait},
+    amqp::{
+        connection::{Context, Link, Live},
+        publisher::Publisher,
+    },
+    blocked_settlements::HeldUp,
+    delay::{Holds, Wait},
     message::Message,
-    publisher::Publisher,
     topology::dead_queue_name,
 };
 

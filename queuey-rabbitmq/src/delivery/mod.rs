@@ -6,22 +6,23 @@ use lapin::message::Delivery as Received;
 use queuey_core::{__private::now_ms, BoxFuture, Delivery, Envelope, Result, SettleError, Settlement};
 
 mod outlook;
-pub(crate) mod held_up;
 mod late;
 mod settled;
 mod desk;
 mod source;
 mod custody;
+mod malformed;
 
 pub(crate) use custody::{Custody, Failed};
 pub(crate) use desk::{Desk, Successor};
+pub(crate) use malformed::put_aside;
 pub(crate) use settled::MessageKey;
 pub(crate) use source::{Source, Target};
 
 use crate::{
-    acks::End,
+    amqp::acks::End,
+    delay::Wait,
     error::failure,
-    hold::Wait,
     message::{Death, Message, available_at_ms, delivery_count},
     options::DeadLetters,
 };

@@ -7,7 +7,7 @@ use queuey_core::{QueueConfig, QueueKind};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{desk::Desk, late::Late, settled::Settled};
-use crate::{acks::Acks, connection::Live};
+use crate::amqp::{acks::Acks, connection::Live};
 
 /// The queue of a subscription.
 pub(crate) struct Target {

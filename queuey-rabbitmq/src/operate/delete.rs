@@ -11,7 +11,7 @@ use queuey_core::{Error, Result};
 
 use super::{level, refused};
 use crate::{
-    connection::{Dialler, Live},
+    amqp::connection::{Dialler, Live},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
     topology::is_delay_level,
 };

@@ -21,10 +21,10 @@ mod renew;
 mod delete;
 
 use crate::{
+    amqp::connection::Live,
     backend::RabbitMqBackend,
-    connection::Live,
+    delay::Wait,
     error::{ACCESS_REFUSED, Refusal, failure, said},
-    hold::Wait,
     message::Message as Outgoing,
     topology::{DeclareError, LEVELS, dead_queue_name, delay_level_name, schedule_queue_name, short},
 };

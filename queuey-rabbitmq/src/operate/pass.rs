@@ -29,8 +29,10 @@ use tokio::time::Instant;
 
 use super::{message::received, refused};
 use crate::{
-    channels::Channel,
-    connection::{Dialler, Live},
+    amqp::{
+        channels::Channel,
+        connection::{Dialler, Live},
+    },
     error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure},
     message::{HEADER_ACQUIRED_COUNT, delivery_count},
     topology::{ARG_CONSUMER_TIMEOUT, short},

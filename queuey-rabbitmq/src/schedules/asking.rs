@@ -14,8 +14,7 @@ use queuey_core::{
 
 use super::notice;
 use crate::{
-    channels::Channel,
-    connection::Link,
+    amqp::{channels::Channel, connection::Link},
     error::{Refusal, failure, said},
     topology::schedule_queue_name,
 };

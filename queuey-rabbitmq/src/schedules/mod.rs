@@ -4,9 +4,6 @@
 //! The broker gives the messages of that queue to one consumer until that has gone. What is published comes over the same channel,
 //! so that it can't arrive once the broker has given them to another.
 
-mod notice;
-mod asking;
-
 use std::{
     sync::{
         Arc,
@@ -31,12 +28,17 @@ use queuey_core::{
 use tokio::sync::Mutex;
 use tracing::debug;
 
+mod notice;
+mod asking;
+
 pub(crate) use asking::schedules;
 pub use notice::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK};
 
 use crate::{
-    channels::Channel,
-    connection::{Context, Link, Live},
+    amqp::{
+        channels::Channel,
+        connection::{Context, Link, Live},
+    },
     error::{Refusal, failure, said},
     message::Message,
     topology::{DeclareError, schedule_queue_name, schedules_consumer, short},

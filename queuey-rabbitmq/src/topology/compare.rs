@@ -11,7 +11,7 @@ use super::{
     differences::Differences,
     making::{DeclareError, make, open},
 };
-use crate::channels::Channels;
+use crate::amqp::channels::Channels;
 
 impl Topology {
     /// The same error with all that differ, where it is a mismatch of one of these queues. Each question costs a channel, so

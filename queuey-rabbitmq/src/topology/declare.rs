@@ -17,7 +17,7 @@ use super::{
     names::{dead_queue_name, delay_level_name},
 };
 use crate::{
-    channels::{Channel, Channels},
+    amqp::channels::{Channel, Channels},
     error::{Lasting, failure, with_sources},
     options::{DeadLetters, RabbitMqOptions, TopologyMode},
 };

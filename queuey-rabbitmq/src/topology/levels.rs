@@ -24,7 +24,7 @@ use super::{
     names::delay_level_name,
 };
 use crate::{
-    channels::Channel,
+    amqp::channels::Channel,
     options::{Holds, RabbitMqOptions},
 };
 

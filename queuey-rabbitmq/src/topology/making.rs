@@ -5,7 +5,7 @@ use queuey_core::{Error, Result};
 
 use super::arguments::QueueShape;
 use crate::{
-    channels::{Channel, Channels},
+    amqp::channels::{Channel, Channels},
     error::{Lasting, Refusal, said, with_sources},
 };
 

@@ -22,6 +22,7 @@ mod levels;
 mod declare;
 mod compare;
 mod waits;
+mod startup;
 
 pub use crate::message::{
     HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
@@ -42,9 +43,10 @@ pub use names::{
 pub(crate) use arguments::{
     ACK_TIMEOUT, QueueShape, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer, short,
 };
-pub(crate) use declare::{AT_ONCE, Forbidden, Topology, none_missing};
+pub(crate) use declare::{Forbidden, Topology};
 pub(crate) use levels::{
     LEVELS, Levels, MAX_LEVELED, Way, has_levels, may_do_without_levels, warn_of_missing_levels,
 };
 pub(crate) use making::{DeclareError, make};
 pub(crate) use names::is_delay_level;
+pub(crate) use startup::Starting;

@@ -12,7 +12,7 @@ use super::{
     making::{DeclareError, make, open, refused},
     names::{MIN_HOLD_MS, deferred_ttl_ms},
 };
-use crate::{channels::Channels, error::with_sources};
+use crate::{amqp::channels::Channels, error::with_sources};
 
 impl Topology {
     /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which deletes

@@ -8,9 +8,10 @@ use std::{
 use queuey_core::{BoxFuture, observe::Observation};
 use tracing::error;
 
-use super::{Attached, Refused, Subscription};
+use super::{Attached, Subscription};
 use crate::{
-    connection::{Link, Live},
+    amqp::connection::{Link, Live},
+    consumer::ending::Refused,
     error::{Lasting, said, with_sources},
     options::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},

@@ -14,9 +14,11 @@ use queuey_core::Result;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::{
-    channels::Channel,
-    connection::{Link, Live, not_connected},
-    delivery::held_up::HeldUp,
+    amqp::{
+        channels::Channel,
+        connection::{Link, Live, not_connected},
+    },
+    blocked_settlements::HeldUp,
 };
 
 /// How many channels are kept that nobody declares on.

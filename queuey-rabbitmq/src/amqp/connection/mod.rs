@@ -23,8 +23,7 @@ pub(crate) use report::Reporter;
 pub(crate) use supervise::HEALTHY;
 
 use crate::{
-    channels::{Channel, Channels},
-    error::{said, with_sources},
+    amqp::channels::{Channel, Channels},
     options::{ConnectionEvent, RabbitMqOptions},
     reconnect::GivenUp,
     topology::Topology,

@@ -22,8 +22,10 @@ use super::{
     window::Window,
 };
 use crate::{
-    channels::Channel,
-    connection::{Link, Live},
+    amqp::{
+        channels::Channel,
+        connection::{Link, Live},
+    },
     error::{Refusal, once_more, said},
 };
 

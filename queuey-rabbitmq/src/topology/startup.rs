@@ -8,10 +8,13 @@ use queuey_core::{Error, QueueConfig, Result};
 use tokio::time::timeout;
 use tracing::{error, warn};
 
+use super::{
+    declare::{AT_ONCE, Topology, none_missing},
+    making::DeclareError,
+};
 use crate::{
-    connection::{Link, Live},
+    amqp::connection::{Link, Live},
     error::{failure, said, with_sources},
-    topology::{AT_ONCE, DeclareError, Topology, none_missing},
 };
 
 /// How long the broker's answer for a queue is waited for, as a part of `publish_timeout`: since 4.3 it takes a minute where the

@@ -81,8 +81,8 @@ mod tests {
 
     use super::*;
     use crate::{
+        amqp::publisher::request::{Asked, ask},
         message::Message,
-        publisher::request::{Asked, ask},
     };
 
     const REFUSED: AMQPErrorKind = AMQPErrorKind::Soft(AMQPSoftError::PRECONDITIONFAILED);

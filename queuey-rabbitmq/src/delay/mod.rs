@@ -26,12 +26,14 @@ mod forbidden;
 mod lease;
 
 use crate::{
-    connection::{Link, Live},
-    delivery::held_up::HeldUp,
+    amqp::{
+        connection::{Link, Live},
+        publisher::Publisher,
+    },
+    blocked_settlements::HeldUp,
     error::{once_more, said},
     message::{Message, warn_of},
     options::RabbitMqOptions,
-    publisher::Publisher,
     topology::{
         DeclareError, Levels, MAX_LEVELED, QueueShape, Way, deferred_ttl_ms, delay_level_name, has_levels,
         hold_shape, make, may_do_without_levels, short,

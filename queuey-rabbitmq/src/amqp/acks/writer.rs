@@ -11,7 +11,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::outstanding::{End, Frame, Outstanding};
-use crate::{channels::Channel, connection::Live};
+use crate::amqp::{channels::Channel, connection::Live};
 
 /// How long a delivery is kept that was dropped unsettled: where its stream is dropped as well, it goes elsewhere.
 const GIVE_UP_PAUSE: Duration = Duration::from_millis(200);

@@ -5,9 +5,12 @@ use std::time::Duration;
 use lapin::message::Delivery as Received;
 use queuey_core::{Body, EnvelopeError, Error};
 
+use super::{
+    custody::{Custody, Failed},
+    desk::Successor,
+};
 use crate::{
-    acks::End,
-    delivery::{Custody, Failed, Successor},
+    amqp::acks::End,
     error::with_sources,
     message::{Death, Foreign, Message},
     options::DeadLetters,

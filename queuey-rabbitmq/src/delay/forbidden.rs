@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-use crate::{connection::Live, topology::warn_of_missing_levels};
+use crate::{amqp::connection::Live, topology::warn_of_missing_levels};
 
 /// Queues whose delay levels the broker refused, each with the connection of the refusal. The levels are tried again on
 /// the next connection.

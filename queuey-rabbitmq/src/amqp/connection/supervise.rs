@@ -7,15 +7,16 @@ use std::{
 
 use futures_util::StreamExt;
 use lapin::{ErrorKind, Event};
+use queuey_core::observe::ConnectionState;
 use tracing::{debug, error, warn};
 
 use super::{
     ConnectionEvent, Duration, Instant, Link, Live, Reconnecting, State, SystemTime, after, not_connected,
-    said, with_sources,
 };
-use queuey_core::observe::ConnectionState;
-
-use crate::reconnect::{Attempt, GivenUp, Rebuilding};
+use crate::{
+    error::{said, with_sources},
+    reconnect::{Attempt, GivenUp, Rebuilding},
+};
 
 /// How long a connection must have lived for its loss to be the first one.
 pub(crate) const HEALTHY: Duration = Duration::from_secs(10);

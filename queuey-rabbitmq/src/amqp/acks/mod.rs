@@ -11,7 +11,7 @@ mod writer;
 pub(crate) use outstanding::End;
 pub(crate) use writer::Signals;
 
-use crate::channels::Channel;
+use crate::amqp::channels::Channel;
 use writer::{Command, Ended, Flush, Writer};
 
 /// Where deliveries of one channel are ended, each once.

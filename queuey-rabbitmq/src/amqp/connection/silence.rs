@@ -9,7 +9,7 @@ use lapin::options::BasicQosOptions;
 use tracing::{info, warn};
 
 use super::{Link, Live};
-use crate::channels::Channel;
+use crate::amqp::channels::Channel;
 
 /// Pause between two checks whether the broker answers.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
