@@ -18,15 +18,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 mod rows;
 mod health;
+mod operate;
 
 use crate::{
-    amqp::{
-        connection::{Context, Dialler, Failed, Last, Link, Reporter},
-        publisher::Publisher,
-    },
+    amqp::connection::{Context, Dialler, Failed, Last, Link, Reporter},
     consumer::Consumers,
     control::{is_marked, join_control, prepare_control},
-    delay::{Holds, Wait},
+    delay::Wait,
     delivery::{Desk, Target},
     error::{failure, with_sources},
     message::Message,
@@ -116,42 +114,13 @@ impl RabbitMqBackend {
             _closes: closes,
         })))
     }
-}
 
-/// What operating a broker takes.
-impl RabbitMqBackend {
-    pub(crate) fn dialler(&self, purpose: &str) -> Dialler {
-        self.0.dialler.named(purpose)
-    }
-
-    pub(crate) fn link(&self) -> &Link {
-        &self.0.desk.link
-    }
-
-    /// The connection over which can be asked whatever becomes of the one that publishes.
-    pub(crate) async fn asking(&self) -> Result<&Link> {
-        self.0.consuming().await
-    }
-
-    pub(crate) fn publisher(&self) -> &Publisher {
-        &self.0.desk.publisher
-    }
-
-    pub(crate) fn options(&self) -> &RabbitMqOptions {
-        &self.0.context.options
-    }
-
-    pub(crate) fn topology(&self) -> &Topology {
-        &self.0.context.topology
-    }
-
-    pub(crate) fn holds(&self) -> &Holds {
-        &self.0.desk.holds
-    }
-
-    /// Whether what goes to a queue is to outlive a restart, as far as is known here.
-    pub(crate) fn is_durable(&self, queue: &str) -> bool {
-        self.0.context.topology.known(queue).is_none_or(|config| config.durable)
+    /// Gives up where the broker does not answer for as long as a publish may take.
+    async fn in_time<T>(&self, asking: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            answered = asking => answered,
+            late = self.0.desk.link.patience() => Err(late),
+        }
     }
 }
 

@@ -18,8 +18,8 @@ mod delivery;
 mod consumer;
 mod schedules;
 mod control;
+mod browse;
 mod backend;
-mod operate;
 
 pub use backend::RabbitMqBackend;
 pub use credentials::Credentials;

@@ -1,79 +1,66 @@
 //! What operators ask of a broker: to look at queues without harm, and to move what is on them.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
-use lapin::{
-    options::{QueueDeclareOptions, QueuePurgeOptions},
-    types::{FieldTable, ShortString},
-};
+use lapin::options::QueuePurgeOptions;
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
     operate::{Inspected, Level, Message, Operate, Reading, Replayed},
 };
 
-mod value;
-mod message;
-mod pass;
 mod renew;
 mod delete;
 
+use super::RabbitMqBackend;
 use crate::{
-    amqp::connection::Live,
-    backend::RabbitMqBackend,
-    delay::Wait,
-    error::{ACCESS_REFUSED, Refusal, failure, said},
+    amqp::{
+        connection::{Dialler, Link},
+        publisher::Publisher,
+    },
+    browse::{level, message, refused},
+    delay::{Holds, Wait},
+    error::failure,
     message::Message as Outgoing,
-    topology::{DeclareError, LEVELS, dead_queue_name, delay_level_name, schedule_queue_name, short},
+    options::RabbitMqOptions,
+    topology::{
+        DeclareError, LEVELS, Topology, dead_queue_name, delay_level_name, schedule_queue_name, short,
+    },
 };
 use delete::delete;
 
-/// What the broker answers to an operator.
-fn refused(error: &lapin::Error, queue: &ShortString) -> Error {
-    match Refusal::of(error) {
-        Some(refusal) if refusal.is_missing() => Error::NoQueue(queue.to_string()),
-        Some(refusal) if refusal.code == ACCESS_REFUSED => refusal.access_refused(),
-        _ => failure(format!("queue `{queue}` could not be read: {}", said(error))),
-    }
-}
-
-/// How soon a broker answers that a queue is empty where that is true, beside the way to it. A quorum queue that is busy is told as empty as well, but
-/// only once the broker has waited for it (for 250 ms, observed on 3.10).
-const SOON: Duration = Duration::from_millis(200);
-
-/// How often a queue is asked that may be busy.
-const MOST_LOOKS: u32 = 100;
-
-async fn level(live: &Arc<Live>, queue: &ShortString) -> Result<Level> {
-    let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-    let look = async {
-        let begun = Instant::now();
-        let channel = live.channel().await?;
-        let soon = SOON + begun.elapsed();
-        let mut looks = 0;
-        let found = loop {
-            let asked = Instant::now();
-            let found = channel.queue_declare(queue.clone(), passive, FieldTable::default()).await?;
-            looks += 1;
-            if found.message_count() > 0 || asked.elapsed() < soon || looks == MOST_LOOKS {
-                break found;
-            }
-        };
-        channel.close().await;
-        Ok(Level::new(found.message_count().into(), found.consumer_count().into()))
-    };
-    look.await.map_err(|error| refused(&error, queue))
-}
-
 impl RabbitMqBackend {
-    /// Gives up where the broker does not answer for as long as a publish may take.
-    pub(crate) async fn in_time<T>(&self, asking: impl Future<Output = Result<T>>) -> Result<T> {
-        tokio::select! {
-            answered = asking => answered,
-            late = self.link().patience() => Err(late),
-        }
+    fn dialler(&self, purpose: &str) -> Dialler {
+        self.0.dialler.named(purpose)
+    }
+
+    fn link(&self) -> &Link {
+        &self.0.desk.link
+    }
+
+    /// The connection over which can be asked whatever becomes of the one that publishes.
+    async fn asking(&self) -> Result<&Link> {
+        self.0.consuming().await
+    }
+
+    fn publisher(&self) -> &Publisher {
+        &self.0.desk.publisher
+    }
+
+    fn options(&self) -> &RabbitMqOptions {
+        &self.0.context.options
+    }
+
+    fn topology(&self) -> &Topology {
+        &self.0.context.topology
+    }
+
+    fn holds(&self) -> &Holds {
+        &self.0.desk.holds
+    }
+
+    /// Whether what goes to a queue is to outlive a restart, as far as is known here.
+    fn is_durable(&self, queue: &str) -> bool {
+        self.0.context.topology.known(queue).is_none_or(|config| config.durable)
     }
 
     /// Publishes what could be made, and answers for each.

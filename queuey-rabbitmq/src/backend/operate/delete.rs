@@ -9,9 +9,9 @@ use lapin::{
 };
 use queuey_core::{Error, Result};
 
-use super::{level, refused};
 use crate::{
     amqp::connection::{Dialler, Live},
+    browse::{level, refused},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
     topology::is_delay_level,
 };

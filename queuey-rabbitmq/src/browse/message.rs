@@ -84,12 +84,12 @@ fn time(value: &AMQPValue) -> Option<SystemTime> {
 }
 
 /// A dead letter as a job again.
-pub(super) fn replayed(job: &Replayed, durable: bool) -> Result<message::Message> {
+pub(crate) fn replayed(job: &Replayed, durable: bool) -> Result<message::Message> {
     Ok(message::Message::job(&job.envelope, &job.envelope.queue, durable)?.replayed(&job.from))
 }
 
 /// A message as it was, for a queue.
-pub(super) fn put(queue: &str, message: &Message) -> Result<message::Message> {
+pub(crate) fn put(queue: &str, message: &Message) -> Result<message::Message> {
     if let (Some(death), true) = (&message.death, message.headers.is_empty()) {
         // It comes from a backend that keeps nothing beside the body.
         return Ok(match Envelope::from_bytes(&message.body) {

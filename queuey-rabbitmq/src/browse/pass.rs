@@ -27,7 +27,10 @@ use queuey_core::{
 };
 use tokio::time::Instant;
 
-use super::{message::received, refused};
+use super::{
+    message::received,
+    queue_level::{level, refused},
+};
 use crate::{
     amqp::{
         channels::Channel,
@@ -45,7 +48,7 @@ const MOST_WINDOWS: usize = 30;
 const FIRST_WINDOW: u16 = 1_000;
 
 /// About how many bytes a window may have, once the size of the messages is known.
-pub(super) const WINDOW_BYTES: u64 = 32 * 1024 * 1024;
+pub(crate) const WINDOW_BYTES: u64 = 32 * 1024 * 1024;
 
 /// How long a pass may have a message in hand, in milliseconds: a day. From 4.3 on a quorum queue takes back what it has not been answered for
 /// after half an hour, or what it says itself, and tells nobody whose answer comes later.
@@ -57,7 +60,7 @@ const LINGERS: Duration = Duration::from_secs(2);
 /// How long nothing comes before the pass looks whether there is anything left: others may have deleted it.
 const SILENCE: Duration = Duration::from_secs(1);
 
-pub(super) struct Pass {
+pub(crate) struct Pass {
     live: Arc<Live>,
     channel: Channel,
     queue: ShortString,
@@ -90,7 +93,7 @@ impl Pass {
     /// # Errors
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or why there is no connection.
-    pub(super) async fn begin(dialler: &Dialler, queue: &str) -> Result<Self> {
+    pub(crate) async fn begin(dialler: &Dialler, queue: &str) -> Result<Self> {
         let (queue, live) = (short(queue)?, Live::new(dialler.dial().await?));
         let until = Instant::now() + LINGERS;
         let pass = loop {
@@ -107,7 +110,7 @@ impl Pass {
 
     async fn on(live: Arc<Live>, queue: ShortString) -> Result<Self> {
         lock(&live, &queue).await?;
-        let ready = super::level(&live, &queue).await?.ready;
+        let ready = level(&live, &queue).await?.ready;
         let mut arguments = FieldTable::default();
         arguments.insert(ARG_CONSUMER_TIMEOUT.into(), AMQPValue::LongLongInt(IN_HAND_FOR));
         let open = async |arguments: &FieldTable| {
@@ -140,13 +143,13 @@ impl Pass {
     }
 
     /// How often the broker has counted that the first message came back.
-    pub(super) async fn returns(&mut self) -> Result<u32> {
+    pub(crate) async fn returns(&mut self) -> Result<u32> {
         let (first, count) = self.receive().await?.unzip();
         self.first = first;
         Ok(count.unwrap_or(0))
     }
 
-    pub(super) async fn read(&mut self) -> Result<Option<Read>> {
+    pub(crate) async fn read(&mut self) -> Result<Option<Read>> {
         match self.first.take() {
             Some(first) => Ok(Some(first)),
             None => Ok(self.receive().await?.map(|(read, _)| read)),
@@ -173,7 +176,7 @@ impl Pass {
                 }
                 Ok(Some(Err(error))) => return Err(refused(&error, &self.queue)),
                 Ok(None) => return Err(failure(format!("the broker has ended the scan of {}", self.queue))),
-                Err(_) if super::level(&self.live, &self.queue).await?.ready == 0 => return Ok(None),
+                Err(_) if level(&self.live, &self.queue).await?.ready == 0 => return Ok(None),
                 Err(_) => {}
             }
         }
@@ -198,7 +201,7 @@ impl Pass {
         Ok(true)
     }
 
-    pub(super) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
+    pub(crate) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
         for number in numbers {
             let removed = self.channel.basic_ack(*number, BasicAckOptions::default()).await;
             removed.map_err(|error| refused(&error, &self.queue))?;
@@ -212,7 +215,7 @@ impl Pass {
     }
 
     /// Returns what is left, and resolves once it is back.
-    pub(super) async fn end(self) {
+    pub(crate) async fn end(self) {
         let tag = self.window.consumer.tag();
         if self.knows_returns && self.channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok() {
             let all = BasicNackOptions { multiple: true, requeue: true };

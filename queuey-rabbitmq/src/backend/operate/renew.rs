@@ -8,11 +8,11 @@ use queuey_core::{Error, Result};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::{
-    message::put,
-    pass::{Pass, WINDOW_BYTES},
+use crate::{
+    backend::RabbitMqBackend,
+    browse::{Pass, WINDOW_BYTES, message::put},
+    error::failure,
 };
-use crate::{backend::RabbitMqBackend, error::failure};
 
 /// How often a dead letter comes back before it is put anew: half of what the broker grants.
 const MOST_RETURNS: u32 = 10;
