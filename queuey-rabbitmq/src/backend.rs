@@ -21,16 +21,18 @@ mod health;
 mod operate;
 
 use crate::{
-    amqp::connection::{Context, Dialler, Failed, Last, Link, Reporter},
+    amqp::{
+        connection::{Context, Dialler, Failed, Last, Link, Reporter},
+        message::{Message, short},
+    },
     consumer::Consumers,
     control::{is_marked, join_control, prepare_control},
     delay::Wait,
     delivery::{Desk, Target},
     error::{failure, with_sources},
-    message::Message,
     options::RabbitMqOptions,
     schedules::{schedules, take_seat},
-    topology::{Starting, Topology, short},
+    topology::{Starting, Topology},
 };
 
 /// How long what was settled may take to reach the broker before the backend closes.

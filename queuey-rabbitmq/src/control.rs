@@ -25,9 +25,10 @@ use crate::{
     amqp::{
         channels::Channel,
         connection::{Context, Link, Live},
+        message::short,
     },
     error::{Refusal, failure, said},
-    topology::{DeclareError, pause_marker_name, short},
+    topology::{DeclareError, pause_marker_name},
 };
 
 /// How many messages are on their way to a reader at once.

@@ -1,57 +1,27 @@
 //! Envelope and AMQP message, each from the other. Everything written here has a bound: a content header can't be split
 //! into frames, and one that is too large costs the whole connection.
 
-use std::{
-    sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use lapin::{
     BasicProperties,
-    message::BasicReturnMessage,
     types::{AMQPValue, FieldTable, LongString, ShortString},
 };
-use queuey_core::{__private::now_ms, Envelope, Error, Result};
+use queuey_core::{__private::now_ms, Envelope, Result};
 use uuid::Uuid;
 
 mod foreign;
 
-use crate::topology::short;
+use crate::{
+    amqp::message::{Message, short},
+    topology::headers::{
+        HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
+        HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_NONCE,
+        HEADER_ORIGINAL_QUEUE, HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_TRACEPARENT,
+        HEADER_TRACESTATE,
+    },
+};
 use foreign::kept;
-
-/// The attempt that comes next.
-pub const HEADER_ATTEMPT: &str = "x-attempt";
-/// How often the job has deferred itself.
-pub const HEADER_DEFERRALS: &str = "x-deferrals";
-/// When a held job is to come back, in milliseconds since the Unix epoch.
-pub const HEADER_AVAILABLE_AT_MS: &str = "x-available-at-ms";
-/// Why a job became a dead letter, for people.
-pub const HEADER_DEATH_REASON: &str = "x-death-reason";
-/// Why a job became a dead letter, for programs: `fatal`, `exhausted`, `malformed`…
-pub const HEADER_DEATH_CAUSE: &str = "x-death-cause";
-/// What was wrong with a message that is no envelope.
-pub const HEADER_DEATH_DETAIL: &str = "x-death-detail";
-/// The queue a dead letter was consumed from.
-pub const HEADER_ORIGINAL_QUEUE: &str = "x-original-queue";
-/// The attempt a dead letter had come to.
-pub const HEADER_ATTEMPTS: &str = "x-attempts";
-/// When a job became a dead letter.
-pub const HEADER_DEAD_AT: &str = "x-dead-at";
-/// When a dead letter was made a job again.
-pub const HEADER_REPLAYED_AT: &str = "x-replayed-at";
-/// The dead-letter queue that a replayed job comes from.
-pub const HEADER_REPLAYED_FROM: &str = "x-replayed-from";
-/// How often a quorum queue has handed a message out before; the broker writes it.
-pub const HEADER_DELIVERY_COUNT: &str = "x-delivery-count";
-/// How often a quorum queue has handed a message out before, for whatever reason; the broker writes it from RabbitMQ 4.3 on.
-pub(crate) const HEADER_ACQUIRED_COUNT: &str = "x-acquired-count";
-/// A random number by which a process recognizes a message that it has settled. A copy that counts a redelivery has the number of its
-/// original.
-pub(crate) const HEADER_NONCE: &str = "x-nonce";
-/// Where in a trace the job was enqueued, for those who look at messages: workers read it in the body.
-pub const HEADER_TRACEPARENT: &str = "traceparent";
-/// What the systems of that trace have added for themselves.
-pub const HEADER_TRACESTATE: &str = "tracestate";
 
 /// The longest header that is written.
 const MAX_HEADER: usize = 8 * 1024;
@@ -65,27 +35,12 @@ const AMONG_THE_DEAD: u8 = 0;
 const PERSISTENT: u8 = 2;
 const TRANSIENT: u8 = 1;
 
-/// A message that is to be published.
-#[derive(Debug, Clone)]
-pub(crate) struct Message {
-    /// Over the default exchange, unless it waits in levels.
-    pub(crate) exchange: ShortString,
-    /// The queue it goes to, or its way through the levels.
-    pub(crate) key: ShortString,
-    /// The job it carries, for errors; nil for a message that is none.
-    pub(crate) job_id: Uuid,
-    /// The attempt that the log tells of: that of the delivery whose place this takes, else the one to come.
-    pub(crate) attempt: u32,
-    pub(crate) properties: BasicProperties,
-    pub(crate) body: Arc<[u8]>,
-}
-
 impl Message {
     /// A job for a queue.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidQueue`] for a name that is too long.
+    /// [`Error::InvalidQueue`](queuey_core::Error::InvalidQueue) for a name that is too long.
     pub(crate) fn job(envelope: &Envelope, queue: &str, durable: bool) -> Result<Self> {
         Self::new(envelope, queue, durable, Some(fastrand::i64(..)))
     }
@@ -138,12 +93,6 @@ impl Message {
         self.with_header(HEADER_NONCE, AMQPValue::LongLongInt(nonce))
     }
 
-    /// The same at another place in its queue than its envelope says.
-    pub(crate) fn at_priority(mut self, priority: u8) -> Self {
-        self.properties = self.properties.with_priority(priority);
-        self
-    }
-
     /// The same, held: it goes to a hold queue, and says when it is to come back.
     pub(crate) fn held(&self, hold_queue: &ShortString, available_at_ms: u64) -> Self {
         self.clone().to(hold_queue).available_at(available_at_ms)
@@ -162,11 +111,6 @@ impl Message {
     fn available_at(self, ms: u64) -> Self {
         let header = AMQPValue::LongLongInt(i64::try_from(ms).unwrap_or(i64::MAX));
         self.with_header(HEADER_AVAILABLE_AT_MS, header)
-    }
-
-    /// The queue that takes it: at the exchange of a level it waits in the queue of the same name.
-    pub(crate) fn queue(&self) -> &ShortString {
-        if self.exchange.as_str().is_empty() { &self.key } else { &self.exchange }
     }
 
     /// A dead letter: the job as its last attempt saw it, and why it is one. It has no nonce, because an operator may put it back on its
@@ -201,24 +145,6 @@ impl Message {
             .with_header(HEADER_REPLAYED_FROM, text(from))
     }
 
-    /// A message as it was, whatever it is.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::InvalidQueue`] for a name that is too long.
-    pub(crate) fn raw(queue: &str, properties: BasicProperties, body: Vec<u8>) -> Result<Self> {
-        // Jobs have theirs there. What has none is published alone, for anything may be wrong with it.
-        let id = properties.message_id().as_ref().and_then(|id| Uuid::parse_str(id.as_str()).ok());
-        Ok(Message {
-            exchange: ShortString::default(),
-            key: short(queue)?,
-            job_id: id.unwrap_or_default(),
-            attempt: 0,
-            properties,
-            body: body.into(),
-        })
-    }
-
     /// The same as a dead letter that has died elsewhere.
     pub(crate) fn dead_as(self, death: &queuey_core::operate::Death) -> Self {
         let seconds = |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -230,16 +156,6 @@ impl Message {
             death.at.map(|at| (HEADER_DEAD_AT, AMQPValue::Timestamp(seconds(at)))),
         ];
         headers.into_iter().flatten().fold(self, |message, (name, value)| message.with_header(name, value))
-    }
-
-    /// Whether this is what the broker returned.
-    pub(crate) fn is(&self, returned: &BasicReturnMessage) -> bool {
-        returned.properties.message_id() == self.properties.message_id() && returned.routing_key == self.key
-    }
-
-    /// Whether it is no job, so that all of it but the id may be anybody's.
-    pub(crate) fn is_foreign(&self) -> bool {
-        self.job_id.is_nil()
     }
 
     fn to(mut self, queue: &ShortString) -> Self {
@@ -258,26 +174,13 @@ impl Message {
             None => message,
         }
     }
-
-    /// The same with one more header, which must be short.
-    pub(crate) fn with_header(mut self, name: &str, value: AMQPValue) -> Self {
-        let mut headers = self.properties.headers().clone().unwrap_or_default();
-        headers.insert(name.into(), value);
-        self.properties = self.properties.with_headers(headers);
-        self
-    }
-
-    /// The error for a queue that is not there.
-    pub(crate) fn unroutable(&self) -> Error {
-        Error::Unroutable { job_id: self.job_id, queue: self.queue().to_string() }
-    }
 }
 
 /// Writes a warning about a message. Where it carries a job, the line says itself which one: the span of a run is not there
 /// in a log of warnings.
 macro_rules! warn_of {
     ($message:expr, $queue:expr, $($rest:tt)+) => {{
-        let (message, queue): (&$crate::message::Message, &str) = ($message, $queue);
+        let (message, queue): (&$crate::amqp::message::Message, &str) = ($message, $queue);
         if message.is_foreign() {
             tracing::warn!(queue, $($rest)+);
         } else {

@@ -15,16 +15,14 @@ use super::RabbitMqBackend;
 use crate::{
     amqp::{
         connection::{Dialler, Link},
+        message::{Message as Outgoing, short},
         publisher::Publisher,
     },
     browse::{level, message, refused},
     delay::{Holds, Wait},
     error::failure,
-    message::Message as Outgoing,
     options::RabbitMqOptions,
-    topology::{
-        DeclareError, LEVELS, Topology, dead_queue_name, delay_level_name, schedule_queue_name, short,
-    },
+    topology::{DeclareError, LEVELS, Topology, dead_queue_name, delay_level_name, schedule_queue_name},
 };
 use delete::delete;
 

@@ -16,9 +16,12 @@ use queuey_core::{
 use serde_json::{Map, Value};
 
 use super::value::{object, table};
-use crate::message::{
-    self, HEADER_ACQUIRED_COUNT, HEADER_ATTEMPTS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL,
-    HEADER_DEATH_REASON, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_ORIGINAL_QUEUE,
+use crate::{
+    amqp::message::Message as Outgoing,
+    topology::headers::{
+        HEADER_ACQUIRED_COUNT, HEADER_ATTEMPTS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL,
+        HEADER_DEATH_REASON, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_ORIGINAL_QUEUE,
+    },
 };
 
 /// Headers that belong to one message and not to its copies: the broker's counters of deliveries, and the nonce.
@@ -84,17 +87,17 @@ fn time(value: &AMQPValue) -> Option<SystemTime> {
 }
 
 /// A dead letter as a job again.
-pub(crate) fn replayed(job: &Replayed, durable: bool) -> Result<message::Message> {
-    Ok(message::Message::job(&job.envelope, &job.envelope.queue, durable)?.replayed(&job.from))
+pub(crate) fn replayed(job: &Replayed, durable: bool) -> Result<Outgoing> {
+    Ok(Outgoing::job(&job.envelope, &job.envelope.queue, durable)?.replayed(&job.from))
 }
 
 /// A message as it was, for a queue.
-pub(crate) fn put(queue: &str, message: &Message) -> Result<message::Message> {
+pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
     if let (Some(death), true) = (&message.death, message.headers.is_empty()) {
         // It comes from a backend that keeps nothing beside the body.
         return Ok(match Envelope::from_bytes(&message.body) {
-            Ok(envelope) => message::Message::job(&envelope, queue, true)?,
-            Err(_) => message::Message::raw(queue, read(&message.properties), message.body.clone())?,
+            Ok(envelope) => Outgoing::job(&envelope, queue, true)?,
+            Err(_) => Outgoing::raw(queue, read(&message.properties), message.body.clone())?,
         }
         .dead_as(death));
     }
@@ -108,7 +111,7 @@ pub(crate) fn put(queue: &str, message: &Message) -> Result<message::Message> {
     if !message.headers.is_empty() {
         properties = properties.with_headers(headers);
     }
-    message::Message::raw(queue, properties, message.body.clone())
+    Outgoing::raw(queue, properties, message.body.clone())
 }
 
 /// Each property but the headers: the name that AMQP 0-9-1 gives it, how it is read and how it is written.

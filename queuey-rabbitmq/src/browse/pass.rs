@@ -35,10 +35,11 @@ use crate::{
     amqp::{
         channels::Channel,
         connection::{Dialler, Live},
+        message::short,
     },
     error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure},
-    message::{HEADER_ACQUIRED_COUNT, delivery_count},
-    topology::{ARG_CONSUMER_TIMEOUT, short},
+    message::delivery_count,
+    topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
 
 /// How many windows a pass has at most.

@@ -28,15 +28,16 @@ mod lease;
 use crate::{
     amqp::{
         connection::{Link, Live},
+        message::{Message, short},
         publisher::Publisher,
     },
     blocked_settlements::HeldUp,
     error::{once_more, said},
-    message::{Message, warn_of},
+    message::warn_of,
     options::RabbitMqOptions,
     topology::{
         DeclareError, Levels, MAX_LEVELED, QueueShape, Way, deferred_ttl_ms, delay_level_name, has_levels,
-        hold_shape, make, may_do_without_levels, short,
+        hold_shape, make, may_do_without_levels,
     },
 };
 use declaring::Declaring;

@@ -16,11 +16,11 @@ use super::settled::Settled;
 use crate::{
     amqp::{
         connection::{Context, Link, Live},
+        message::Message,
         publisher::Publisher,
     },
     blocked_settlements::HeldUp,
     delay::{Holds, Wait},
-    message::Message,
     topology::dead_queue_name,
 };
 

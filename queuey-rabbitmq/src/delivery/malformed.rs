@@ -10,9 +10,9 @@ use super::{
     desk::Successor,
 };
 use crate::{
-    amqp::acks::End,
+    amqp::{acks::End, message::Message},
     error::with_sources,
-    message::{Death, Foreign, Message},
+    message::{Death, Foreign},
     options::DeadLetters,
 };
 

@@ -20,10 +20,10 @@ pub(crate) use settled::MessageKey;
 pub(crate) use source::{Source, Target};
 
 use crate::{
-    amqp::acks::End,
+    amqp::{acks::End, message::Message},
     delay::Wait,
     error::failure,
-    message::{Death, Message, available_at_ms, delivery_count},
+    message::{Death, available_at_ms, delivery_count},
     options::DeadLetters,
 };
 

@@ -5,7 +5,7 @@ use lapin::{
     types::{AMQPValue, FieldTable, ShortString},
 };
 
-use super::{
+use crate::topology::headers::{
     HEADER_ACQUIRED_COUNT, HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT,
     HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_ORIGINAL_QUEUE,
 };

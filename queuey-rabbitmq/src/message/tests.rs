@@ -1,12 +1,13 @@
 use std::collections::BTreeMap;
 
+use queuey_core::{Error, TraceContext};
+use serde_json::value::to_raw_value;
+
 use super::{
     foreign::{MAX_NESTING, size},
     *,
 };
 use proptest::prelude::*;
-use queuey_core::TraceContext;
-use serde_json::value::to_raw_value;
 
 fn envelope() -> Envelope {
     let body = br#"{"job_id":"0190b2c0-0000-7000-8000-000000000000","job_type":"emails.send","queue":"q",

@@ -32,16 +32,15 @@ mod notice;
 mod asking;
 
 pub(crate) use asking::schedules;
-pub use notice::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK};
 
 use crate::{
     amqp::{
         channels::Channel,
         connection::{Context, Link, Live},
+        message::{Message, short},
     },
     error::{Refusal, failure, said},
-    message::Message,
-    topology::{DeclareError, schedule_queue_name, schedules_consumer, short},
+    topology::{DeclareError, schedule_queue_name, schedules_consumer},
 };
 
 /// How long the broker may take to close a channel.

@@ -10,14 +10,11 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use crate::{message::Message, topology::short};
+use crate::{
+    amqp::message::{Message, short},
+    topology::headers::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK},
+};
 
-/// The schedule that a job was fired by.
-pub const HEADER_SCHEDULE: &str = "x-schedule";
-/// What it was fired for, in milliseconds since the Unix epoch.
-pub const HEADER_TICK: &str = "x-tick";
-/// The number of that firing among all that was told of the schedule.
-pub const HEADER_GENERATION: &str = "x-gen";
 const HEADER_RULE: &str = "x-rule";
 const HEADER_FIRED_BY: &str = "x-fired-by";
 const HEADER_UNKNOWN_SINCE: &str = "x-unknown-since";

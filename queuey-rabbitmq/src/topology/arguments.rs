@@ -6,10 +6,13 @@ use lapin::{
     options::QueueDeclareOptions,
     types::{AMQPValue, FieldTable, ShortString},
 };
-use queuey_core::{Error, QueueConfig, QueueKind, Result, operate::Difference};
+use queuey_core::{QueueConfig, QueueKind, Result, operate::Difference};
 
 use super::names::{dead_queue_name, deferred_queue_name, delay_level_name, schedule_queue_name};
-use crate::options::{DeadLetters, RabbitMqOptions};
+use crate::{
+    amqp::message::short,
+    options::{DeadLetters, RabbitMqOptions},
+};
 
 /// The argument that says how the broker keeps a queue: `classic`, `quorum` or `stream`.
 pub const ARG_QUEUE_TYPE: &str = "x-queue-type";
@@ -170,18 +173,6 @@ pub(crate) fn jobs_consumer(config: &QueueConfig) -> FieldTable {
     arguments
 }
 
-/// A name as it goes over the wire.
-///
-/// # Errors
-///
-/// [`Error::InvalidQueue`] for more than 255 bytes.
-pub(crate) fn short(name: &str) -> Result<ShortString> {
-    ShortString::try_new(name).map_err(|_| Error::InvalidQueue {
-        name: name.to_owned(),
-        why: "a name has at most 255 bytes".to_owned(),
-    })
-}
-
 /// The queue that workers consume.
 pub(crate) fn work_shape(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueShape> {
     let mut shape = QueueShape::new(&config.name, config.durable, config.kind)?;
@@ -287,6 +278,8 @@ fn millis(duration: Duration) -> AMQPValue {
 
 #[cfg(test)]
 mod tests {
+    use queuey_core::Error;
+
     use super::*;
 
     fn shown(shape: Result<QueueShape>) -> String {

@@ -19,12 +19,12 @@ use queuey_core::{QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::{level_shape, short},
+    arguments::level_shape,
     making::{DeclareError, make, refused},
     names::delay_level_name,
 };
 use crate::{
-    amqp::channels::Channel,
+    amqp::{channels::Channel, message::short},
     options::{Holds, RabbitMqOptions},
 };
 

@@ -15,6 +15,7 @@
 //! The functions here are for operators who look for those queues; the backend uses the same ones.
 
 mod names;
+pub(crate) mod headers;
 mod arguments;
 mod differences;
 mod making;
@@ -24,16 +25,16 @@ mod compare;
 mod waits;
 mod startup;
 
-pub use crate::message::{
-    HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
-    HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_ORIGINAL_QUEUE,
-    HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_TRACEPARENT, HEADER_TRACESTATE,
-};
-pub use crate::schedules::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK};
 pub use arguments::{
     ARG_CONSUMER_TIMEOUT, ARG_DEAD_LETTER_EXCHANGE, ARG_DEAD_LETTER_ROUTING_KEY, ARG_DEAD_LETTER_STRATEGY,
     ARG_DELIVERY_LIMIT, ARG_EXPIRES, ARG_MAX_LENGTH_BYTES, ARG_MAX_PRIORITY, ARG_MESSAGE_TTL, ARG_OVERFLOW,
     ARG_QUEUE_TYPE, ARG_SEGMENT_BYTES, ARG_SINGLE_ACTIVE_CONSUMER,
+};
+pub use headers::{
+    HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
+    HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_GENERATION,
+    HEADER_ORIGINAL_QUEUE, HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_SCHEDULE, HEADER_TICK,
+    HEADER_TRACEPARENT, HEADER_TRACESTATE,
 };
 pub use names::{
     MAX_DEFERRAL_MS, MAX_TTL_MS, dead_queue_name, deferred_queue_name, deferred_ttl_ms, delay_level_name,
@@ -41,7 +42,7 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    ACK_TIMEOUT, QueueShape, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer, short,
+    ACK_TIMEOUT, QueueShape, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer,
 };
 pub(crate) use declare::{Forbidden, Topology};
 pub(crate) use levels::{

@@ -80,9 +80,9 @@ mod tests {
     use queuey_core::Envelope;
 
     use super::*;
-    use crate::{
-        amqp::publisher::request::{Asked, ask},
+    use crate::amqp::{
         message::Message,
+        publisher::request::{Asked, ask},
     };
 
     const REFUSED: AMQPErrorKind = AMQPErrorKind::Soft(AMQPSoftError::PRECONDITIONFAILED);

@@ -26,7 +26,7 @@ mod window;
 mod blame;
 mod writer;
 
-use crate::{amqp::connection::Link, message::Message};
+use crate::amqp::{connection::Link, message::Message};
 use intake::{Door, Intake};
 use request::{Row, ask};
 use writer::Writer;

@@ -16,7 +16,7 @@ use super::{
     patience::Began,
     schedule::{Shipment, Suspicion},
 };
-use crate::message::Message;
+use crate::amqp::message::Message;
 
 /// What is passed to the writer at a time.
 #[derive(Debug)]

@@ -20,10 +20,7 @@ use super::{
     request::Request,
     schedule::{BLAMELESS, Shipment},
 };
-use crate::{
-    amqp::{channels::Channel, connection::Live},
-    message::Message,
-};
+use crate::amqp::{channels::Channel, connection::Live, message::Message};
 
 /// A publish until its confirm, in a box that is used again: it takes a kilobyte, for each message.
 type Confirming = ReusableBoxFuture<'static, lapin::Result<Confirmation>>;
