@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use crate::{amqp::connection::Reporter, options::ConnectionEvent};
+use crate::{amqp::connection::Reporter, event::ConnectionEvent};
 
 /// The queues whose deliveries can't be settled until somebody changes something on the broker.
 #[derive(Clone)]

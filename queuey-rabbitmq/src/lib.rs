@@ -8,6 +8,7 @@ mod error;
 mod reconnect;
 mod address;
 mod credentials;
+mod event;
 mod options;
 mod amqp;
 pub mod topology;
@@ -23,5 +24,6 @@ mod backend;
 
 pub use backend::RabbitMqBackend;
 pub use credentials::Credentials;
-pub use options::{ConnectionEvent, DeadLetters, Holds, RabbitMqOptions, TopologyMode};
+pub use event::ConnectionEvent;
+pub use options::{DeadLetters, Holds, RabbitMqOptions, TopologyMode};
 pub use reconnect::{Attempt, BackoffPolicy, Rebuilding, ReconnectPolicy};

@@ -12,6 +12,7 @@ use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
     error::failure,
+    event::ConnectionEvent,
     reconnect::{BackoffPolicy, ReconnectPolicy},
 };
 
@@ -54,56 +55,6 @@ pub enum Holds {
     /// Always in replicated ones. They outlive a crash of the broker once they are a second old. Waits are rounded up to whole
     /// seconds, and a queue that is full, missing or on a node that is down holds up what waits for it.
     Replicated,
-}
-
-/// What happens to the connections, for [`RabbitMqOptions::on_event`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ConnectionEvent {
-    /// A connection was lost.
-    ConnectionLost,
-    /// A lost connection is dialled again.
-    Reconnecting {
-        /// Which attempt this is, from 1.
-        attempt: u32,
-    },
-    /// A lost connection is back, with all that was on it.
-    Recovered {
-        /// How long it was gone.
-        downtime: Duration,
-    },
-    /// The policy has given a connection up; what needs it fails from now on.
-    GaveUp,
-    /// The broker takes no messages.
-    Blocked {
-        /// What it gave as the reason.
-        reason: String,
-    },
-    /// The broker takes messages again.
-    Unblocked,
-    /// A subscription has ended: its queue was deleted, or an acknowledgement took too long.
-    ConsumerCancelled {
-        /// Its queue.
-        queue: String,
-    },
-    /// Deliveries of a queue can't be settled until somebody changes something on the broker: a retry has no hold queue, a
-    /// dead letter is refused. They are kept, and tried again.
-    SettlingHeldUp {
-        /// Their queue.
-        queue: String,
-        /// What the broker says.
-        reason: String,
-    },
-    /// All deliveries of a queue that waited for an operator are settled, or went back.
-    SettlingResumed {
-        /// Their queue.
-        queue: String,
-    },
-    /// A subscription that had ended is back.
-    ConsumerResumed {
-        /// Its queue.
-        queue: String,
-    },
 }
 
 /// The shortest time in which a publish can be given up on.

@@ -26,7 +26,7 @@ use crate::{
     amqp::connection::{HEALTHY, Link},
     delivery::{Custody, Desk, MessageKey, RabbitMqDelivery, Source, Target, put_aside},
     error::{failure, said},
-    options::ConnectionEvent,
+    event::ConnectionEvent,
     topology::DeclareError,
 };
 

@@ -7,9 +7,9 @@ use queuey_core::{
 
 use super::{
     arguments::{QueueShape, dead_shape, work_shape},
-    declare::Topology,
     differences::Differences,
     making::{DeclareError, make, open},
+    registry::Topology,
 };
 use crate::amqp::channels::Channels;
 

@@ -1,122 +1,25 @@
-//! Declares queues, remembers them, and declares them again on a new connection.
-
-use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+//! Declares queues, and declares them again on a new connection.
 
 use futures_util::{FutureExt, StreamExt, stream};
-use lapin::types::ShortString;
-use queuey_core::{__private::check_queues, Error, QueueConfig, QueueKind, Result};
-use tracing::{error, info, warn};
+use queuey_core::{Error, QueueConfig, QueueKind, Result};
+use tracing::warn;
 
 use super::{
     arguments::{QueueShape, control_shape, dead_shape, schedules_shape, work_shape},
-    levels::{LEVELS, has_levels, make_exchange, may_do_without_levels},
+    levels::{has_levels, make_exchange, may_do_without_levels},
     making::{DeclareError, look_for, make, open, refused},
-    names::{dead_queue_name, delay_level_name},
+    registry::Topology,
 };
 use crate::{
     amqp::channels::{Channel, Channels},
     error::{Lasting, failure, with_sources},
-    options::{DeadLetters, RabbitMqOptions, TopologyMode},
+    options::{DeadLetters, TopologyMode},
 };
 
 /// How many queues are declared at once. None waits for another: a broker may leave one without an answer for a minute.
 pub(crate) const AT_ONCE: usize = 32;
 
-/// The queues this backend knows, and what they are declared with.
-#[derive(Debug)]
-pub(crate) struct Topology {
-    pub(super) options: Arc<RabbitMqOptions>,
-    known: Mutex<BTreeMap<String, Known>>,
-    /// Queues whose drawback was logged.
-    weaker: Mutex<BTreeSet<ShortString>>,
-}
-
-#[derive(Debug, Clone)]
-struct Known {
-    config: Arc<QueueConfig>,
-    forbidden: Option<Forbidden>,
-}
-
-/// Why a queue is not declared any more, and for how long.
-#[derive(Debug, Clone)]
-pub(crate) struct Forbidden {
-    pub(crate) why: String,
-    pub(crate) lasts: Lasting,
-}
-
 impl Topology {
-    pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
-        Topology { options, known: Mutex::default(), weaker: Mutex::default() }
-    }
-
-    /// Checks queues before anything is made of them.
-    pub(crate) fn check(&self, configs: &[QueueConfig]) -> Result<()> {
-        // Each by itself, for the first that is wrong is told.
-        check_queues(configs, self.options.names())?;
-        // What was declared earlier belongs to the same backend: no name may be taken by it either.
-        let mut all: BTreeMap<String, QueueConfig> =
-            self.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
-        all.extend(configs.iter().map(|config| (config.name.clone(), config.clone())));
-        for name in all.keys() {
-            let Some((owner, _)) = name.rsplit_once(".delay.") else { continue };
-            let is_level = |of: &&QueueConfig| {
-                has_levels(of, &self.options)
-                    && (0..LEVELS).any(|level| delay_level_name(owner, level) == *name)
-            };
-            if let Some(of) = all.get(owner).filter(is_level) {
-                let why = format!("that is the name of a delay level of queue `{}`", of.name);
-                return Err(Error::InvalidQueue { name: name.clone(), why });
-            }
-        }
-        check_queues(&all.into_values().collect::<Vec<_>>(), self.options.names())
-    }
-
-    /// How a queue was declared here; `None` for one that was not.
-    pub(crate) fn known(&self, queue: &str) -> Option<Arc<QueueConfig>> {
-        self.lock().get(queue).map(|known| known.config.clone())
-    }
-
-    /// Why a queue was given up on.
-    pub(crate) fn forbidden(&self, queue: &str) -> Option<Forbidden> {
-        self.lock().get(queue).and_then(|known| known.forbidden.clone())
-    }
-
-    /// The queues that were given up on, and why.
-    pub(crate) fn all_forbidden(&self) -> Vec<(String, String)> {
-        let known = self.lock();
-        known.iter().filter_map(|(name, known)| Some((name.clone(), known.forbidden.clone()?.why))).collect()
-    }
-
-    /// Remembers a queue that is there, so that it is declared again when it may not be.
-    pub(crate) fn remember(&self, config: &QueueConfig) {
-        match self.lock().entry(config.name.clone()) {
-            Entry::Occupied(mut known) => known.get_mut().forbidden = None,
-            Entry::Vacant(place) => {
-                warn_of_surprises(config, &self.options);
-                place.insert(Known { config: Arc::new(config.clone()), forbidden: None });
-            }
-        }
-    }
-
-    /// Gives a queue up. Whether that is news.
-    fn forbid(&self, queue: &str, forbidden: Forbidden) -> bool {
-        let mut known = self.lock();
-        let Some(known) = known.get_mut(queue) else { return true };
-        let is_news = known.forbidden.as_ref().is_none_or(|before| before.why != forbidden.why);
-        known.forbidden = Some(forbidden);
-        is_news
-    }
-
-    /// A queue that was given up on is served again.
-    pub(crate) fn allow(&self, queue: &str) {
-        if let Some(known) = self.lock().get_mut(queue) {
-            known.forbidden = None;
-        }
-    }
-
     /// Makes a queue and its dead-letter queue, or looks for them, as the mode says. Gives those that are missing, and not to be
     /// made.
     pub(crate) async fn declare(
@@ -232,7 +135,7 @@ impl Topology {
                     make_any(open(channel, channels).await?, dead).await?;
                 }
                 if let Some(drawback) = other.drawback
-                    && lock(&self.weaker).insert(other.name.clone())
+                    && self.mark_drawback_logged(&other.name)
                 {
                     warn!(queue = other.name.as_str(), "{drawback}");
                 }
@@ -291,8 +194,7 @@ impl Topology {
         if self.options.topology != TopologyMode::Declare {
             return Ok(());
         }
-        let asked = |known: &&Known| !known.forbidden.as_ref().is_some_and(|f| f.lasts == Lasting::ForEver);
-        let wanted: Vec<_> = self.lock().values().filter(asked).map(|known| known.config.clone()).collect();
+        let wanted = self.queues_to_redeclare();
         let replayed = async |config: &QueueConfig| {
             let mut channel = channels.take_spare();
             let declared = self.declare_again(&mut channel, channels, config).await;
@@ -311,24 +213,6 @@ impl Topology {
         channels.close_spare();
         replayed.into_iter().collect()
     }
-
-    /// Tells of a declare that was refused after it had once been granted.
-    pub(crate) fn note_refusal(&self, queue: &str, refused: &DeclareError) {
-        let DeclareError::Refused { lasts, .. } = refused else { return };
-        let why = refused.why();
-        let forbidden = Forbidden { why: why.clone(), lasts: *lasts };
-        if *lasts == Lasting::ForNow || self.forbid(queue, forbidden) {
-            error!(queue, error = why, ?lasts, "queue can't be declared again: the others go on without it");
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        lock(&self.known)
-    }
-}
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Checks that a queue exists.
@@ -367,34 +251,4 @@ pub(crate) fn none_missing(missing: &[String]) -> Result<(), DeclareError> {
         missing.join(", ")
     );
     Err(DeclareError::Refused { error: failure(what), lasts: Lasting::ForNow, missing: true })
-}
-
-/// Says once what its owner should know of a queue.
-fn warn_of_surprises(config: &QueueConfig, options: &RabbitMqOptions) {
-    let queue = config.name.as_str();
-    if options.dead_letters == DeadLetters::Reject {
-        warn!(
-            queue,
-            "dead letters are rejected: without a dead-letter policy for this queue the broker drops them"
-        );
-    }
-    if config.kind == QueueKind::Quorum {
-        info!(
-            queue,
-            "quorum queue: a deferral comes back ahead of the backlog on RabbitMQ 4.3, two for one on 4.0, and in its turn on 3.x"
-        );
-        if config.ack_timeout.is_some() {
-            info!(
-                queue,
-                "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
-            );
-        }
-        if options.topology != TopologyMode::Declare {
-            let dead = dead_queue_name(queue, &options.dead_suffix);
-            warn!(
-                queue,
-                "the delivery limit of a quorum queue that is not declared here can't be seen: it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
-            );
-        }
-    }
 }

@@ -20,6 +20,7 @@ mod arguments;
 mod differences;
 mod making;
 mod levels;
+mod registry;
 mod declare;
 mod compare;
 mod waits;
@@ -44,10 +45,10 @@ pub use names::{
 pub(crate) use arguments::{
     ACK_TIMEOUT, QueueShape, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer,
 };
-pub(crate) use declare::{Forbidden, Topology};
 pub(crate) use levels::{
     LEVELS, Levels, MAX_LEVELED, Way, has_levels, may_do_without_levels, warn_of_missing_levels,
 };
 pub(crate) use making::{DeclareError, make};
 pub(crate) use names::is_delay_level;
+pub(crate) use registry::{Forbidden, Topology};
 pub(crate) use startup::Starting;

@@ -9,8 +9,9 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use super::{
-    declare::{AT_ONCE, Topology, none_missing},
+    declare::{AT_ONCE, none_missing},
     making::DeclareError,
+    registry::Topology,
 };
 use crate::{
     amqp::connection::{Link, Live},

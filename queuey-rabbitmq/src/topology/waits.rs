@@ -7,10 +7,10 @@ use tracing::warn;
 
 use super::{
     arguments::hold_shape,
-    declare::Topology,
     levels::{Levels, Way, has_levels, may_do_without_levels, warn_of_missing_levels},
     making::{DeclareError, make, open, refused},
     names::{MIN_HOLD_MS, deferred_ttl_ms},
+    registry::Topology,
 };
 use crate::{amqp::channels::Channels, error::with_sources};
 

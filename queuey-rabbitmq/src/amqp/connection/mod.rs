@@ -24,7 +24,8 @@ pub(crate) use supervise::HEALTHY;
 
 use crate::{
     amqp::channels::{Channel, Channels},
-    options::{ConnectionEvent, RabbitMqOptions},
+    event::ConnectionEvent,
+    options::RabbitMqOptions,
     reconnect::GivenUp,
     topology::Topology,
 };

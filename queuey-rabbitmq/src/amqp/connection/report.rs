@@ -8,7 +8,7 @@ use std::{
 
 use tracing::{debug, error, info, warn};
 
-use crate::options::{ConnectionEvent, RabbitMqOptions};
+use crate::{event::ConnectionEvent, options::RabbitMqOptions};
 
 /// The log gets at most this many events per [`PERIOD`]; the function gets all.
 const BURST: u32 = 20;

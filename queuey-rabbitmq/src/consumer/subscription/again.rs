@@ -13,7 +13,7 @@ use crate::{
     amqp::connection::{Link, Live},
     consumer::ending::Refused,
     error::{Lasting, said, with_sources},
-    options::ConnectionEvent,
+    event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
     topology::{DeclareError, Forbidden},
 };

@@ -1,0 +1,173 @@
+//! The queues that a backend has declared, and the refusals of later declares.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use lapin::types::ShortString;
+use queuey_core::{__private::check_queues, Error, QueueConfig, QueueKind, Result};
+use tracing::{error, info, warn};
+
+use super::{
+    levels::{LEVELS, has_levels},
+    making::DeclareError,
+    names::{dead_queue_name, delay_level_name},
+};
+use crate::{
+    error::Lasting,
+    options::{DeadLetters, RabbitMqOptions, TopologyMode},
+};
+
+/// The queues this backend knows, and what they are declared with.
+#[derive(Debug)]
+pub(crate) struct Topology {
+    pub(super) options: Arc<RabbitMqOptions>,
+    known: Mutex<BTreeMap<String, Known>>,
+    /// Queues whose drawback was logged.
+    weaker: Mutex<BTreeSet<ShortString>>,
+}
+
+#[derive(Debug, Clone)]
+struct Known {
+    config: Arc<QueueConfig>,
+    forbidden: Option<Forbidden>,
+}
+
+/// Why a queue is not declared any more, and for how long.
+#[derive(Debug, Clone)]
+pub(crate) struct Forbidden {
+    pub(crate) why: String,
+    pub(crate) lasts: Lasting,
+}
+
+impl Topology {
+    pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
+        Topology { options, known: Mutex::default(), weaker: Mutex::default() }
+    }
+
+    /// Checks queues before anything is made of them.
+    pub(crate) fn check(&self, configs: &[QueueConfig]) -> Result<()> {
+        // Each by itself, for the first that is wrong is told.
+        check_queues(configs, self.options.names())?;
+        // What was declared earlier belongs to the same backend: no name may be taken by it either.
+        let mut all: BTreeMap<String, QueueConfig> =
+            self.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
+        all.extend(configs.iter().map(|config| (config.name.clone(), config.clone())));
+        for name in all.keys() {
+            let Some((owner, _)) = name.rsplit_once(".delay.") else { continue };
+            let is_level = |of: &&QueueConfig| {
+                has_levels(of, &self.options)
+                    && (0..LEVELS).any(|level| delay_level_name(owner, level) == *name)
+            };
+            if let Some(of) = all.get(owner).filter(is_level) {
+                let why = format!("that is the name of a delay level of queue `{}`", of.name);
+                return Err(Error::InvalidQueue { name: name.clone(), why });
+            }
+        }
+        check_queues(&all.into_values().collect::<Vec<_>>(), self.options.names())
+    }
+
+    /// How a queue was declared here; `None` for one that was not.
+    pub(crate) fn known(&self, queue: &str) -> Option<Arc<QueueConfig>> {
+        self.lock().get(queue).map(|known| known.config.clone())
+    }
+
+    /// Why a queue was given up on.
+    pub(crate) fn forbidden(&self, queue: &str) -> Option<Forbidden> {
+        self.lock().get(queue).and_then(|known| known.forbidden.clone())
+    }
+
+    /// The queues that were given up on, and why.
+    pub(crate) fn all_forbidden(&self) -> Vec<(String, String)> {
+        let known = self.lock();
+        known.iter().filter_map(|(name, known)| Some((name.clone(), known.forbidden.clone()?.why))).collect()
+    }
+
+    /// Remembers a queue that is there, so that it is declared again when it may not be.
+    pub(crate) fn remember(&self, config: &QueueConfig) {
+        match self.lock().entry(config.name.clone()) {
+            Entry::Occupied(mut known) => known.get_mut().forbidden = None,
+            Entry::Vacant(place) => {
+                warn_of_surprises(config, &self.options);
+                place.insert(Known { config: Arc::new(config.clone()), forbidden: None });
+            }
+        }
+    }
+
+    /// Gives a queue up. Whether that is news.
+    fn forbid(&self, queue: &str, forbidden: Forbidden) -> bool {
+        let mut known = self.lock();
+        let Some(known) = known.get_mut(queue) else { return true };
+        let is_news = known.forbidden.as_ref().is_none_or(|before| before.why != forbidden.why);
+        known.forbidden = Some(forbidden);
+        is_news
+    }
+
+    /// A queue that was given up on is served again.
+    pub(crate) fn allow(&self, queue: &str) {
+        if let Some(known) = self.lock().get_mut(queue) {
+            known.forbidden = None;
+        }
+    }
+
+    /// Tells of a declare that was refused after it had once been granted.
+    pub(crate) fn note_refusal(&self, queue: &str, refused: &DeclareError) {
+        let DeclareError::Refused { lasts, .. } = refused else { return };
+        let why = refused.why();
+        let forbidden = Forbidden { why: why.clone(), lasts: *lasts };
+        if *lasts == Lasting::ForNow || self.forbid(queue, forbidden) {
+            error!(queue, error = why, ?lasts, "queue can't be declared again: the others go on without it");
+        }
+    }
+
+    /// Returns the queues to declare on a new connection: all except those that the broker refuses permanently.
+    pub(super) fn queues_to_redeclare(&self) -> Vec<Arc<QueueConfig>> {
+        let is_allowed =
+            |known: &&Known| !known.forbidden.as_ref().is_some_and(|f| f.lasts == Lasting::ForEver);
+        self.lock().values().filter(is_allowed).map(|known| known.config.clone()).collect()
+    }
+
+    /// Records that the drawback of a queue is logged. Returns false if it was logged before.
+    pub(super) fn mark_drawback_logged(&self, queue: &ShortString) -> bool {
+        lock(&self.weaker).insert(queue.clone())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
+        lock(&self.known)
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Says once what its owner should know of a queue.
+fn warn_of_surprises(config: &QueueConfig, options: &RabbitMqOptions) {
+    let queue = config.name.as_str();
+    if options.dead_letters == DeadLetters::Reject {
+        warn!(
+            queue,
+            "dead letters are rejected: without a dead-letter policy for this queue the broker drops them"
+        );
+    }
+    if config.kind == QueueKind::Quorum {
+        info!(
+            queue,
+            "quorum queue: a deferral comes back ahead of the backlog on RabbitMQ 4.3, two for one on 4.0, and in its turn on 3.x"
+        );
+        if config.ack_timeout.is_some() {
+            info!(
+                queue,
+                "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
+            );
+        }
+        if options.topology != TopologyMode::Declare {
+            let dead = dead_queue_name(queue, &options.dead_suffix);
+            warn!(
+                queue,
+                "the delivery limit of a quorum queue that is not declared here can't be seen: it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
+            );
+        }
+    }
+}
