@@ -22,10 +22,11 @@ mod operate;
 
 use crate::{
     amqp::{
-        connection::{Context, Dialler, Failed, Last, Link, Reporter},
+        connection::{Dialler, Failed, Last, Link, Reporter},
         message::{Message, short},
     },
     consumer::Consumers,
+    context::BackendContext,
     control::{is_marked, join_control, prepare_control},
     delay::Wait,
     delivery::{Desk, Target},
@@ -54,7 +55,7 @@ const LAST_FLUSH: Duration = Duration::from_millis(100);
 pub struct RabbitMqBackend(Arc<Shared>);
 
 struct Shared {
-    context: Context,
+    context: BackendContext,
     dialler: Dialler,
     desk: Arc<Desk>,
     /// The connection for consuming, made when it is first needed: a broker that throttles those who publish stops
@@ -96,14 +97,14 @@ impl RabbitMqBackend {
         };
         let options = Arc::new(options);
         let closed = CancellationToken::new();
-        let context = Context {
+        let context = BackendContext {
             topology: Arc::new(Topology::new(options.clone())),
             reporter: Reporter::new(options.clone()),
             closed: closed.clone(),
             options,
         };
         let closes = closed.drop_guard();
-        let link = Link::open("publish", context.clone(), dialler.named("publish")).await?;
+        let link = Link::open("publish", context.for_connection(), dialler.named("publish")).await?;
         let desk = Arc::new(Desk::new(context.clone(), link));
         let (consuming, consumers) = (OnceCell::new(), Consumers::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
@@ -132,7 +133,7 @@ impl Shared {
     }
 
     async fn consuming(&self) -> Result<&Link> {
-        let open = || Link::open("consume", self.context.clone(), self.dialler.named("consume"));
+        let open = || Link::open("consume", self.context.for_connection(), self.dialler.named("consume"));
         let link = self.consuming.get_or_try_init(open).await;
         let mut why = self.not_consuming.lock().unwrap_or_else(PoisonError::into_inner);
         *why = link.as_ref().err().map(|error| {

@@ -24,9 +24,10 @@ use tracing::debug;
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Context, Link, Live},
+        connection::{Link, Live},
         message::short,
     },
+    context::BackendContext,
     error::{Refusal, failure, said},
     topology::{DeclareError, pause_marker_name},
 };
@@ -66,7 +67,7 @@ struct Telling {
 /// # Errors
 ///
 /// Why there can't be one; [`Error::Unavailable`] where the connection was lost, or the log's node is away.
-pub(crate) async fn prepare_control(live: &Live, context: &Context, log: &str) -> Result<()> {
+pub(crate) async fn prepare_control(live: &Live, context: &BackendContext, log: &str) -> Result<()> {
     match context.topology.declare_control(&live.channels, log).await {
         Ok(()) => Ok(()),
         Err(DeclareError::Refused { error, .. }) => Err(error),
@@ -84,7 +85,7 @@ pub(crate) async fn prepare_control(live: &Live, context: &Context, log: &str) -
 pub(crate) async fn join_control(
     hearing: &Link,
     link: &Link,
-    context: &Context,
+    context: &BackendContext,
     log: &str,
 ) -> Result<Joined> {
     let live = hearing.live().await?;

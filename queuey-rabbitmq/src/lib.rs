@@ -12,6 +12,7 @@ mod event;
 mod options;
 mod amqp;
 pub mod topology;
+mod context;
 mod message;
 mod blocked_settlements;
 mod delay;

@@ -15,11 +15,12 @@ use uuid::Uuid;
 use super::settled::Settled;
 use crate::{
     amqp::{
-        connection::{Context, Link, Live},
+        connection::{Link, Live},
         message::Message,
         publisher::Publisher,
     },
     blocked_settlements::HeldUp,
+    context::BackendContext,
     delay::{Holds, Wait},
     topology::dead_queue_name,
 };
@@ -37,7 +38,7 @@ const NOWHERE: &str = "queuey.nowhere";
 
 /// What settling needs of the backend.
 pub(crate) struct Desk {
-    pub(crate) context: Context,
+    pub(crate) context: BackendContext,
     /// The link that messages are published over.
     pub(crate) link: Link,
     pub(crate) publisher: Publisher,
@@ -53,7 +54,7 @@ pub(crate) struct Desk {
 
 impl Desk {
     /// Starts what publishes over a link.
-    pub(crate) fn new(context: Context, link: Link) -> Self {
+    pub(crate) fn new(context: BackendContext, link: Link) -> Self {
         let publisher = Publisher::start(&link, context.options.publish_channels);
         let held_up = HeldUp::new(context.reporter.clone());
         let holds = Holds::new(link.clone(), publisher.clone(), held_up.clone(), context.options.clone());

@@ -36,9 +36,10 @@ pub(crate) use asking::schedules;
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Context, Link, Live},
+        connection::{Link, Live},
         message::{Message, short},
     },
+    context::BackendContext,
     error::{Refusal, failure, said},
     topology::{DeclareError, schedule_queue_name, schedules_consumer},
 };
@@ -65,7 +66,7 @@ struct RabbitSeat {
 /// # Errors
 ///
 /// What the broker refuses, or how the connection was lost.
-pub(crate) async fn take_seat(link: &Link, context: &Context, config: &QueueConfig) -> Result<Seated> {
+pub(crate) async fn take_seat(link: &Link, context: &BackendContext, config: &QueueConfig) -> Result<Seated> {
     let live = link.ready().await?;
     let failed = |error| failure(format!("the schedules of queue `{}`: {}", config.name, said(&error)));
     // Somebody may have deleted it.

@@ -1,7 +1,7 @@
 //! Declares queues, and declares them again on a new connection.
 
 use futures_util::{FutureExt, StreamExt, stream};
-use queuey_core::{Error, QueueConfig, QueueKind, Result};
+use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
@@ -11,7 +11,10 @@ use super::{
     registry::Topology,
 };
 use crate::{
-    amqp::channels::{Channel, Channels},
+    amqp::{
+        channels::{Channel, Channels},
+        connection::Redeclare,
+    },
     error::{Lasting, failure, with_sources},
     options::{DeadLetters, TopologyMode},
 };
@@ -190,7 +193,7 @@ impl Topology {
     /// # Errors
     ///
     /// When the connection breaks.
-    pub(crate) async fn replay(&self, channels: &Channels) -> Result<(), lapin::Error> {
+    async fn redeclare_all(&self, channels: &Channels) -> Result<(), lapin::Error> {
         if self.options.topology != TopologyMode::Declare {
             return Ok(());
         }
@@ -212,6 +215,12 @@ impl Topology {
         let replayed: Vec<_> = stream::iter(declaring).buffer_unordered(at_once).collect().await;
         channels.close_spare();
         replayed.into_iter().collect()
+    }
+}
+
+impl Redeclare for Topology {
+    fn redeclare<'a>(&'a self, channels: &'a Channels) -> BoxFuture<'a, lapin::Result<()>> {
+        Box::pin(self.redeclare_all(channels))
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use queuey_core::{Error, Reconnecting, Result, observe::ConnectionState};
+use queuey_core::{BoxFuture, Error, Reconnecting, Result, observe::ConnectionState};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -27,7 +27,6 @@ use crate::{
     event::ConnectionEvent,
     options::RabbitMqOptions,
     reconnect::GivenUp,
-    topology::Topology,
 };
 use dial::{Dialled, Socket};
 
@@ -38,11 +37,16 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// connection that has published.
 const BLOCKED_CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// What the connections of a backend share.
-#[derive(Debug, Clone)]
-pub(crate) struct Context {
+/// Hook that restores the queues of the upper layer after a reconnect.
+pub(crate) trait Redeclare: Send + Sync {
+    /// Declares all known queues on a new connection. Fails only if that connection breaks.
+    fn redeclare<'a>(&'a self, channels: &'a Channels) -> BoxFuture<'a, lapin::Result<()>>;
+}
+
+/// Options, hooks and close signal that a connection gets from its backend.
+pub(crate) struct ConnectionContext {
     pub(crate) options: Arc<RabbitMqOptions>,
-    pub(crate) topology: Arc<Topology>,
+    pub(crate) topology: Arc<dyn Redeclare>,
     pub(crate) reporter: Reporter,
     /// Fires when the backend is closed.
     pub(crate) closed: CancellationToken,
@@ -52,7 +56,7 @@ pub(crate) struct Context {
 #[derive(Clone)]
 pub(crate) struct Link {
     who: &'static str,
-    context: Arc<Context>,
+    context: Arc<ConnectionContext>,
     dialler: Arc<Dialler>,
     state: watch::Sender<State>,
 }
@@ -165,7 +169,11 @@ impl Link {
     /// # Errors
     ///
     /// When the first dial fails: that is not tried again.
-    pub(crate) async fn open(who: &'static str, context: Context, dialler: Dialler) -> Result<Self> {
+    pub(crate) async fn open(
+        who: &'static str,
+        context: ConnectionContext,
+        dialler: Dialler,
+    ) -> Result<Self> {
         let first = tokio::select! {
             dialled = dialler.dial() => Live::new(dialled?),
             () = context.closed.cancelled() => return Err(Error::ShutDown),

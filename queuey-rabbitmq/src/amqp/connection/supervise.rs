@@ -3,18 +3,18 @@
 use std::{
     pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
+    time::{Duration, Instant, SystemTime},
 };
 
 use futures_util::StreamExt;
 use lapin::{ErrorKind, Event};
-use queuey_core::observe::ConnectionState;
+use queuey_core::{Reconnecting, observe::ConnectionState};
 use tracing::{debug, error, warn};
 
-use super::{
-    ConnectionEvent, Duration, Instant, Link, Live, Reconnecting, State, SystemTime, after, not_connected,
-};
+use super::{Link, Live, State, after, not_connected};
 use crate::{
     error::{said, with_sources},
+    event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
 };
 
@@ -275,7 +275,7 @@ impl Link {
         let (context, on) = (self.context.clone(), live.clone());
         let mut replaying = tokio::spawn(async move {
             tokio::select! {
-                replayed = context.topology.replay(&on.channels) => replayed,
+                replayed = context.topology.redeclare(&on.channels) => replayed,
                 // Nobody needs them any more.
                 () = context.closed.cancelled() => Ok(()),
             }
