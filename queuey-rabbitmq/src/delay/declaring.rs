@@ -34,6 +34,12 @@ const MANY_TURNS: usize = 256;
 /// How long an answer may take before that is told.
 const UNANSWERED: Duration = Duration::from_secs(1);
 
+/// How often a hold queue may vanish under a publish before the caller hears of it.
+pub(super) const MAX_VANISHED: u32 = 5;
+
+/// The pause before a declare is made again whose connection broke.
+pub(super) const DECLARE_PAUSE: Duration = Duration::from_millis(100);
+
 pub(super) struct Declaring {
     pub(super) link: Link,
     held_up: HeldUp,
@@ -122,6 +128,6 @@ impl Declaring {
     }
 }
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
