@@ -7,7 +7,7 @@ use std::sync::{
 
 use futures_util::task::AtomicWaker;
 
-use super::request::{Request, Row};
+use super::{request::Request, schedule::Row};
 
 /// Where callers put their requests, and the writer gets them.
 #[derive(Default)]

@@ -28,7 +28,8 @@ mod writer;
 
 use crate::amqp::{connection::Link, message::Message};
 use intake::{Door, Intake};
-use request::{Row, ask};
+use request::ask;
+use schedule::Row;
 use writer::Writer;
 
 /// Publishes over the channels of one link.

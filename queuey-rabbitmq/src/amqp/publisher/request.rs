@@ -1,7 +1,6 @@
 //! A message that wants to be published, between the one who asks and the one who writes.
 
 use std::{
-    collections::VecDeque,
     future::Future,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -17,24 +16,6 @@ use super::{
     schedule::{Shipment, Suspicion},
 };
 use crate::amqp::message::Message;
-
-/// What is passed to the writer at a time.
-#[derive(Debug)]
-pub(super) enum Row<T> {
-    One(T),
-    /// Those of one call, which keep their order.
-    Many(VecDeque<T>),
-}
-
-impl<T> Row<T> {
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        let (one, many) = match self {
-            Row::One(one) => (Some(one), None),
-            Row::Many(many) => (None, Some(many.iter_mut())),
-        };
-        one.into_iter().chain(many.into_iter().flatten())
-    }
-}
 
 /// How far a request has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

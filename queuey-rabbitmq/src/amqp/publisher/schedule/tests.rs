@@ -2,10 +2,10 @@
 
 use std::collections::HashSet;
 
-use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
+use proptest::prelude::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 

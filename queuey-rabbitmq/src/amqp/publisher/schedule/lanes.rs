@@ -1,0 +1,78 @@
+//! Lanes: channels reserved for queues that confirm late, so that those queues delay no others.
+
+use std::{
+    collections::{HashSet, VecDeque},
+    time::{Duration, Instant},
+};
+
+use lapin::types::ShortString;
+
+use super::{Channel, Role, Row, Schedule, Shipment};
+
+/// How many channels may be lanes. Where there are more queues that are late, they stay with the others.
+const MAX_LANES: usize = 16;
+
+impl<T: Shipment> Schedule<T> {
+    /// Confirms of these queues are late on a channel. True where it became their lane.
+    pub(crate) fn late(&mut self, at: usize, queues: &HashSet<ShortString>, now: Instant) -> bool {
+        let channel = &mut self.channels[at];
+        (channel.late, channel.calm_since) = (true, now);
+        let lanes = self.channels.iter().filter(|channel| channel.role == Role::Lane).count();
+        let role = self.channels[at].role;
+        // What a channel dies of, it dies of at once.
+        self.is_alone &= role != Role::Probe;
+        if role == Role::Lane || lanes >= MAX_LANES {
+            return false;
+        }
+        self.channels[at].role = Role::Lane;
+        for queue in queues {
+            self.lanes.entry(queue.clone()).or_insert(at);
+        }
+        self.add(role, now);
+        // What waits for those queues waits there, and what waits there for others goes on.
+        let taken = std::mem::take(&mut self.channels[at].taken);
+        let waiting = std::mem::take(&mut self.waiting);
+        let others = self.sort_into_lanes(taken);
+        self.waiting.extend((!others.is_empty()).then_some(Row::Many(others)));
+        waiting.into_iter().for_each(|row| self.ask(row));
+        true
+    }
+
+    fn add(&mut self, role: Role, now: Instant) {
+        let channel = Channel::new(role, now);
+        match self.channels.iter().position(|channel| channel.role == Role::None) {
+            Some(place) => self.channels[place] = channel,
+            None => self.channels.push(channel),
+        }
+    }
+
+    /// Moves to the lanes what is for them, and gives the others.
+    pub(super) fn sort_into_lanes(&mut self, messages: VecDeque<T>) -> VecDeque<T> {
+        let mut others = VecDeque::new();
+        for message in messages {
+            match self.lanes.get(message.queue()) {
+                Some(lane) => self.channels[*lane].taken.push_back(message),
+                None => others.push_back(message),
+            }
+        }
+        others
+    }
+
+    /// Time has passed. A lane on which no confirm was late for `calm` is not needed any more.
+    pub(crate) fn tick(&mut self, now: Instant, calm: Duration) {
+        for at in 0..self.channels.len() {
+            let channel = &self.channels[at];
+            if channel.role == Role::Lane && now.saturating_duration_since(channel.calm_since) >= calm {
+                self.close_lane(at);
+            }
+        }
+    }
+
+    /// What comes for its queues from now on goes the common way again.
+    pub(super) fn close_lane(&mut self, at: usize) {
+        self.lanes.retain(|_, lane| *lane != at);
+        if self.channels[at].is_idle() {
+            self.channels[at].role = Role::None;
+        }
+    }
+}
