@@ -1,18 +1,32 @@
-//! What tells the broker how deliveries ended: one writer per consumer channel, which acknowledges many in one frame.
+//! Acks, nacks and rejects of a consumer channel. One task writes them all, and joins consecutive acks into one frame.
 
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use tokio::sync::{Mutex, mpsc, oneshot};
-use tokio_util::sync::CancellationToken;
+use futures_util::future::join_all;
+use lapin::options::{BasicAckOptions, BasicNackOptions, BasicQosOptions, BasicRejectOptions};
+use tokio::{
+    sync::{Mutex, OwnedMutexGuard, mpsc, oneshot},
+    time::Instant,
+};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 mod outstanding;
-mod writer;
 
 pub(crate) use outstanding::End;
-pub(crate) use writer::Signals;
 
-use crate::amqp::channels::Channel;
-use writer::{Command, Ended, Flush, Writer};
+use crate::amqp::{channels::Channel, connection::Live};
+use outstanding::{Frame, Outstanding};
+
+/// How long a delivery is kept that was dropped unsettled: where its stream is dropped as well, it goes elsewhere.
+const GIVE_UP_PAUSE: Duration = Duration::from_millis(200);
+
+/// How long acknowledgements wait for more of them, where as many came at once.
+const GATHERING: Duration = Duration::from_millis(1);
+
+const MANY: usize = 4;
+
+/// How often a channel is looked at that nobody reads.
+const LOOK: Duration = Duration::from_secs(1);
 
 /// Where deliveries of one channel are ended, each once.
 pub(crate) struct Acks {
@@ -57,5 +71,220 @@ impl Acks {
     /// It fails only when the channel is gone.
     fn tell(&self, ended: Ended) -> bool {
         self.commands.try_send(Command::End(ended)).is_ok()
+    }
+}
+
+/// What a writer is told.
+enum Command {
+    End(Ended),
+    Flush(Flush),
+}
+
+impl Command {
+    fn is_waited_for(&self) -> bool {
+        match self {
+            Command::End(ended) => ended.waiting.is_some(),
+            Command::Flush(_) => true,
+        }
+    }
+}
+
+/// A delivery that has ended.
+struct Ended {
+    tag: u64,
+    end: End,
+    /// Who waits to hear whether that was written.
+    waiting: Option<oneshot::Sender<bool>>,
+}
+
+/// Asks the broker something, so that its answer tells that all before has come through.
+struct Flush {
+    answer: oneshot::Sender<()>,
+    /// There is one at a time, whoever still waits for it.
+    _turn: OwnedMutexGuard<()>,
+}
+
+/// What a writer has to know of its channel.
+#[derive(Clone)]
+pub(crate) struct Signals {
+    /// The channel is gone.
+    pub(crate) lost: CancellationToken,
+    /// Nobody wants deliveries any more.
+    pub(crate) dropped: CancellationToken,
+    /// The broker delivers nothing more.
+    pub(crate) quiet: CancellationToken,
+    /// The connection it is on: not closed for want of use before all ends are written.
+    pub(crate) _live: Arc<Live>,
+}
+
+struct Writer {
+    channel: Channel,
+    prefetch: u16,
+    signals: Signals,
+    outstanding: Outstanding,
+    /// Deliveries that nobody settled, and when they go back.
+    given_up: VecDeque<(u64, Instant)>,
+    _ended: DropGuard,
+}
+
+impl Writer {
+    /// A writer whose token fires when it has ended, and all that it wrote has reached the broker.
+    fn new(channel: Channel, prefetch: u16, signals: Signals, ended: &CancellationToken) -> Self {
+        Writer {
+            channel,
+            prefetch,
+            signals,
+            outstanding: Outstanding::new(),
+            given_up: VecDeque::new(),
+            _ended: ended.clone().drop_guard(),
+        }
+    }
+
+    /// Writes until nobody is left who could end a delivery.
+    async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
+        // More at once would have the broker wait for room in the prefetch.
+        let most = usize::from(self.prefetch / 4).max(1);
+        let mut batch = Vec::with_capacity(most);
+        loop {
+            let due = self.given_up.front().map(|(_, due)| *due);
+            let left = self.outstanding.has_left().then(|| Instant::now() + GATHERING);
+            tokio::select! {
+                biased;
+                () = at(due) => self.end_given_up(|due| due <= Instant::now()).await,
+                received = commands.recv_many(&mut batch, most) => {
+                    if received == 0 {
+                        // Its end is taken for a sign that all is through: a program may end right behind it.
+                        return self.flush().await;
+                    }
+                    gather(&mut commands, &mut batch, most).await;
+                    self.carry_out(batch.drain(..)).await;
+                }
+                () = at(left) => self.end(Vec::new(), false).await,
+                () = self.gone_unread(), if !self.signals.lost.is_cancelled() => self.signals.lost.cancel(),
+            }
+        }
+    }
+
+    /// Resolves when the channel is gone and nobody reads it any more, who would notice. What was delivered over it still runs, and
+    /// the broker hands that out again.
+    async fn gone_unread(&self) {
+        self.signals.quiet.cancelled().await;
+        while self.channel.status().connected() {
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    async fn carry_out(&mut self, commands: impl Iterator<Item = Command>) {
+        let (mut done, mut back, mut flush) = (Vec::new(), Vec::new(), None);
+        for command in commands {
+            match command {
+                Command::Flush(asked) => flush = Some(asked),
+                Command::End(Ended { tag, end: End::GiveUp, .. }) => {
+                    self.given_up.push_back((tag, Instant::now() + GIVE_UP_PAUSE));
+                }
+                Command::End(ended) if ended.end.goes_back() => back.push(ended),
+                Command::End(ended) => done.push(ended),
+            }
+        }
+        // What goes back may have to wait, and would take with it what was left.
+        let nothing_else = back.is_empty() && self.given_up.is_empty() && flush.is_none();
+        let may_wait = nothing_else && done.len() >= MANY && done.iter().all(|ended| ended.waiting.is_none());
+        self.end(done, may_wait).await;
+        if !back.is_empty() {
+            self.end(back, false).await;
+        }
+        if let Some(flush) = flush {
+            self.flush().await;
+            let _ = flush.answer.send(());
+        }
+    }
+
+    async fn flush(&mut self) {
+        self.end_given_up(|_| true).await;
+        // Setting the prefetch to what it is changes nothing, and is answered in its turn.
+        let asking = self.channel.basic_qos(self.prefetch, BasicQosOptions::default());
+        tokio::select! {
+            _ = asking => {}
+            () = self.signals.lost.cancelled() => {}
+        }
+    }
+
+    async fn end_given_up(&mut self, is_due: impl Fn(Instant) -> bool) {
+        let due = self.given_up.iter().take_while(|(_, due)| is_due(*due)).count();
+        let due = self.given_up.drain(..due);
+        let ended = due.map(|(tag, _)| Ended { tag, end: End::GiveUp, waiting: None }).collect();
+        self.end(ended, false).await;
+    }
+
+    async fn end(&mut self, ended: Vec<Ended>, may_wait: bool) {
+        let frames = self.outstanding.end(ended.iter().map(|ended| (ended.tag, ended.end)), may_wait);
+        let written = self.write(&frames).await;
+        for waiting in ended.into_iter().filter_map(|ended| ended.waiting) {
+            let _ = waiting.send(written);
+        }
+    }
+
+    async fn write(&self, frames: &[Frame]) -> bool {
+        let back = frames.iter().any(|frame| frame.end.goes_back());
+        if back && self.signals.dropped.is_cancelled() {
+            // Before the subscription has ended, it would only come here again, and be counted once more.
+            tokio::select! {
+                () = self.signals.quiet.cancelled() => {}
+                () = self.signals.lost.cancelled() => {}
+            }
+        }
+        if self.signals.lost.is_cancelled() {
+            return false;
+        }
+        // Joined, so that they share a write to the socket.
+        let written = join_all(frames.iter().map(|frame| self.write_one(frame))).await;
+        let done = written.iter().all(Result::is_ok);
+        if !done {
+            self.signals.lost.cancel();
+        }
+        done
+    }
+
+    async fn write_one(&self, &Frame { tag, end, multiple }: &Frame) -> lapin::Result<()> {
+        match end {
+            End::Ack => self.channel.basic_ack(tag, BasicAckOptions { multiple }).await,
+            End::HandBack => self.channel.basic_nack(tag, BasicNackOptions { multiple, requeue: true }).await,
+            End::GiveUp => self.channel.basic_reject(tag, BasicRejectOptions { requeue: true }).await,
+            End::Reject => self.channel.basic_reject(tag, BasicRejectOptions { requeue: false }).await,
+        }
+    }
+}
+
+/// Gives those that are about to end a delivery their turn, for as long as more come: what they end goes into the same
+/// frame. Where many end, a millisecond more is worth it, for the broker takes one frame as fast as another.
+async fn gather(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, most: usize) {
+    while batch.len() < most {
+        let before = batch.len();
+        tokio::task::yield_now().await;
+        take(commands, batch, most);
+        if batch.len() == before {
+            break;
+        }
+    }
+    if batch.len() < MANY || batch.iter().any(Command::is_waited_for) {
+        return;
+    }
+    let full =
+        async { while batch.len() < most && commands.recv_many(batch, most - batch.len()).await > 0 {} };
+    let _ = tokio::time::timeout(GATHERING, full).await;
+}
+
+fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, most: usize) {
+    while batch.len() < most
+        && let Ok(command) = commands.try_recv()
+    {
+        batch.push(command);
+    }
+}
+
+async fn at(time: Option<Instant>) {
+    match time {
+        Some(time) => tokio::time::sleep_until(time).await,
+        None => std::future::pending().await,
     }
 }

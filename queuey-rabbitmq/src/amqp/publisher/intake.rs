@@ -1,4 +1,5 @@
-//! What was asked for and the writer has not taken in: never more than there are callers that wait.
+//! The queue of publish requests, and [`Publisher`], its sending side. Each queued request has a waiting caller, so the
+//! queue needs no bound.
 
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
@@ -6,8 +7,75 @@ use std::sync::{
 };
 
 use futures_util::task::AtomicWaker;
+use queuey_core::{Error, Result};
 
-use super::{request::Request, schedule::Row};
+use super::{
+    request::{Request, ask},
+    schedule::Row,
+};
+use crate::amqp::{connection::Link, message::Message};
+
+/// Publishes over the channels of one link.
+#[derive(Clone)]
+pub(crate) struct Publisher {
+    door: Arc<Door>,
+    link: Link,
+}
+
+impl Publisher {
+    pub(super) fn new(intake: Arc<Intake>, link: Link) -> Self {
+        Publisher { door: Arc::new(Door(intake)), link }
+    }
+
+    /// Publishes a message, with the patience of a producer.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotConnected`] and [`Error::Blocked`] mean that nothing was sent, [`Error::Unconfirmed`] that it may be
+    /// there; else what the broker said.
+    pub(crate) fn publish(&self, message: Message) -> impl Future<Output = Result<()>> + Send + use<'_> {
+        // The message is put away at once: a future that holds it would be a large one, and be moved about.
+        let (request, asked) = ask(message, true);
+        async move {
+            self.door.0.put(Row::One(request));
+            asked.await.map_err(|error| self.explain(error))
+        }
+    }
+
+    /// Publishes a message, and gives up when `enough` resolves, with its reason where nothing was sent.
+    pub(crate) async fn publish_until(
+        &self,
+        message: Message,
+        enough: impl Future<Output = Error>,
+    ) -> Result<()> {
+        let (job_id, (request, mut asked)) = (message.job_id, ask(message, false));
+        self.door.0.put(Row::One(request));
+        tokio::select! {
+            biased;
+            answer = &mut asked => return answer.map_err(|error| self.explain(error)),
+            reason = enough => if asked.give_up() { return Err(reason) },
+        }
+        // It was handed over: the answer may have come at this very moment.
+        asked.take().unwrap_or(Err(Error::Unconfirmed { job_id }))
+    }
+
+    /// Publishes messages in their order, with the patience of a producer, and gives each its own result.
+    pub(crate) async fn publish_many(&self, messages: Vec<Message>) -> Vec<Result<()>> {
+        let (requests, all_asked): (_, Vec<_>) =
+            messages.into_iter().map(|message| ask(message, true)).unzip();
+        self.door.0.put(Row::Many(requests));
+        let mut results = Vec::with_capacity(all_asked.len());
+        for asked in all_asked {
+            results.push(asked.await.map_err(|error| self.explain(error)));
+        }
+        results
+    }
+
+    /// Without a writer, the link knows why there is none.
+    fn explain(&self, error: Error) -> Error {
+        if matches!(error, Error::ShutDown) { self.link.end() } else { error }
+    }
+}
 
 /// Where callers put their requests, and the writer gets them.
 #[derive(Default)]
@@ -26,7 +94,7 @@ impl Intake {
     }
 
     /// Without a writer the request is answered by being dropped.
-    pub(super) fn put(&self, row: Row<Request>) {
+    fn put(&self, row: Row<Request>) {
         if let Some(rows) = &mut *self.lock() {
             rows.push(row);
             self.task.wake();
@@ -56,7 +124,7 @@ impl Intake {
 }
 
 /// The callers' end: the writer stops once the last clone of it is gone, and all is written.
-pub(super) struct Door(pub(super) Arc<Intake>);
+struct Door(Arc<Intake>);
 
 impl Drop for Door {
     fn drop(&mut self) {

@@ -17,8 +17,7 @@ mod recovery;
 
 use super::{
     intake::Intake,
-    patience::Patience,
-    request::Request,
+    request::{Patience, Request},
     schedule::{Row, Schedule, Shipment, Standing, Step},
     window::Window,
 };
