@@ -1,14 +1,9 @@
 //! Subscriptions: a channel for each, and a fresh one each time it is begun again.
 
-use std::{
-    pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll, ready},
-};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures_util::{Stream, future::join_all};
-use queuey_core::{BoxFuture, Delivery, DeliveryStream, Result};
-use tokio::sync::mpsc;
+use futures_util::future::join_all;
+use queuey_core::{BoxFuture, DeliveryStream, Result};
 
 mod attach;
 mod ending;
@@ -18,7 +13,7 @@ use crate::{
     amqp::connection::Link,
     delivery::{Desk, Target},
 };
-use subscription::{Item, Subscription};
+use subscription::Subscription;
 
 /// The subscriptions of a backend.
 #[derive(Default)]
@@ -33,11 +28,11 @@ impl Consumers {
         target: Target,
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
-        let (subscription, received) = Subscription::open(desk, link, target, stop).await?;
+        let deliveries = Subscription::open(desk, link, target, stop).await?;
         let mut all = self.lock();
         all.retain(|subscription| !subscription.is_over());
-        all.push(subscription.clone());
-        Ok(Box::pin(Deliveries { subscription, received }))
+        all.push(deliveries.subscription.clone());
+        Ok(Box::pin(deliveries))
     }
 
     /// Resolves when all that was settled or handed back on a queue has reached the broker.
@@ -75,39 +70,5 @@ impl Consumers {
 
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The stream of a subscription.
-struct Deliveries {
-    subscription: Arc<Subscription>,
-    received: mpsc::Receiver<Item>,
-}
-
-impl Stream for Deliveries {
-    type Item = Result<Box<dyn Delivery>>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        loop {
-            match ready!(self.received.poll_recv(cx)) {
-                // The broker hands it out again.
-                Some(Ok(delivery)) if delivery.is_lost() => delivery.hand_back_now(),
-                Some(Ok(delivery)) => return Poll::Ready(Some(Ok(Box::new(delivery)))),
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                None => return Poll::Ready(None),
-            }
-        }
-    }
-}
-
-impl Drop for Deliveries {
-    fn drop(&mut self) {
-        self.received.close();
-        while let Ok(item) = self.received.try_recv() {
-            if let Ok(delivery) = item {
-                delivery.hand_back_now();
-            }
-        }
-        self.subscription.dropped.cancel();
     }
 }

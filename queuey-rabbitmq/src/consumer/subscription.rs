@@ -1,17 +1,18 @@
-//! A subscription over all its channels: what comes is passed on, what ends is begun again.
+//! A subscription to a queue: decodes the messages of its consumer, and forwards them to the stream of the worker.
 
 use std::{
-    pin::pin,
+    pin::{Pin, pin},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
-    time::{Duration, Instant},
+    task::{Context, Poll, ready},
+    time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use lapin::message::Delivery as Received;
-use queuey_core::{BoxFuture, Envelope, Error, Result};
+use queuey_core::{BoxFuture, Delivery, Envelope, Error, Result};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
@@ -19,11 +20,11 @@ use tracing::debug;
 mod again;
 
 use super::{
-    attach::{Attached, CANCEL_TIMEOUT},
+    attach::Attached,
     ending::{Ending, after_failure, ending},
 };
 use crate::{
-    amqp::connection::{HEALTHY, Link},
+    amqp::connection::Link,
     delivery::{Custody, Desk, MessageKey, RabbitMqDelivery, Source, Target, put_aside},
     error::{failure, said},
     event::ConnectionEvent,
@@ -39,7 +40,7 @@ const BESIDE_PAUSE: Duration = Duration::from_secs(1);
 const IN_A_ROW: usize = 32;
 
 /// What a stream gives out.
-pub(super) type Item = Result<RabbitMqDelivery>;
+type Item = Result<RabbitMqDelivery>;
 
 /// A subscription to a queue. It ends when its stream is dropped.
 pub(crate) struct Subscription {
@@ -52,7 +53,7 @@ pub(crate) struct Subscription {
     /// The channels it had, as far as something of them is left.
     sources: Mutex<Vec<(Weak<Source>, CancellationToken)>>,
     /// Fires when the stream is dropped.
-    pub(super) dropped: CancellationToken,
+    dropped: CancellationToken,
     /// Fires when it has ended, and handed back what it had.
     ended: CancellationToken,
 }
@@ -68,7 +69,7 @@ impl Subscription {
         link: &Link,
         target: Target,
         stop: BoxFuture<'static, ()>,
-    ) -> Result<(Arc<Self>, mpsc::Receiver<Item>)> {
+    ) -> Result<Deliveries> {
         let subscription = Arc::new(Subscription {
             target,
             desk: desk.clone(),
@@ -94,7 +95,7 @@ impl Subscription {
         // At once, so that health says so when the caller looks.
         subscription.attached.store(true, SeqCst);
         tokio::spawn(subscription.clone().run(first, items, stop));
-        Ok((subscription, received))
+        Ok(Deliveries { subscription, received })
     }
 
     fn explain(&self, error: DeclareError) -> Error {
@@ -112,90 +113,6 @@ impl Subscription {
 
     fn unsubscribed(&self, why: &str) -> Error {
         failure(format!("could not subscribe to queue `{}`: {why}", self.target.queue()))
-    }
-
-    async fn run(
-        self: Arc<Self>,
-        first: Attached,
-        items: mpsc::Sender<Item>,
-        mut stop: BoxFuture<'static, ()>,
-    ) {
-        let _ended = self.ended.clone().drop_guard();
-        let (mut attached, mut failures) = (first, 0);
-        loop {
-            self.note(&attached);
-            let since = Instant::now();
-            let ending = self.pump(&mut attached, &items, &mut stop).await;
-            self.attached.store(false, SeqCst);
-            if since.elapsed() >= HEALTHY {
-                failures = 0;
-            }
-            let reason = match ending {
-                Ending::Stopped => return self.pass_on_rest(attached, &items).await,
-                Ending::StreamDropped => return attached.cancel().await,
-                Ending::BackendClosed => {
-                    attached.source.lost.cancel();
-                    // The client library cancels a consumer that is dropped, over a connection that is about to go.
-                    return self.link.closed().await;
-                }
-                Ending::PublishingOver => {
-                    attached.cancel().await;
-                    if let Some(given_up) = self.ended_with(&self.desk.link).await {
-                        let _ = items.send(Err(given_up.into())).await;
-                    }
-                    return;
-                }
-                Ending::ConnectionLost => {
-                    attached.source.lost.cancel();
-                    None
-                }
-                Ending::Cancelled => {
-                    attached.release().await;
-                    Some("cancelled by the broker".to_owned())
-                }
-                Ending::ChannelDied(reason) => {
-                    attached.lose();
-                    Some(reason)
-                }
-                Ending::HeldUp => {
-                    debug!(
-                        queue = self.target.queue(),
-                        "settling takes its time: subscribed anew beside that"
-                    );
-                    // A broker that is silent is why. What it was sent may arrive yet, and would come twice if the deliveries were lost.
-                    let patience = self.desk.context.options.publish_timeout.max(CANCEL_TIMEOUT);
-                    let late = async {
-                        tokio::select! {
-                            () = tokio::time::sleep(patience) => {}
-                            () = self.stopped() => tokio::time::sleep(CANCEL_TIMEOUT).await,
-                        }
-                    };
-                    attached.cancel_before(late).await;
-                    match self.attach_beside().await {
-                        Ok(again) => {
-                            attached = again;
-                            self.attached.store(true, SeqCst);
-                            continue;
-                        }
-                        Err(reason) => Some(reason),
-                    }
-                }
-            };
-            if self.target.old.is_some() {
-                // It may be gone for good: whoever wants more of it looks again.
-                return;
-            }
-            match self.begin_again(reason, &mut failures, &mut stop).await {
-                Ok(again) => attached = again,
-                Err(given_up) => {
-                    if let Some(given_up) = given_up {
-                        // Where nobody takes it, nobody wants to know.
-                        let _ = items.send(Err(given_up.into())).await;
-                    }
-                    return;
-                }
-            }
-        }
     }
 
     /// Passes on what comes until there is a reason to stop.
@@ -346,5 +263,39 @@ impl Subscription {
 
     fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<Source>, CancellationToken)>> {
         self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The stream of a subscription.
+pub(super) struct Deliveries {
+    pub(super) subscription: Arc<Subscription>,
+    received: mpsc::Receiver<Item>,
+}
+
+impl Stream for Deliveries {
+    type Item = Result<Box<dyn Delivery>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        loop {
+            match ready!(self.received.poll_recv(cx)) {
+                // The broker hands it out again.
+                Some(Ok(delivery)) if delivery.is_lost() => delivery.hand_back_now(),
+                Some(Ok(delivery)) => return Poll::Ready(Some(Ok(Box::new(delivery)))),
+                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
+                None => return Poll::Ready(None),
+            }
+        }
+    }
+}
+
+impl Drop for Deliveries {
+    fn drop(&mut self) {
+        self.received.close();
+        while let Ok(item) = self.received.try_recv() {
+            if let Ok(delivery) = item {
+                delivery.hand_back_now();
+            }
+        }
+        self.subscription.dropped.cancel();
     }
 }

@@ -1,17 +1,21 @@
-//! How a subscription that has ended is begun again, and when it is given up.
+//! The task of a subscription: resubscribes after a lost consumer, until the reconnect policy gives up.
 
 use std::{
     sync::{Arc, atomic::Ordering::SeqCst},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use queuey_core::{BoxFuture, observe::Observation};
-use tracing::error;
+use tokio::sync::mpsc;
+use tracing::{debug, error};
 
-use super::{Attached, Subscription};
+use super::{Item, Subscription};
 use crate::{
-    amqp::connection::{Link, Live},
-    consumer::ending::Refused,
+    amqp::connection::{HEALTHY, Link, Live},
+    consumer::{
+        attach::{Attached, CANCEL_TIMEOUT},
+        ending::{Ending, Refused},
+    },
     error::{Lasting, said, with_sources},
     event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
@@ -22,9 +26,94 @@ use crate::{
 const PROBE: Duration = Duration::from_secs(1);
 
 impl Subscription {
+    /// Forwards deliveries until the subscription ends, and resubscribes whenever its consumer is lost.
+    pub(super) async fn run(
+        self: Arc<Self>,
+        first: Attached,
+        items: mpsc::Sender<Item>,
+        mut stop: BoxFuture<'static, ()>,
+    ) {
+        let _ended = self.ended.clone().drop_guard();
+        let (mut attached, mut failures) = (first, 0);
+        loop {
+            self.note(&attached);
+            let since = Instant::now();
+            let ending = self.pump(&mut attached, &items, &mut stop).await;
+            self.attached.store(false, SeqCst);
+            if since.elapsed() >= HEALTHY {
+                failures = 0;
+            }
+            let reason = match ending {
+                Ending::Stopped => return self.pass_on_rest(attached, &items).await,
+                Ending::StreamDropped => return attached.cancel().await,
+                Ending::BackendClosed => {
+                    attached.source.lost.cancel();
+                    // The client library cancels a consumer that is dropped, over a connection that is about to go.
+                    return self.link.closed().await;
+                }
+                Ending::PublishingOver => {
+                    attached.cancel().await;
+                    if let Some(given_up) = self.ended_with(&self.desk.link).await {
+                        let _ = items.send(Err(given_up.into())).await;
+                    }
+                    return;
+                }
+                Ending::ConnectionLost => {
+                    attached.source.lost.cancel();
+                    None
+                }
+                Ending::Cancelled => {
+                    attached.release().await;
+                    Some("cancelled by the broker".to_owned())
+                }
+                Ending::ChannelDied(reason) => {
+                    attached.lose();
+                    Some(reason)
+                }
+                Ending::HeldUp => {
+                    debug!(
+                        queue = self.target.queue(),
+                        "settling takes its time: subscribed anew beside that"
+                    );
+                    // A broker that is silent is why. What it was sent may arrive yet, and would come twice if the deliveries were lost.
+                    let patience = self.desk.context.options.publish_timeout.max(CANCEL_TIMEOUT);
+                    let late = async {
+                        tokio::select! {
+                            () = tokio::time::sleep(patience) => {}
+                            () = self.stopped() => tokio::time::sleep(CANCEL_TIMEOUT).await,
+                        }
+                    };
+                    attached.cancel_before(late).await;
+                    match self.attach_beside().await {
+                        Ok(again) => {
+                            attached = again;
+                            self.attached.store(true, SeqCst);
+                            continue;
+                        }
+                        Err(reason) => Some(reason),
+                    }
+                }
+            };
+            if self.target.old.is_some() {
+                // It may be gone for good: whoever wants more of it looks again.
+                return;
+            }
+            match self.begin_again(reason, &mut failures, &mut stop).await {
+                Ok(again) => attached = again,
+                Err(given_up) => {
+                    if let Some(given_up) = given_up {
+                        // Where nobody takes it, nobody wants to know.
+                        let _ = items.send(Err(given_up.into())).await;
+                    }
+                    return;
+                }
+            }
+        }
+    }
+
     /// Subscribes again: at once after a lost connection or after a time of health, else with backoff. Fails where it has
     /// come to its end, with the reason unless that was wanted.
-    pub(super) async fn begin_again(
+    async fn begin_again(
         &self,
         reason: Option<String>,
         failures: &mut u32,
@@ -85,7 +174,7 @@ impl Subscription {
     }
 
     /// Resolves when nobody wants deliveries any more.
-    pub(super) async fn stopped(&self) {
+    async fn stopped(&self) {
         tokio::select! {
             () = self.dropped.cancelled() => {}
             () = self.desk.context.closed.cancelled() => {}
@@ -110,7 +199,7 @@ impl Subscription {
     }
 
     /// Why there will be no connection any more; nothing where the backend was closed.
-    pub(super) async fn ended_with(&self, link: &Link) -> Option<GivenUp> {
+    async fn ended_with(&self, link: &Link) -> Option<GivenUp> {
         link.closed().await;
         let connection = link.state().given_up?;
         Some(GivenUp { what: self.what(), why: connection.to_string() })
@@ -164,7 +253,7 @@ impl Subscription {
     }
 
     /// Subscribes to a queue that is there.
-    pub(super) async fn attach_beside(&self) -> Result<Attached, String> {
+    async fn attach_beside(&self) -> Result<Attached, String> {
         let attaching = async {
             let live = self.link.live().await.map_err(|error| with_sources(&error))?;
             let attached = Attached::open(&self.desk, &self.target, live, &self.dropped).await;
