@@ -16,7 +16,7 @@ use queuey_core::{
 use tokio::sync::OnceCell;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-mod rows;
+mod batch;
 mod health;
 mod operate;
 

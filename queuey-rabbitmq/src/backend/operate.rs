@@ -8,7 +8,7 @@ use queuey_core::{
     operate::{Inspected, Level, Message, Operate, Reading, Replayed},
 };
 
-mod renew;
+mod republish;
 mod delete;
 
 use super::RabbitMqBackend;

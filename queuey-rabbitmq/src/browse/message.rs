@@ -15,7 +15,7 @@ use queuey_core::{
 };
 use serde_json::{Map, Value};
 
-use super::value::{object, table};
+use super::json::{object, table};
 use crate::{
     amqp::message::Message as Outgoing,
     topology::headers::{

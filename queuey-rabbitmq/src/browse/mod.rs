@@ -1,9 +1,9 @@
 //! Reads queues for operators. A message stays on its queue unless the operator removes it.
 
-mod value;
+mod json;
 pub(crate) mod message;
 mod queue_level;
-mod pass;
+mod browser;
 
-pub(crate) use pass::{Pass, WINDOW_BYTES};
+pub(crate) use browser::{Pass, WINDOW_BYTES};
 pub(crate) use queue_level::{level, refused};

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures_util::future::join_all;
 use queuey_core::{BoxFuture, DeliveryStream, Result};
 
-mod attach;
-mod ending;
+mod channel;
+mod end_reason;
 mod subscription;
 
 use crate::{

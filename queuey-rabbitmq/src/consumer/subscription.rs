@@ -17,11 +17,11 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-mod again;
+mod supervise;
 
 use super::{
-    attach::Attached,
-    ending::{Ending, after_failure, ending},
+    channel::Attached,
+    end_reason::{Ending, after_failure, ending},
 };
 use crate::{
     amqp::connection::Link,

@@ -17,9 +17,9 @@ use queuey_core::{
 use tracing::debug;
 
 use super::{
-    declaring::{DECLARE_PAUSE, Declaring, MAX_VANISHED, lock},
+    declarer::{DECLARE_PAUSE, Declaring, MAX_VANISHED, lock},
     lease::{Moment, has_lived, is_fresh, is_trusted, longer},
-    wait::Wait,
+    request::Wait,
 };
 use crate::{
     amqp::{connection::Live, message::Message, publisher::Publisher},

@@ -13,8 +13,8 @@ use tracing::debug;
 use uuid::Uuid;
 
 use super::{
-    declaring::{DECLARE_PAUSE, Declaring, MAX_VANISHED, lock},
-    wait::Wait,
+    declarer::{DECLARE_PAUSE, Declaring, MAX_VANISHED, lock},
+    request::Wait,
 };
 use crate::{
     amqp::{

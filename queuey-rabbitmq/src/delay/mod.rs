@@ -12,13 +12,13 @@ use std::{
 
 use queuey_core::{Error, Result};
 
-mod declaring;
-mod wait;
+mod declarer;
+mod request;
 mod lease;
 mod hold_queues;
 mod levels;
 
-pub(crate) use wait::Wait;
+pub(crate) use request::Wait;
 
 use crate::{
     amqp::{connection::Link, message::Message, publisher::Publisher},
@@ -27,7 +27,7 @@ use crate::{
     options::RabbitMqOptions,
     topology::{has_levels, may_do_without_levels},
 };
-use declaring::Declaring;
+use declarer::Declaring;
 use hold_queues::HoldQueues;
 use levels::{DelayLevels, ForbiddenLevels};
 

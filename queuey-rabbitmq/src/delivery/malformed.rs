@@ -6,8 +6,8 @@ use lapin::message::Delivery as Received;
 use queuey_core::{Body, EnvelopeError, Error};
 
 use super::{
-    custody::{Custody, Failed},
-    desk::Successor,
+    ack_handle::{Custody, Failed},
+    services::Successor,
 };
 use crate::{
     amqp::{acks::End, message::Message},

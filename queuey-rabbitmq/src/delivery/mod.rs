@@ -5,18 +5,18 @@ use std::time::Duration;
 use lapin::message::Delivery as Received;
 use queuey_core::{__private::now_ms, BoxFuture, Delivery, Envelope, Result, SettleError, Settlement};
 
-mod outlook;
-mod late;
-mod settled;
-mod desk;
+mod transience;
+mod slow_settlements;
+mod recently_settled;
+mod services;
 mod source;
-mod custody;
+mod ack_handle;
 mod malformed;
 
-pub(crate) use custody::{Custody, Failed};
-pub(crate) use desk::{Desk, Successor};
+pub(crate) use ack_handle::{Custody, Failed};
 pub(crate) use malformed::put_aside;
-pub(crate) use settled::MessageKey;
+pub(crate) use recently_settled::MessageKey;
+pub(crate) use services::{Desk, Successor};
 pub(crate) use source::{Source, Target};
 
 use crate::{

@@ -6,7 +6,7 @@ use lapin::types::ShortString;
 use queuey_core::{QueueConfig, QueueKind};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{desk::Desk, late::Late, settled::Settled};
+use super::{recently_settled::Settled, services::Desk, slow_settlements::Late};
 use crate::amqp::{acks::Acks, connection::Live};
 
 /// The queue of a subscription.

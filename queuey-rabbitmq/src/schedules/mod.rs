@@ -29,9 +29,9 @@ use tokio::sync::Mutex;
 use tracing::debug;
 
 mod notice;
-mod asking;
+mod listing;
 
-pub(crate) use asking::schedules;
+pub(crate) use listing::schedules;
 
 use crate::{
     amqp::{

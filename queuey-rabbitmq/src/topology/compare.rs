@@ -8,7 +8,7 @@ use queuey_core::{
 use super::{
     arguments::{QueueShape, dead_shape, work_shape},
     differences::Differences,
-    making::{DeclareError, make, open},
+    queue_declare::{DeclareError, make, open},
     registry::Topology,
 };
 use crate::amqp::channels::Channels;

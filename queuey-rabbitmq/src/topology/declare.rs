@@ -7,7 +7,7 @@ use tracing::warn;
 use super::{
     arguments::{QueueShape, control_shape, dead_shape, schedules_shape, work_shape},
     levels::{has_levels, make_exchange, may_do_without_levels},
-    making::{DeclareError, look_for, make, open, refused},
+    queue_declare::{DeclareError, look_for, make, open, refused},
     registry::Topology,
 };
 use crate::{

@@ -20,8 +20,8 @@ use tracing::warn;
 
 use super::{
     arguments::level_shape,
-    making::{DeclareError, make, refused},
     names::delay_level_name,
+    queue_declare::{DeclareError, make, refused},
 };
 use crate::{
     amqp::{channels::Channel, message::short},

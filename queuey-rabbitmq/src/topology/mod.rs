@@ -18,12 +18,12 @@ mod names;
 pub(crate) mod headers;
 mod arguments;
 mod differences;
-mod making;
+mod queue_declare;
 mod levels;
 mod registry;
 mod declare;
 mod compare;
-mod waits;
+mod delay_permissions;
 mod startup;
 
 pub use arguments::{
@@ -48,7 +48,7 @@ pub(crate) use arguments::{
 pub(crate) use levels::{
     LEVELS, Levels, MAX_LEVELED, Way, has_levels, may_do_without_levels, warn_of_missing_levels,
 };
-pub(crate) use making::{DeclareError, make};
 pub(crate) use names::is_delay_level;
+pub(crate) use queue_declare::{DeclareError, make};
 pub(crate) use registry::{Forbidden, Topology};
 pub(crate) use startup::Starting;

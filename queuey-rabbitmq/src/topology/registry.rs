@@ -11,8 +11,8 @@ use tracing::{error, info, warn};
 
 use super::{
     levels::{LEVELS, has_levels},
-    making::DeclareError,
     names::{dead_queue_name, delay_level_name},
+    queue_declare::DeclareError,
 };
 use crate::{
     error::Lasting,

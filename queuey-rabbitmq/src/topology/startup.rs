@@ -10,7 +10,7 @@ use tracing::{error, warn};
 
 use super::{
     declare::{AT_ONCE, none_missing},
-    making::DeclareError,
+    queue_declare::DeclareError,
     registry::Topology,
 };
 use crate::{

@@ -13,9 +13,9 @@ use tokio_util::sync::CancellationToken;
 
 mod report;
 mod dial;
-mod observed;
-mod secret;
-mod silence;
+mod outage;
+mod password_renewal;
+mod liveness;
 mod supervise;
 
 pub(crate) use dial::{Dialler, Failed, Last};

@@ -2,7 +2,7 @@
 //!
 //! One task writes. It takes in all that was asked for since it looked last, and writes as much of it as there is room for on
 //! its channels; as confirms come in, more follows. Nobody else writes there, so that what the broker returns or refuses can be
-//! told to the one it concerns. Which message goes where is decided by the [`schedule`], which does no I/O.
+//! told to the one it concerns. Which message goes where is decided by the [`channel_scheduler`], which does no I/O.
 //!
 //! ```text
 //! publish ── request ──▶ intake ──▶ writer ◀──▶ schedule: ordinary channels, lanes of late queues, one for suspects
@@ -14,18 +14,18 @@
 use std::sync::Arc;
 
 mod load;
-mod schedule;
+mod channel_scheduler;
 mod request;
-mod intake;
-mod matching;
+mod request_queue;
+mod confirms;
 mod window;
-mod blame;
+mod channel_failure;
 mod writer;
 
-pub(crate) use intake::Publisher;
+pub(crate) use request_queue::Publisher;
 
 use crate::amqp::connection::Link;
-use intake::Intake;
+use request_queue::Intake;
 use writer::Writer;
 
 impl Publisher {

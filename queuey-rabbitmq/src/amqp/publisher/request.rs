@@ -12,8 +12,8 @@ use lapin::types::ShortString;
 use queuey_core::{Error, Result};
 
 use super::{
+    channel_scheduler::{Shipment, Suspicion},
     load::Cargo,
-    schedule::{Shipment, Suspicion},
 };
 use crate::amqp::message::Message;
 

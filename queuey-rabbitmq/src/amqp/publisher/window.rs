@@ -18,10 +18,10 @@ use queuey_core::Error;
 use tokio_util::sync::ReusableBoxFuture;
 
 use super::{
+    channel_scheduler::{BLAMELESS, Shipment},
+    confirms::{Matching, Seen, Verdict},
     load::{Cargo, LARGE},
-    matching::{Matching, Seen, Verdict},
     request::Request,
-    schedule::{BLAMELESS, Shipment},
 };
 use crate::amqp::{channels::Channel, connection::Live, message::Message};
 

@@ -1,4 +1,4 @@
-//! The task that alone writes to the channels: it carries out what the [`schedule`](super::schedule) says.
+//! The task that alone writes to the channels: it carries out what the [`channel_scheduler`](super::channel_scheduler) says.
 
 use std::{
     future::{Future, poll_fn},
@@ -16,9 +16,9 @@ use tracing::debug;
 mod recovery;
 
 use super::{
-    intake::Intake,
+    channel_scheduler::{Row, Schedule, Shipment, Standing, Step},
     request::{Patience, Request},
-    schedule::{Row, Schedule, Shipment, Standing, Step},
+    request_queue::Intake,
     window::Window,
 };
 use crate::{

@@ -11,7 +11,7 @@ use tracing::warn;
 use super::{Line, Open, Writer};
 use crate::{
     amqp::publisher::{
-        blame::{Verdict, blame},
+        channel_failure::{Verdict, blame},
         request::Request,
         window::Window,
     },

@@ -13,8 +13,8 @@ use super::{Item, Subscription};
 use crate::{
     amqp::connection::{HEALTHY, Link, Live},
     consumer::{
-        attach::{Attached, CANCEL_TIMEOUT},
-        ending::{Ending, Refused},
+        channel::{Attached, CANCEL_TIMEOUT},
+        end_reason::{Ending, Refused},
     },
     error::{Lasting, said, with_sources},
     event::ConnectionEvent,

@@ -13,7 +13,7 @@ use tracing::{Instrument, debug, info};
 use super::{Custody, Failed, at};
 use crate::{
     amqp::acks::End,
-    delivery::{desk::Successor, outlook::Outlook, source::Source},
+    delivery::{services::Successor, source::Source, transience::Outlook},
     error::with_sources,
     message::warn_of,
     topology::ACK_TIMEOUT,

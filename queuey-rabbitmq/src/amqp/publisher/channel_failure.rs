@@ -2,7 +2,7 @@
 
 use queuey_core::Error;
 
-use super::{request::Request, schedule::Suspicion, window::Left};
+use super::{channel_scheduler::Suspicion, request::Request, window::Left};
 use crate::error::{ACCESS_REFUSED, Refusal, failure, said};
 
 /// The reply code of a broker that ends connections for reasons of its own.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 
-use super::attach::Attached;
+use super::channel::Attached;
 use crate::{
     amqp::connection::Live,
     error::{Lasting, said},

@@ -8,8 +8,8 @@ use tracing::warn;
 use super::{
     arguments::hold_shape,
     levels::{Levels, Way, has_levels, may_do_without_levels, warn_of_missing_levels},
-    making::{DeclareError, make, open, refused},
     names::{MIN_HOLD_MS, deferred_ttl_ms},
+    queue_declare::{DeclareError, make, open, refused},
     registry::Topology,
 };
 use crate::{amqp::channels::Channels, error::with_sources};

@@ -12,7 +12,7 @@ use queuey_core::{Error, Result};
 use tracing::warn;
 use uuid::Uuid;
 
-use super::settled::Settled;
+use super::recently_settled::Settled;
 use crate::{
     amqp::{
         connection::{Link, Live},

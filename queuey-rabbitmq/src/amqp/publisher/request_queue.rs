@@ -10,8 +10,8 @@ use futures_util::task::AtomicWaker;
 use queuey_core::{Error, Result};
 
 use super::{
+    channel_scheduler::Row,
     request::{Request, ask},
-    schedule::Row,
 };
 use crate::amqp::{connection::Link, message::Message};
 

@@ -15,7 +15,7 @@ use queuey_core::{BoxFuture, Error, Result};
 
 mod successor;
 
-use super::{settled::MessageKey, source::Source};
+use super::{recently_settled::MessageKey, source::Source};
 use crate::{amqp::acks::End, error::failure, topology::consumer_timeout};
 
 /// Why a delivery could not be ended as it should.
