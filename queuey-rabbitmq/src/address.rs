@@ -6,7 +6,7 @@ use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserIn
 use queuey_core::{__private::bare_address, Error, Result};
 
 /// What an address is expected to look like; it is in every refusal.
-const SHAPE: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
+const FORMAT_HINT: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
 
 /// Where a broker is and how to log in there.
 #[derive(Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Address {
         let address = bare_address(text)
             .and_then(Parts::split)
             .and_then(|parts| parts.read())
-            .map_err(|why| Error::InvalidAddress { why: format!("{why}; {SHAPE}") })?;
+            .map_err(|why| Error::InvalidAddress { why: format!("{why}; {FORMAT_HINT}") })?;
         if address.tls && !cfg!(any(feature = "rustls", feature = "native-tls")) {
             let why =
                 "`amqps://` needs the feature `rustls` or `native-tls`; the connection is never downgraded";

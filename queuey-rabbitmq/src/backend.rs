@@ -22,22 +22,22 @@ mod operate;
 
 use crate::{
     amqp::{
-        connection::{Dialler, Failed, Last, Link, Reporter},
+        connection::{ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress},
         message::{Message, short},
     },
     consumer::Consumers,
     context::BackendContext,
     control::{is_marked, join_control, prepare_control},
-    delay::Wait,
-    delivery::{Desk, Target},
+    delay::DelayRequest,
+    delivery::{ConsumeTarget, SettleServices},
     error::{failure, with_sources},
     options::RabbitMqOptions,
     schedules::{schedules, take_seat},
-    topology::{Starting, Topology},
+    topology::{StartupDeclare, Topology},
 };
 
 /// How long what was settled may take to reach the broker before the backend closes.
-const LAST_FLUSH: Duration = Duration::from_millis(100);
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// RabbitMQ, from 3.10 to 4.3, as a [`Backend`]. A clone shares the connections; they end with the last clone, or when
 /// it is closed.
@@ -57,10 +57,10 @@ pub struct RabbitMqBackend(Arc<Shared>);
 struct Shared {
     context: BackendContext,
     dialler: Dialler,
-    desk: Arc<Desk>,
+    desk: Arc<SettleServices>,
     /// The connection for consuming, made when it is first needed: a broker that throttles those who publish stops
     /// reading from them, and acknowledgements must not be stuck behind that.
-    consuming: OnceCell<Link>,
+    consuming: OnceCell<ConnectionHandle>,
     /// Why it can't be had, where it was asked for in vain.
     not_consuming: Mutex<Option<Reconnecting>>,
     consumers: Consumers,
@@ -92,20 +92,21 @@ impl RabbitMqBackend {
             name: options.connection_name.clone(),
             timeout: options.connect_timeout,
             heartbeat: options.heartbeat_seconds(),
-            last: Last::default(),
-            failed: Failed::default(),
+            last: LastAddress::default(),
+            failed: FailedAddresses::default(),
         };
         let options = Arc::new(options);
         let closed = CancellationToken::new();
         let context = BackendContext {
             topology: Arc::new(Topology::new(options.clone())),
-            reporter: Reporter::new(options.clone()),
+            reporter: EventReporter::new(options.clone()),
             closed: closed.clone(),
             options,
         };
         let closes = closed.drop_guard();
-        let link = Link::open("publish", context.for_connection(), dialler.named("publish")).await?;
-        let desk = Arc::new(Desk::new(context.clone(), link));
+        let link =
+            ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish")).await?;
+        let desk = Arc::new(SettleServices::new(context.clone(), link));
         let (consuming, consumers) = (OnceCell::new(), Consumers::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             context,
@@ -132,8 +133,10 @@ impl Shared {
         if self.context.closed.is_cancelled() { Err(Error::ShutDown) } else { Ok(()) }
     }
 
-    async fn consuming(&self) -> Result<&Link> {
-        let open = || Link::open("consume", self.context.for_connection(), self.dialler.named("consume"));
+    async fn consuming(&self) -> Result<&ConnectionHandle> {
+        let open = || {
+            ConnectionHandle::open("consume", self.context.for_connection(), self.dialler.named("consume"))
+        };
         let link = self.consuming.get_or_try_init(open).await;
         let mut why = self.not_consuming.lock().unwrap_or_else(PoisonError::into_inner);
         *why = link.as_ref().err().map(|error| {
@@ -175,8 +178,8 @@ impl Shared {
         take_seat(&self.desk.link, &self.context, config).await
     }
 
-    fn starting<'a>(&'a self, link: &'a Link, configs: &'a [QueueConfig]) -> Starting<'a> {
-        Starting { link, topology: &self.context.topology, configs }
+    fn starting<'a>(&'a self, link: &'a ConnectionHandle, configs: &'a [QueueConfig]) -> StartupDeclare<'a> {
+        StartupDeclare { link, topology: &self.context.topology, configs }
     }
 
     /// A message that can't be made is an error when it is polled.
@@ -197,7 +200,7 @@ impl Shared {
         envelope.check()?;
         let config = self.known(&envelope.queue)?;
         let message = Message::job(envelope, &config.name, config.durable)?;
-        let wait = Wait { config, delay, granularity, may_be_longer: false };
+        let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
         self.desk.holds.hold(&message, &wait, self.desk.link.patience()).await
     }
 
@@ -214,7 +217,7 @@ impl Shared {
         self.open()?;
         self.known(&config.name)?;
         let link = self.consuming().await?;
-        let target = Target { config: Arc::new(config.clone()), old: old.map(short).transpose()? };
+        let target = ConsumeTarget { config: Arc::new(config.clone()), old: old.map(short).transpose()? };
         self.consumers.open(&self.desk, link, target, stop).await
     }
 }
@@ -332,7 +335,7 @@ impl Backend for RabbitMqBackend {
     fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async {
             // What was acknowledged a moment ago may not be written yet.
-            let _ = tokio::time::timeout(LAST_FLUSH, self.0.consumers.flush_all()).await;
+            let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, self.0.consumers.flush_all()).await;
             self.0.context.closed.cancel();
             self.0.desk.link.closed().await;
             if let Some(link) = self.0.consuming.get() {

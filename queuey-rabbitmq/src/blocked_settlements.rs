@@ -5,38 +5,38 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use crate::{amqp::connection::Reporter, event::ConnectionEvent};
+use crate::{amqp::connection::EventReporter, event::ConnectionEvent};
 
 /// The queues whose deliveries can't be settled until somebody changes something on the broker.
 #[derive(Clone)]
-pub(crate) struct HeldUp {
-    queues: Arc<Mutex<BTreeMap<String, Trouble>>>,
-    reporter: Reporter,
+pub(crate) struct BlockedSettlements {
+    queues: Arc<Mutex<BTreeMap<String, BlockedQueue>>>,
+    reporter: EventReporter,
 }
 
-struct Trouble {
+struct BlockedQueue {
     why: String,
     deliveries: usize,
 }
 
 /// One delivery that waits. Dropped, it waits no more.
-pub(crate) struct Waits {
+pub(crate) struct BlockedGuard {
     queue: String,
-    held_up: HeldUp,
+    held_up: BlockedSettlements,
 }
 
-impl HeldUp {
-    pub(crate) fn new(reporter: Reporter) -> Self {
-        HeldUp { queues: Arc::default(), reporter }
+impl BlockedSettlements {
+    pub(crate) fn new(reporter: EventReporter) -> Self {
+        BlockedSettlements { queues: Arc::default(), reporter }
     }
 
     /// A delivery of a queue begins to wait, for this reason.
-    pub(crate) fn wait(&self, queue: &str, why: &str) -> Waits {
+    pub(crate) fn wait(&self, queue: &str, why: &str) -> BlockedGuard {
         let is_first = {
             let mut queues = self.lock();
             let trouble = queues
                 .entry(queue.to_owned())
-                .or_insert_with(|| Trouble { why: String::new(), deliveries: 0 });
+                .or_insert_with(|| BlockedQueue { why: String::new(), deliveries: 0 });
             why.clone_into(&mut trouble.why);
             trouble.deliveries += 1;
             trouble.deliveries == 1
@@ -45,7 +45,7 @@ impl HeldUp {
             let event = ConnectionEvent::SettlingHeldUp { queue: queue.to_owned(), reason: why.to_owned() };
             self.reporter.tell("settling", event, why);
         }
-        Waits { queue: queue.to_owned(), held_up: self.clone() }
+        BlockedGuard { queue: queue.to_owned(), held_up: self.clone() }
     }
 
     /// The queues, and why.
@@ -53,12 +53,12 @@ impl HeldUp {
         self.lock().iter().map(|(queue, trouble)| (queue.clone(), trouble.why.clone())).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Trouble>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BlockedQueue>> {
         self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Waits {
+impl Drop for BlockedGuard {
     fn drop(&mut self) {
         let is_last = {
             let mut queues = self.held_up.lock();

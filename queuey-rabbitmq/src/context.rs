@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    amqp::connection::{ConnectionContext, Reporter},
+    amqp::connection::{ConnectionContext, EventReporter},
     options::RabbitMqOptions,
     topology::Topology,
 };
@@ -15,7 +15,7 @@ use crate::{
 pub(crate) struct BackendContext {
     pub(crate) options: Arc<RabbitMqOptions>,
     pub(crate) topology: Arc<Topology>,
-    pub(crate) reporter: Reporter,
+    pub(crate) reporter: EventReporter,
     /// Fires when the backend is closed.
     pub(crate) closed: CancellationToken,
 }

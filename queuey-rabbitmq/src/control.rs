@@ -24,7 +24,7 @@ use tracing::debug;
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Link, Live},
+        connection::{ConnectionHandle, LiveConnection},
         message::short,
     },
     context::BackendContext,
@@ -33,32 +33,32 @@ use crate::{
 };
 
 /// How many messages are on their way to a reader at once.
-const AT_ONCE: u16 = 200;
+const PREFETCH: u16 = 200;
 
 /// How long the broker may take to confirm one.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long an answer may take. Nothing else is heard meanwhile.
-const ANSWERING: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The argument of a consumer that says where it begins in a stream.
 const ARG_OFFSET: &str = "x-stream-offset";
 
 /// The broker's own queue for answers: they come over the channel that has asked.
-const ANSWERS: &str = "amq.rabbitmq.reply-to";
+const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// What is told goes over another connection than what is heard: in an alarm the broker reads nothing from those who publish, and they
 /// could not even acknowledge.
-struct RabbitLine {
-    link: Link,
+struct ControlPublisher {
+    link: ConnectionHandle,
     /// Where it was told last. A connection that is replaced does not stay for that.
-    told: Mutex<Option<(Weak<Live>, Channel)>>,
+    told: Mutex<Option<(Weak<LiveConnection>, Channel)>>,
     log: ShortString,
 }
 
 /// The channel on which it is told.
-struct Telling {
-    live: Arc<Live>,
+struct PublishChannel {
+    live: Arc<LiveConnection>,
     channel: Channel,
 }
 
@@ -67,7 +67,11 @@ struct Telling {
 /// # Errors
 ///
 /// Why there can't be one; [`Error::Unavailable`] where the connection was lost, or the log's node is away.
-pub(crate) async fn prepare_control(live: &Live, context: &BackendContext, log: &str) -> Result<()> {
+pub(crate) async fn prepare_control(
+    live: &LiveConnection,
+    context: &BackendContext,
+    log: &str,
+) -> Result<()> {
     match context.topology.declare_control(&live.channels, log).await {
         Ok(()) => Ok(()),
         Err(DeclareError::Refused { error, .. }) => Err(error),
@@ -83,14 +87,14 @@ pub(crate) async fn prepare_control(live: &Live, context: &BackendContext, log: 
 ///
 /// As [`prepare_control`].
 pub(crate) async fn join_control(
-    hearing: &Link,
-    link: &Link,
+    hearing: &ConnectionHandle,
+    link: &ConnectionHandle,
     context: &BackendContext,
     log: &str,
 ) -> Result<Joined> {
     let live = hearing.live().await?;
     prepare_control(&live, context, log).await?;
-    let line = RabbitLine { link: link.clone(), told: Mutex::default(), log: short(log)? };
+    let line = ControlPublisher { link: link.clone(), told: Mutex::default(), log: short(log)? };
     let channel = live.channel().await.map_err(|error| lost(log, &error))?;
     let consumer = consume(&channel, line.log.clone()).await.map_err(|error| lost(log, &error))?;
     let ends = async move {
@@ -127,7 +131,7 @@ pub(crate) async fn join_control(
 /// # Errors
 ///
 /// How the connection was lost.
-pub(crate) async fn is_marked(link: &Link, queue: &str) -> Result<bool> {
+pub(crate) async fn is_marked(link: &ConnectionHandle, queue: &str) -> Result<bool> {
     let failed = |error| failure(format!("the pause marker of queue `{queue}`: {}", said(&error)));
     let channel = link.live().await?.channel().await.map_err(failed)?;
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
@@ -150,16 +154,16 @@ fn lost(log: &str, error: &lapin::Error) -> Error {
 }
 
 async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Consumer> {
-    channel.basic_qos(AT_ONCE, BasicQosOptions::default()).await?;
+    channel.basic_qos(PREFETCH, BasicQosOptions::default()).await?;
     let mut from = FieldTable::default();
     from.insert(ARG_OFFSET.into(), AMQPValue::LongString("first".into()));
     channel.basic_consume(log, "".into(), BasicConsumeOptions::default(), from).await
 }
 
-impl RabbitLine {
+impl ControlPublisher {
     /// A new channel on which it can be told, once the broker takes messages.
-    async fn open(&self) -> Result<Telling> {
-        let ready = tokio::time::timeout(PATIENCE, self.link.ready()).await;
+    async fn open(&self) -> Result<PublishChannel> {
+        let ready = tokio::time::timeout(PUBLISH_TIMEOUT, self.link.ready()).await;
         let live = ready.map_err(|_| self.link.reason())??;
         let opening = async {
             let channel = live.channel().await?;
@@ -167,15 +171,17 @@ impl RabbitLine {
             Ok(channel)
         };
         let channel = opening.await.map_err(|error| lost(self.log.as_str(), &error))?;
-        Ok(Telling { live, channel })
+        Ok(PublishChannel { live, channel })
     }
 
     /// The channel on which it was told before, while it is good.
-    async fn telling(&self) -> Result<Telling> {
+    async fn telling(&self) -> Result<PublishChannel> {
         let mut told = self.told.lock().await;
-        let before = told.take().and_then(|(live, channel)| Some(Telling { live: live.upgrade()?, channel }));
-        let is_good =
-            |before: &Telling| before.channel.status().connected() && !before.live.replaced.is_cancelled();
+        let before =
+            told.take().and_then(|(live, channel)| Some(PublishChannel { live: live.upgrade()?, channel }));
+        let is_good = |before: &PublishChannel| {
+            before.channel.status().connected() && !before.live.replaced.is_cancelled()
+        };
         let telling = match before.filter(is_good) {
             Some(good) => good,
             None => self.open().await?,
@@ -186,7 +192,7 @@ impl RabbitLine {
 
     async fn publish(
         &self,
-        Telling { live, channel }: &Telling,
+        PublishChannel { live, channel }: &PublishChannel,
         message: &Message,
         properties: BasicProperties,
     ) -> Result<()> {
@@ -196,7 +202,7 @@ impl RabbitLine {
             channel.basic_publish("".into(), self.log.clone(), options, &body, properties).await?.await
         };
         let confirmed = tokio::select! {
-            confirmed = tokio::time::timeout(PATIENCE, publishing) => confirmed,
+            confirmed = tokio::time::timeout(PUBLISH_TIMEOUT, publishing) => confirmed,
             () = live.lost.cancelled() => return Err(Error::NotConnected),
         };
         match confirmed {
@@ -211,7 +217,7 @@ impl RabbitLine {
     }
 }
 
-impl Line for RabbitLine {
+impl Line for ControlPublisher {
     fn tell<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<()>> {
         Box::pin(
             async move { self.publish(&self.telling().await?, message, BasicProperties::default()).await },
@@ -225,10 +231,11 @@ impl Line for RabbitLine {
             let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
             let answers = telling
                 .channel
-                .basic_consume(ANSWERS.into(), "".into(), unacknowledged, FieldTable::default())
+                .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
                 .await
                 .map_err(|error| lost(self.log.as_str(), &error))?;
-            self.publish(&telling, message, BasicProperties::default().with_reply_to(ANSWERS.into())).await?;
+            self.publish(&telling, message, BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into()))
+                .await?;
             let answers = answers.filter_map(move |answer| {
                 // The channel lives as long as somebody listens.
                 let _ = &telling;
@@ -244,12 +251,12 @@ impl Line for RabbitLine {
             let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
             // Whoever has asked may be gone. The client library keeps each confirm that nobody awaits.
             let answering = async {
-                let Ok(Telling { channel, .. }) = self.telling().await else { return };
+                let Ok(PublishChannel { channel, .. }) = self.telling().await else { return };
                 if let Ok(confirm) = channel.basic_publish("".into(), to, options, answer, properties).await {
                     let _ = confirm.await;
                 }
             };
-            let _ = tokio::time::timeout(ANSWERING, answering).await;
+            let _ = tokio::time::timeout(REPLY_TIMEOUT, answering).await;
         })
     }
 }

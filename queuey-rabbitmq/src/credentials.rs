@@ -39,11 +39,11 @@ impl fmt::Debug for Credentials {
 /// Error of the function that returns credentials.
 type AnyError = Box<dyn StdError + Send + Sync>;
 
-type Ask = dyn Fn() -> BoxFuture<'static, Result<Credentials, AnyError>> + Send + Sync;
+type CredentialsFn = dyn Fn() -> BoxFuture<'static, Result<Credentials, AnyError>> + Send + Sync;
 
 /// Function of the application that returns its current credentials.
 #[derive(Clone)]
-pub(crate) struct CredentialsSource(Arc<Ask>);
+pub(crate) struct CredentialsSource(Arc<CredentialsFn>);
 
 impl CredentialsSource {
     pub(crate) fn new<F>(ask: impl Fn() -> F + Send + Sync + 'static) -> Self

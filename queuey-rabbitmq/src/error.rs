@@ -107,10 +107,10 @@ impl Refusal {
     }
 
     /// How long it makes no sense to ask again.
-    pub(crate) fn lasts(&self) -> Lasting {
+    pub(crate) fn lasts(&self) -> RefusalDuration {
         match self.code {
-            ACCESS_REFUSED => Lasting::WhileConnected,
-            _ => Lasting::ForNow,
+            ACCESS_REFUSED => RefusalDuration::WhileConnected,
+            _ => RefusalDuration::ForNow,
         }
     }
 
@@ -123,7 +123,7 @@ impl Refusal {
 
 /// For how long a refusal holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lasting {
+pub(crate) enum RefusalDuration {
     /// An operator may change what is in the way.
     ForNow,
     /// The user lacks a permission. That is how it looks as well while a virtual host is being deleted, so it is asked for

@@ -24,13 +24,13 @@ use crate::{
 use foreign::kept;
 
 /// The longest header that is written.
-const MAX_HEADER: usize = 8 * 1024;
+const MAX_HEADER_BYTES: usize = 8 * 1024;
 
-const MAX_SHORT: usize = 255;
+const MAX_SHORT_STRING_BYTES: usize = 255;
 
 /// The priority of all dead letters, whatever that of their jobs: a quorum queue hands out the higher ones first, and whoever replays them
 /// expects those that died last at the end. The job keeps its own in the envelope.
-const AMONG_THE_DEAD: u8 = 0;
+const DEAD_LETTER_PRIORITY: u8 = 0;
 
 const PERSISTENT: u8 = 2;
 const TRANSIENT: u8 = 1;
@@ -116,18 +116,18 @@ impl Message {
     /// A dead letter: the job as its last attempt saw it, and why it is one. It has no nonce, because an operator may put it back on its
     /// queue as it is.
     pub(crate) fn dead(envelope: &Envelope, death: &Death<'_>) -> Result<Self> {
-        let message = Message::new(envelope, death.queue, true, None)?.at_priority(AMONG_THE_DEAD);
+        let message = Message::new(envelope, death.queue, true, None)?.at_priority(DEAD_LETTER_PRIORITY);
         let attempts = AMQPValue::LongUInt(envelope.attempt);
         Ok(message.to(&short(death.dead_queue)?).with_death(death).with_header(HEADER_ATTEMPTS, attempts))
     }
 
     /// A message that is no envelope, byte for byte, and why it was put aside.
-    pub(crate) fn malformed(foreign: Foreign, death: &Death<'_>) -> Result<Self> {
+    pub(crate) fn malformed(foreign: ForeignMessage, death: &Death<'_>) -> Result<Self> {
         let (id, dead_queue) = (ShortString::from(Uuid::now_v7().to_string()), short(death.dead_queue)?);
         let properties = kept(&foreign.properties)
             .with_message_id(id)
             .with_delivery_mode(PERSISTENT)
-            .with_priority(AMONG_THE_DEAD);
+            .with_priority(DEAD_LETTER_PRIORITY);
         let message = Message {
             exchange: ShortString::default(),
             key: dead_queue,
@@ -205,7 +205,7 @@ pub(crate) struct Death<'a> {
 
 /// A message as it was received.
 #[derive(Debug, Clone)]
-pub(crate) struct Foreign {
+pub(crate) struct ForeignMessage {
     pub(crate) properties: BasicProperties,
     pub(crate) body: Vec<u8>,
 }
@@ -243,11 +243,11 @@ pub(crate) fn delivery_count(properties: &BasicProperties) -> Option<u32> {
 }
 
 fn text(value: &str) -> AMQPValue {
-    AMQPValue::LongString(LongString::from(cut(value, MAX_HEADER)))
+    AMQPValue::LongString(LongString::from(cut(value, MAX_HEADER_BYTES)))
 }
 
 fn cut_short(value: &str) -> ShortString {
-    ShortString::from(cut(value, MAX_SHORT))
+    ShortString::from(cut(value, MAX_SHORT_STRING_BYTES))
 }
 
 /// The longest beginning of a text that fits and ends with a whole character.

@@ -58,7 +58,7 @@ pub enum Holds {
 }
 
 /// The shortest time in which a publish can be given up on.
-const SHORTEST_TIMEOUT: Duration = Duration::from_millis(100);
+const MIN_PUBLISH_TIMEOUT: Duration = Duration::from_millis(100);
 
 type OnEvent = Arc<dyn Fn(ConnectionEvent) + Send + Sync>;
 
@@ -286,10 +286,10 @@ impl RabbitMqOptions {
                 format!("a granularity of {coarsest:?} is longer than a hold queue can wait ({MAX_DELAY:?})");
             return Err(failure(why));
         }
-        if self.publish_timeout < SHORTEST_TIMEOUT {
+        if self.publish_timeout < MIN_PUBLISH_TIMEOUT {
             let given = self.publish_timeout;
             return Err(failure(format!(
-                "a publish_timeout of {given:?} is too short to tell a slow broker from a lost one: give it {SHORTEST_TIMEOUT:?} or more"
+                "a publish_timeout of {given:?} is too short to tell a slow broker from a lost one: give it {MIN_PUBLISH_TIMEOUT:?} or more"
             )));
         }
         let suffixes = [&self.dead_suffix, &self.deferred_suffix];

@@ -5,13 +5,13 @@ use std::{fmt, time::Duration};
 use queuey_core::{Backoff, Error, Jitter, RetryDecision, RetryPolicy};
 
 /// The wait after the first failure.
-const FIRST_WAIT: Duration = Duration::from_millis(500);
+const FIRST_DELAY: Duration = Duration::from_millis(500);
 
 /// The longest wait.
-const LONGEST_WAIT: Duration = Duration::from_secs(30);
+const MAX_DELAY: Duration = Duration::from_secs(30);
 
 /// The longest wait for a subscription on a connection that lives: a queue that somebody has made again is found soon.
-const LONGEST_CONSUMER_WAIT: Duration = Duration::from_secs(5);
+const MAX_CONSUMER_DELAY: Duration = Duration::from_secs(5);
 
 /// What is being rebuilt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -94,7 +94,7 @@ pub struct BackoffPolicy {
 
 impl Default for BackoffPolicy {
     fn default() -> Self {
-        BackoffPolicy::new(Backoff::Exponential { base: FIRST_WAIT, factor: 2.0, max: LONGEST_WAIT })
+        BackoffPolicy::new(Backoff::Exponential { base: FIRST_DELAY, factor: 2.0, max: MAX_DELAY })
     }
 }
 
@@ -119,7 +119,7 @@ impl BackoffPolicy {
         let policy = RetryPolicy::new(u32::MAX, self.backoff.clone()).jitter(Jitter::None);
         let wait = match policy.decide(failures, Duration::ZERO) {
             RetryDecision::Retry { delay } => delay,
-            RetryDecision::GiveUp => LONGEST_WAIT,
+            RetryDecision::GiveUp => MAX_DELAY,
         };
         let chance = if chance.is_nan() { 1.0 } else { chance.clamp(0.0, 1.0) };
         Some(wait.mul_f64(0.5 + chance / 2.0))
@@ -131,7 +131,7 @@ impl ReconnectPolicy for BackoffPolicy {
         let wait = self.decide(attempt.failures, fastrand::f64())?;
         Some(match attempt.rebuilding {
             Rebuilding::Connection => wait,
-            Rebuilding::Consumer => wait.min(LONGEST_CONSUMER_WAIT),
+            Rebuilding::Consumer => wait.min(MAX_CONSUMER_DELAY),
         })
     }
 }
@@ -190,7 +190,7 @@ mod tests {
         #[test]
         fn no_number_makes_it_panic_or_wait_too_long(failures in 0..=u32::MAX, chance in prop::num::f64::ANY) {
             let wait = BackoffPolicy::default().decide(failures, chance);
-            prop_assert!(wait.is_some_and(|wait| wait <= LONGEST_WAIT));
+            prop_assert!(wait.is_some_and(|wait| wait <= MAX_DELAY));
         }
     }
 }

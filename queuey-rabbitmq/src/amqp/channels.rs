@@ -21,7 +21,7 @@ use tokio::{runtime::Handle, sync::OnceCell};
 use tokio_util::sync::CancellationToken;
 
 /// How many channels a connection has at least, where there are so many, for the time in which it is replaced.
-const RESERVE: u16 = 64;
+const RESERVED_CHANNELS: u16 = 64;
 
 /// A connection, and the channels on it.
 pub(crate) struct Channels {
@@ -31,20 +31,20 @@ pub(crate) struct Channels {
     /// Fires when the connection should be replaced. There are still some then, for the time that this takes.
     pub(crate) few_left: CancellationToken,
     /// Those that are not closed.
-    open: Mutex<Vec<Arc<Open>>>,
+    open: Mutex<Vec<Arc<OpenChannel>>>,
     /// Channels that the next declares reuse.
     spare: Mutex<Vec<Channel>>,
 }
 
 /// A channel. It is closed when the last clone is gone, or before its connection is.
 #[derive(Clone)]
-pub(crate) struct Channel(Arc<Held>);
+pub(crate) struct Channel(Arc<CloseOnDrop>);
 
 /// Closes the channel when nobody holds it any more.
-struct Held(Arc<Open>);
+struct CloseOnDrop(Arc<OpenChannel>);
 
 /// A channel until it is closed.
-struct Open {
+struct OpenChannel {
     channel: lapin::Channel,
     closed: OnceCell<()>,
 }
@@ -98,7 +98,7 @@ impl Channels {
 
     /// Whether the broker allows hardly any.
     pub(crate) fn are_scarce(&self) -> bool {
-        self.most() < RESERVE
+        self.most() < RESERVED_CHANNELS
     }
 
     /// Opens a channel whose number was never used before.
@@ -119,11 +119,11 @@ impl Channels {
     }
 
     fn hold(&self, channel: lapin::Channel) -> Channel {
-        let new = Arc::new(Open { channel, closed: OnceCell::new() });
+        let new = Arc::new(OpenChannel { channel, closed: OnceCell::new() });
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.retain(|open| open.is_there());
         open.push(new.clone());
-        Channel(Arc::new(Held(new)))
+        Channel(Arc::new(CloseOnDrop(new)))
     }
 
     /// Closes all of them, and then the connection.
@@ -145,7 +145,7 @@ fn is_late(opened: u16, most: u16) -> bool {
 
 /// How many channels are kept for the time in which a connection is replaced.
 fn reserve(most: u16) -> u16 {
-    (most / 8).max(RESERVE).min(most / 2)
+    (most / 8).max(RESERVED_CHANNELS).min(most / 2)
 }
 
 impl Channel {
@@ -168,7 +168,7 @@ impl Deref for Channel {
     }
 }
 
-impl Open {
+impl OpenChannel {
     fn is_there(&self) -> bool {
         let status = self.channel.status();
         status.connected() || status.closing()
@@ -184,7 +184,7 @@ impl Open {
     }
 }
 
-impl Drop for Held {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         if self.0.is_there()
             && let Ok(runtime) = Handle::try_current()

@@ -6,15 +6,15 @@ use super::Shared;
 use crate::error::once_more;
 
 /// How many messages of one call are under way at a time.
-const ROW: usize = 1_000;
+const MAX_BATCH_SIZE: usize = 1_000;
 
 impl Shared {
     /// Publishes in rows, one after the other, so that what is under way has a bound. After one that was waited for in vain,
     /// in whole or in part, the rest is not tried: else each would be waited for as long.
     pub(super) async fn publish_many(&self, envelopes: &[Envelope]) -> Vec<Result<()>> {
         let mut results: Vec<Result<()>> = Vec::with_capacity(envelopes.len());
-        for row in envelopes.chunks(ROW) {
-            let last_row = results.len().saturating_sub(ROW)..;
+        for row in envelopes.chunks(MAX_BATCH_SIZE) {
+            let last_row = results.len().saturating_sub(MAX_BATCH_SIZE)..;
             if let Some(reason) = results[last_row].iter().rev().find_map(in_vain) {
                 results.resize_with(results.len() + row.len(), || Err(once_more(&reason)));
                 continue;

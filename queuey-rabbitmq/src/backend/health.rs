@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 use queuey_core::Health;
 
 use super::Shared;
-use crate::amqp::connection::{Link, State};
+use crate::amqp::connection::{ConnectionHandle, ConnectionStatus};
 
 impl Shared {
     /// Returns the state of both connections and of all queues.
@@ -15,12 +15,12 @@ impl Shared {
             return health;
         }
         let mut states = vec![self.desk.link.state()];
-        states.extend(self.consuming.get().map(Link::state));
+        states.extend(self.consuming.get().map(ConnectionHandle::state));
         let not_consuming = self.not_consuming.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let answers = |state: &State| state.live.is_some() && state.silent.is_none();
+        let answers = |state: &ConnectionStatus| state.live.is_some() && state.silent.is_none();
         health.connected = states.iter().all(answers) && not_consuming.is_none();
         health.blocked = states.iter().find_map(|state| state.blocked.clone());
-        health.reconnecting = states.iter().find_map(State::trouble).or(not_consuming);
+        health.reconnecting = states.iter().find_map(ConnectionStatus::trouble).or(not_consuming);
         health.given_up = states.iter().find_map(|state| state.given_up.as_ref().map(ToString::to_string));
         health.consuming = self.consumers.consuming();
         health.suspended = self.consumers.suspended();

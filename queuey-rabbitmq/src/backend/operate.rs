@@ -14,15 +14,15 @@ mod delete;
 use super::RabbitMqBackend;
 use crate::{
     amqp::{
-        connection::{Dialler, Link},
+        connection::{ConnectionHandle, Dialler},
         message::{Message as Outgoing, short},
         publisher::Publisher,
     },
     browse::{level, message, refused},
-    delay::{Holds, Wait},
+    delay::{DelayQueues, DelayRequest},
     error::failure,
     options::RabbitMqOptions,
-    topology::{DeclareError, LEVELS, Topology, dead_queue_name, delay_level_name, schedule_queue_name},
+    topology::{DeclareError, LEVEL_COUNT, Topology, dead_queue_name, delay_level_name, schedule_queue_name},
 };
 use delete::delete;
 
@@ -31,12 +31,12 @@ impl RabbitMqBackend {
         self.0.dialler.named(purpose)
     }
 
-    fn link(&self) -> &Link {
+    fn link(&self) -> &ConnectionHandle {
         &self.0.desk.link
     }
 
     /// The connection over which can be asked whatever becomes of the one that publishes.
-    async fn asking(&self) -> Result<&Link> {
+    async fn asking(&self) -> Result<&ConnectionHandle> {
         self.0.consuming().await
     }
 
@@ -52,7 +52,7 @@ impl RabbitMqBackend {
         &self.0.context.topology
     }
 
-    fn holds(&self) -> &Holds {
+    fn holds(&self) -> &DelayQueues {
         &self.0.desk.holds
     }
 
@@ -135,7 +135,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn companions(&self, queue: &str) -> Vec<String> {
-        let levels = (0..LEVELS).map(|level| delay_level_name(queue, level));
+        let levels = (0..LEVEL_COUNT).map(|level| delay_level_name(queue, level));
         levels.chain([schedule_queue_name(queue)]).collect()
     }
 
@@ -151,7 +151,8 @@ impl Operate for RabbitMqBackend {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let granularity = self.options().retry_granularity;
-            let wait = Wait { config: Arc::new(queue.clone()), delay, granularity, may_be_longer: true };
+            let wait =
+                DelayRequest { config: Arc::new(queue.clone()), delay, granularity, may_be_longer: true };
             self.holds().hold(&message::put(&queue.name, message)?, &wait, self.link().patience()).await
         })
     }

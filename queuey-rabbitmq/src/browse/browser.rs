@@ -34,7 +34,7 @@ use super::{
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Dialler, Live},
+        connection::{Dialler, LiveConnection},
         message::short,
     },
     error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure},
@@ -43,26 +43,26 @@ use crate::{
 };
 
 /// How many windows a pass has at most.
-const MOST_WINDOWS: usize = 30;
+const MAX_WINDOWS: usize = 30;
 
 /// How many messages the first window has: enough for most queues, and little enough where each is large.
-const FIRST_WINDOW: u16 = 1_000;
+const FIRST_WINDOW_SIZE: u16 = 1_000;
 
 /// About how many bytes a window may have, once the size of the messages is known.
-pub(crate) const WINDOW_BYTES: u64 = 32 * 1024 * 1024;
+pub(crate) const MAX_WINDOW_BYTES: u64 = 32 * 1024 * 1024;
 
 /// How long a pass may have a message in hand, in milliseconds: a day. From 4.3 on a quorum queue takes back what it has not been answered for
 /// after half an hour, or what it says itself, and tells nobody whose answer comes later.
-const IN_HAND_FOR: i64 = 24 * 3_600_000;
+const CONSUMER_TIMEOUT_MS: i64 = 24 * 3_600_000;
 
 /// How long a pass may seem to go on whose connection is closed: the broker cleans up after it a moment later.
-const LINGERS: Duration = Duration::from_secs(2);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long nothing comes before the pass looks whether there is anything left: others may have deleted it.
-const SILENCE: Duration = Duration::from_secs(1);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) struct Pass {
-    live: Arc<Live>,
+pub(crate) struct QueueBrowser {
+    live: Arc<LiveConnection>,
     channel: Channel,
     queue: ShortString,
     ready: u64,
@@ -88,18 +88,20 @@ struct Window {
     first: u64,
 }
 
-impl Pass {
+impl QueueBrowser {
     /// Begins a pass.
     ///
     /// # Errors
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or why there is no connection.
     pub(crate) async fn begin(dialler: &Dialler, queue: &str) -> Result<Self> {
-        let (queue, live) = (short(queue)?, Live::new(dialler.dial().await?));
-        let until = Instant::now() + LINGERS;
+        let (queue, live) = (short(queue)?, LiveConnection::new(dialler.dial().await?));
+        let until = Instant::now() + LOCK_TIMEOUT;
         let pass = loop {
             match Self::on(live.clone(), queue.clone()).await {
-                Err(Error::InUse { .. }) if Instant::now() < until => tokio::time::sleep(LINGERS / 20).await,
+                Err(Error::InUse { .. }) if Instant::now() < until => {
+                    tokio::time::sleep(LOCK_TIMEOUT / 20).await
+                }
                 pass => break pass,
             }
         };
@@ -109,14 +111,14 @@ impl Pass {
         pass
     }
 
-    async fn on(live: Arc<Live>, queue: ShortString) -> Result<Self> {
+    async fn on(live: Arc<LiveConnection>, queue: ShortString) -> Result<Self> {
         lock(&live, &queue).await?;
         let ready = level(&live, &queue).await?.ready;
         let mut arguments = FieldTable::default();
-        arguments.insert(ARG_CONSUMER_TIMEOUT.into(), AMQPValue::LongLongInt(IN_HAND_FOR));
+        arguments.insert(ARG_CONSUMER_TIMEOUT.into(), AMQPValue::LongLongInt(CONSUMER_TIMEOUT_MS));
         let open = async |arguments: &FieldTable| {
             let channel = live.channel().await?;
-            let window = Window::open(&channel, &queue, 0, FIRST_WINDOW, arguments).await?;
+            let window = Window::open(&channel, &queue, 0, FIRST_WINDOW_SIZE, arguments).await?;
             Ok((channel, window))
         };
         let mut opened = open(&arguments).await;
@@ -128,7 +130,7 @@ impl Pass {
             opened = open(&arguments).await;
         }
         let (channel, window) = opened.map_err(|error| unread(&error, &queue))?;
-        Ok(Pass {
+        Ok(QueueBrowser {
             live,
             channel,
             queue,
@@ -163,7 +165,7 @@ impl Pass {
             if self.window.held == self.window.size && !self.go_on().await? {
                 return Ok(None);
             }
-            match tokio::time::timeout(SILENCE, self.window.consumer.next()).await {
+            match tokio::time::timeout(IDLE_TIMEOUT, self.window.consumer.next()).await {
                 Ok(Some(Ok(delivery))) => {
                     self.window.held += 1;
                     self.handed_out += 1;
@@ -186,14 +188,14 @@ impl Pass {
 
     /// Opens the next window, unless there were as many as a pass can have.
     async fn go_on(&mut self) -> Result<bool> {
-        if self.windows == MOST_WINDOWS {
+        if self.windows == MAX_WINDOWS {
             return Ok(false);
         }
         let tag = self.window.consumer.tag();
         let cancelled = self.channel.basic_cancel(tag, BasicCancelOptions::default()).await;
         cancelled.map_err(|error| refused(&error, &self.queue))?;
         let average = (self.bytes / self.handed_out.max(1)).max(1);
-        let size = (WINDOW_BYTES / average).clamp(FIRST_WINDOW.into(), u16::MAX.into());
+        let size = (MAX_WINDOW_BYTES / average).clamp(FIRST_WINDOW_SIZE.into(), u16::MAX.into());
         let size = u16::try_from(size).unwrap_or(u16::MAX);
         let opening = Window::open(&self.channel, &self.queue, self.windows, size, &self.arguments);
         self.window = opening.await.map_err(|error| unread(&error, &self.queue))?;
@@ -234,7 +236,7 @@ impl Pass {
 /// # Errors
 ///
 /// [`Error::InUse`] where somebody does, or the state of the connection.
-async fn lock(live: &Arc<Live>, queue: &ShortString) -> Result<()> {
+async fn lock(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<()> {
     let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
     let declare = async {
         let channel = live.channel().await?;
@@ -284,7 +286,7 @@ fn unread(error: &lapin::Error, queue: &ShortString) -> Error {
     }
 }
 
-impl Reading for Pass {
+impl Reading for QueueBrowser {
     fn ready(&self) -> u64 {
         self.ready
     }
@@ -302,7 +304,7 @@ impl Reading for Pass {
     }
 }
 
-impl Drop for Pass {
+impl Drop for QueueBrowser {
     /// A connection without an owner is a crash to the broker, which returns what it held.
     fn drop(&mut self) {
         self.live.end();

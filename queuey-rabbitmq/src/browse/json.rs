@@ -6,7 +6,7 @@
 use lapin::types::{AMQPValue, DecimalValue, FieldTable, ShortString};
 use serde_json::{Map, Value, json};
 
-const TABLE: &str = "$table";
+const TABLE_TAG: &str = "$table";
 
 /// A table as an object.
 pub(super) fn object(table: &FieldTable) -> Map<String, Value> {
@@ -37,7 +37,7 @@ fn to_json(value: &AMQPValue) -> Value {
         AMQPValue::FieldTable(table) => {
             let object = object(table);
             let may_mislead = object.len() == 1 && object.keys().all(|key| key.starts_with('$'));
-            if may_mislead { json!({ TABLE: object }) } else { object.into() }
+            if may_mislead { json!({ TABLE_TAG: object }) } else { object.into() }
         }
         AMQPValue::ShortShortInt(number) => json!({ "$i8": number }),
         AMQPValue::ShortShortUInt(number) => json!({ "$u8": number }),
@@ -98,7 +98,7 @@ fn tagged(kind: &str, value: &Value) -> Option<AMQPValue> {
         "$string" => AMQPValue::LongString(bytes()?.into()),
         "$bytes" => AMQPValue::ByteArray(bytes()?.into()),
         "$short" => AMQPValue::ShortString(ShortString::try_new(value.as_str()?).ok()?),
-        TABLE => AMQPValue::FieldTable(table(value.as_object()?)),
+        TABLE_TAG => AMQPValue::FieldTable(table(value.as_object()?)),
         _ => return None,
     })
 }

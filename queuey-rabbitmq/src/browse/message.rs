@@ -25,10 +25,10 @@ use crate::{
 };
 
 /// Headers that belong to one message and not to its copies: the broker's counters of deliveries, and the nonce.
-const OF_ONE_MESSAGE: [&str; 3] = [HEADER_DELIVERY_COUNT, HEADER_ACQUIRED_COUNT, HEADER_NONCE];
+const UNCOPIED_HEADERS: [&str; 3] = [HEADER_DELIVERY_COUNT, HEADER_ACQUIRED_COUNT, HEADER_NONCE];
 
 /// What would lead a message elsewhere as well, once it is published again.
-const ROUTING: [&str; 2] = ["CC", "BCC"];
+const ROUTING_HEADERS: [&str; 2] = ["CC", "BCC"];
 
 /// A message that was received.
 pub(super) fn received(properties: &BasicProperties, body: Vec<u8>) -> Message {
@@ -36,7 +36,7 @@ pub(super) fn received(properties: &BasicProperties, body: Vec<u8>) -> Message {
     if let Some(headers) = properties.headers() {
         message.death = own_death(headers).or_else(|| brokers_death(headers));
         message.headers = object(headers);
-        OF_ONE_MESSAGE.iter().for_each(|name| drop(message.headers.remove(*name)));
+        UNCOPIED_HEADERS.iter().for_each(|name| drop(message.headers.remove(*name)));
     }
     message.properties = written(properties);
     message
@@ -102,8 +102,8 @@ pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
         .dead_as(death));
     }
     let mut headers = table(&message.headers);
-    if headers.inner().keys().any(|name| ROUTING.contains(&name.as_str())) {
-        let others = headers.inner().iter().filter(|(name, _)| !ROUTING.contains(&name.as_str()));
+    if headers.inner().keys().any(|name| ROUTING_HEADERS.contains(&name.as_str())) {
+        let others = headers.inner().iter().filter(|(name, _)| !ROUTING_HEADERS.contains(&name.as_str()));
         headers =
             others.map(|(name, value)| (name.clone(), value.clone())).collect::<BTreeMap<_, _>>().into();
     }

@@ -5,5 +5,5 @@ pub(crate) mod message;
 mod queue_level;
 mod browser;
 
-pub(crate) use browser::{Pass, WINDOW_BYTES};
+pub(crate) use browser::{MAX_WINDOW_BYTES, QueueBrowser};
 pub(crate) use queue_level::{level, refused};

@@ -12,29 +12,29 @@ use lapin::{
 use queuey_core::{Error, Result, operate::Level};
 
 use crate::{
-    amqp::connection::Live,
+    amqp::connection::LiveConnection,
     error::{ACCESS_REFUSED, Refusal, failure, said},
 };
 
 /// How soon a broker answers that a queue is empty where that is true, beside the way to it. A quorum queue that is busy is told as empty as well, but
 /// only once the broker has waited for it (for 250 ms, observed on 3.10).
-const SOON: Duration = Duration::from_millis(200);
+const MAX_TRUSTED_LATENCY: Duration = Duration::from_millis(200);
 
 /// How often a queue is asked that may be busy.
-const MOST_LOOKS: u32 = 100;
+const MAX_POLLS: u32 = 100;
 
-pub(crate) async fn level(live: &Arc<Live>, queue: &ShortString) -> Result<Level> {
+pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<Level> {
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let look = async {
         let begun = Instant::now();
         let channel = live.channel().await?;
-        let soon = SOON + begun.elapsed();
+        let soon = MAX_TRUSTED_LATENCY + begun.elapsed();
         let mut looks = 0;
         let found = loop {
             let asked = Instant::now();
             let found = channel.queue_declare(queue.clone(), passive, FieldTable::default()).await?;
             looks += 1;
-            if found.message_count() > 0 || asked.elapsed() < soon || looks == MOST_LOOKS {
+            if found.message_count() > 0 || asked.elapsed() < soon || looks == MAX_POLLS {
                 break found;
             }
         };

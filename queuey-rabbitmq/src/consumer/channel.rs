@@ -19,11 +19,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     amqp::{
-        acks::{Acks, Signals},
+        acks::{AckSender, ChannelSignals},
         channels::Channel,
-        connection::Live,
+        connection::LiveConnection,
     },
-    delivery::{Custody, Desk, Source, Target},
+    delivery::{AckHandle, ConsumeTarget, DeliverySource, SettleServices},
     error::{PRECONDITION_FAILED, Refusal},
     topology::{DeclareError, jobs_consumer},
 };
@@ -32,14 +32,14 @@ use crate::{
 pub(super) const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A consumer tag is an AMQP short string.
-const MAX_TAG: usize = 255;
+const MAX_TAG_BYTES: usize = 255;
 
 /// A subscription that is under way.
-pub(super) struct Attached {
-    pub(super) live: Arc<Live>,
+pub(super) struct ConsumerChannel {
+    pub(super) live: Arc<LiveConnection>,
     pub(super) channel: Channel,
     pub(super) consumer: Consumer,
-    pub(super) source: Arc<Source>,
+    pub(super) source: Arc<DeliverySource>,
     /// Fires when all of its deliveries are gone and their ends have reached the broker, or the channel is gone.
     pub(super) ended: CancellationToken,
     /// Fires when the broker delivers nothing more.
@@ -47,12 +47,12 @@ pub(super) struct Attached {
     tag: ShortString,
 }
 
-impl Attached {
+impl ConsumerChannel {
     /// Subscribes on a channel of its own, under a tag that was never used before.
     pub(super) async fn open(
-        desk: &Arc<Desk>,
-        target: &Target,
-        live: Arc<Live>,
+        desk: &Arc<SettleServices>,
+        target: &ConsumeTarget,
+        live: Arc<LiveConnection>,
         dropped: &CancellationToken,
     ) -> Result<Self, DeclareError> {
         let tag = fresh_tag(&desk.context.options.connection_name, target.queue());
@@ -69,15 +69,15 @@ impl Attached {
         let (channel, consumer) = subscribed.map_err(|error| DeclareError::of(error, target.queue()))?;
         let lost = live.lost.child_token();
         let quiet = CancellationToken::new();
-        let signals = Signals {
+        let signals = ChannelSignals {
             lost: lost.clone(),
             dropped: dropped.clone(),
             quiet: quiet.clone(),
             _live: live.clone(),
         };
-        let (acks, ended) = Acks::start(channel.clone(), target.config.prefetch, signals);
-        let source = Source::new(desk.clone(), target, acks, &live, lost);
-        Ok(Attached { live, channel, consumer, source: Arc::new(source), ended, quiet, tag })
+        let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
+        let source = DeliverySource::new(desk.clone(), target, acks, &live, lost);
+        Ok(ConsumerChannel { live, channel, consumer, source: Arc::new(source), ended, quiet, tag })
     }
 
     /// Ends the subscription and hands back what was not passed on. The deliveries that were stay good.
@@ -89,7 +89,7 @@ impl Attached {
     pub(super) async fn cancel_before(mut self, late: impl Future<Output = ()>) {
         let Some(rest) = self.stop_before(late).await else { return self.lose() };
         for received in rest {
-            Custody::new(self.source.clone(), received.delivery_tag, None).hand_back_now();
+            AckHandle::new(self.source.clone(), received.delivery_tag, None).hand_back_now();
         }
     }
 
@@ -136,8 +136,8 @@ impl Attached {
 
 /// Starts to consume the queue on a new channel.
 async fn subscribe(
-    live: &Live,
-    target: &Target,
+    live: &LiveConnection,
+    target: &ConsumeTarget,
     tag: &ShortString,
     arguments: FieldTable,
 ) -> lapin::Result<(Channel, Consumer)> {
@@ -157,7 +157,7 @@ fn fresh_tag(program: &str, queue: &str) -> ShortString {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = format!(".{}", NEXT.fetch_add(1, Relaxed));
     let mut tag = format!("{program}.{queue}");
-    let end = (0..=MAX_TAG - number.len()).rev().find(|end| tag.is_char_boundary(*end)).unwrap_or(0);
+    let end = (0..=MAX_TAG_BYTES - number.len()).rev().find(|end| tag.is_char_boundary(*end)).unwrap_or(0);
     tag.truncate(end);
     ShortString::from(tag + &number)
 }
@@ -171,6 +171,6 @@ mod tests {
         let (first, second) = (fresh_tag("mailer 17", "emails"), fresh_tag("mailer 17", "emails"));
         assert!(first.as_str().starts_with("mailer 17.emails."));
         assert_ne!(first, second);
-        assert!(fresh_tag(&"é".repeat(200), "q").as_str().len() <= MAX_TAG);
+        assert!(fresh_tag(&"é".repeat(200), "q").as_str().len() <= MAX_TAG_BYTES);
     }
 }

@@ -4,43 +4,43 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 
-use super::channel::Attached;
+use super::channel::ConsumerChannel;
 use crate::{
-    amqp::connection::Live,
-    error::{Lasting, said},
+    amqp::connection::LiveConnection,
+    error::{RefusalDuration, said},
 };
 
 /// How long a consumer may take to tell that its channel is gone.
-const TELLING: Duration = Duration::from_secs(1);
+const CONSUMER_ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the pumping has stopped.
-pub(super) enum Ending {
+pub(super) enum EndReason {
     /// No more is wanted, but all that has come.
     Stopped,
     StreamDropped,
     BackendClosed,
     /// There will be no connection to publish over, and so none for what follows a run.
-    PublishingOver,
+    PublisherClosed,
     ConnectionLost,
     /// The broker has ended the subscription; the channel lives.
     Cancelled,
-    ChannelDied(String),
+    ChannelClosed(String),
     /// Deliveries that can't be settled now take up its prefetch.
-    HeldUp,
+    SlowSettlements,
 }
 
 /// Why no more comes.
-pub(super) fn ending(attached: &Attached, error: Option<&lapin::Error>) -> Ending {
+pub(super) fn ending(attached: &ConsumerChannel, error: Option<&lapin::Error>) -> EndReason {
     match error {
-        _ if !attached.live.is_connected() => Ending::ConnectionLost,
-        Some(error) => Ending::ChannelDied(said(error)),
-        None if attached.channel.status().connected() => Ending::Cancelled,
-        None => Ending::ChannelDied("the channel was closed".into()),
+        _ if !attached.live.is_connected() => EndReason::ConnectionLost,
+        Some(error) => EndReason::ChannelClosed(said(error)),
+        None if attached.channel.status().connected() => EndReason::Cancelled,
+        None => EndReason::ChannelClosed("the channel was closed".into()),
     }
 }
 
 /// Why an acknowledgement failed. A write fails before anybody knows of the loss, so the consumer is heard, which is told.
-pub(super) async fn after_failure(attached: &mut Attached) -> Ending {
+pub(super) async fn after_failure(attached: &mut ConsumerChannel) -> EndReason {
     let told = async {
         while let Some(received) = attached.consumer.next().await {
             // What comes is lost with the channel.
@@ -50,32 +50,32 @@ pub(super) async fn after_failure(attached: &mut Attached) -> Ending {
         }
         None
     };
-    match tokio::time::timeout(TELLING, told).await {
+    match tokio::time::timeout(CONSUMER_ERROR_TIMEOUT, told).await {
         Ok(error) => ending(attached, error.as_ref()),
-        Err(_) => Ending::ChannelDied("an acknowledgement failed".into()),
+        Err(_) => EndReason::ChannelClosed("an acknowledgement failed".into()),
     }
 }
 
 /// Why a subscription could not be begun again.
-pub(super) enum Refused {
+pub(super) enum ResubscribeError {
     /// Asking again never helps.
-    ForGood(String),
+    Permanent(String),
     /// Asking again does not help on this connection.
-    WhileConnected(String, Arc<Live>),
+    WhileConnected(String, Arc<LiveConnection>),
     /// The broker would not; an operator may change that.
-    ForNow(String),
+    Transient(String),
     /// The connection broke under it.
     Lost(String),
     /// There will be no connection any more.
     ConnectionEnded,
 }
 
-impl Refused {
-    pub(super) fn of(why: String, lasts: Lasting, live: Arc<Live>) -> Self {
+impl ResubscribeError {
+    pub(super) fn of(why: String, lasts: RefusalDuration, live: Arc<LiveConnection>) -> Self {
         match lasts {
-            Lasting::ForNow => Refused::ForNow(why),
-            Lasting::WhileConnected => Refused::WhileConnected(why, live),
-            Lasting::ForEver => Refused::ForGood(why),
+            RefusalDuration::ForNow => ResubscribeError::Transient(why),
+            RefusalDuration::WhileConnected => ResubscribeError::WhileConnected(why, live),
+            RefusalDuration::ForEver => ResubscribeError::Permanent(why),
         }
     }
 }

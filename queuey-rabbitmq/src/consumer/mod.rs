@@ -10,8 +10,8 @@ mod end_reason;
 mod subscription;
 
 use crate::{
-    amqp::connection::Link,
-    delivery::{Desk, Target},
+    amqp::connection::ConnectionHandle,
+    delivery::{ConsumeTarget, SettleServices},
 };
 use subscription::Subscription;
 
@@ -23,9 +23,9 @@ impl Consumers {
     /// Subscribes to a queue, until `stop` resolves.
     pub(crate) async fn open(
         &self,
-        desk: &Arc<Desk>,
-        link: &Link,
-        target: Target,
+        desk: &Arc<SettleServices>,
+        link: &ConnectionHandle,
+        target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
         let deliveries = Subscription::open(desk, link, target, stop).await?;

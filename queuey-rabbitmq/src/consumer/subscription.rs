@@ -20,12 +20,14 @@ use tracing::debug;
 mod supervise;
 
 use super::{
-    channel::Attached,
-    end_reason::{Ending, after_failure, ending},
+    channel::ConsumerChannel,
+    end_reason::{EndReason, after_failure, ending},
 };
 use crate::{
-    amqp::connection::Link,
-    delivery::{Custody, Desk, MessageKey, RabbitMqDelivery, Source, Target, put_aside},
+    amqp::connection::ConnectionHandle,
+    delivery::{
+        AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices, put_aside,
+    },
     error::{failure, said},
     event::ConnectionEvent,
     topology::DeclareError,
@@ -33,25 +35,25 @@ use crate::{
 
 /// How many channels of a subscription may have deliveries in hand. Those of the earlier ones can't be settled now, and
 /// would keep the others from coming in: so there may be this many times the prefetch unsettled.
-const MOST_BESIDE: usize = 4;
-const BESIDE_PAUSE: Duration = Duration::from_secs(1);
+const MAX_CHANNELS: usize = 4;
+const CHANNEL_LIMIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many deliveries are passed on before it is looked again whether there is a reason to stop.
-const IN_A_ROW: usize = 32;
+const MAX_FORWARD_BATCH: usize = 32;
 
 /// What a stream gives out.
 type Item = Result<RabbitMqDelivery>;
 
 /// A subscription to a queue. It ends when its stream is dropped.
 pub(crate) struct Subscription {
-    pub(super) target: Target,
-    desk: Arc<Desk>,
-    link: Link,
+    pub(super) target: ConsumeTarget,
+    desk: Arc<SettleServices>,
+    link: ConnectionHandle,
     attached: AtomicBool,
     /// Why it is not attached, where that is not the connection's fault.
     suspended: Mutex<Option<String>>,
     /// The channels it had, as far as something of them is left.
-    sources: Mutex<Vec<(Weak<Source>, CancellationToken)>>,
+    sources: Mutex<Vec<(Weak<DeliverySource>, CancellationToken)>>,
     /// Fires when the stream is dropped.
     dropped: CancellationToken,
     /// Fires when it has ended, and handed back what it had.
@@ -65,11 +67,11 @@ impl Subscription {
     ///
     /// When the first subscribe fails: that is not tried again.
     pub(super) async fn open(
-        desk: &Arc<Desk>,
-        link: &Link,
-        target: Target,
+        desk: &Arc<SettleServices>,
+        link: &ConnectionHandle,
+        target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
-    ) -> Result<Deliveries> {
+    ) -> Result<SubscriptionStream> {
         let subscription = Arc::new(Subscription {
             target,
             desk: desk.clone(),
@@ -82,7 +84,7 @@ impl Subscription {
         });
         let opening = async {
             let live = link.live().await?;
-            Attached::open(desk, &subscription.target, live, &subscription.dropped)
+            ConsumerChannel::open(desk, &subscription.target, live, &subscription.dropped)
                 .await
                 .map_err(|error| subscription.explain(error))
         };
@@ -91,11 +93,12 @@ impl Subscription {
             Err(_) => return Err(subscription.unsubscribed("the broker did not answer in time")),
         };
         // Messages that are no jobs keep their room until they are put aside. What is subscribed beside them needs some as well.
-        let (items, received) = mpsc::channel(usize::from(subscription.target.config.prefetch) * MOST_BESIDE);
+        let (items, received) =
+            mpsc::channel(usize::from(subscription.target.config.prefetch) * MAX_CHANNELS);
         // At once, so that health says so when the caller looks.
         subscription.attached.store(true, SeqCst);
         tokio::spawn(subscription.clone().run(first, items, stop));
-        Ok(Deliveries { subscription, received })
+        Ok(SubscriptionStream { subscription, received })
     }
 
     fn explain(&self, error: DeclareError) -> Error {
@@ -118,25 +121,25 @@ impl Subscription {
     /// Passes on what comes until there is a reason to stop.
     async fn pump(
         &self,
-        attached: &mut Attached,
+        attached: &mut ConsumerChannel,
         items: &mpsc::Sender<Item>,
         stop: &mut BoxFuture<'static, ()>,
-    ) -> Ending {
+    ) -> EndReason {
         let mut publishing_over = pin!(self.desk.link.closed());
         loop {
             let received = tokio::select! {
                 biased;
-                () = self.dropped.cancelled() => return Ending::StreamDropped,
-                () = &mut *stop => return Ending::Stopped,
-                () = self.desk.context.closed.cancelled() => return Ending::BackendClosed,
-                () = publishing_over.as_mut() => return Ending::PublishingOver,
-                () = attached.live.lost.cancelled() => return Ending::ConnectionLost,
+                () = self.dropped.cancelled() => return EndReason::StreamDropped,
+                () = &mut *stop => return EndReason::Stopped,
+                () = self.desk.context.closed.cancelled() => return EndReason::BackendClosed,
+                () = publishing_over.as_mut() => return EndReason::PublisherClosed,
+                () = attached.live.lost.cancelled() => return EndReason::ConnectionLost,
                 () = attached.source.lost.cancelled() => return after_failure(attached).await,
-                () = self.held_up(&attached.source) => return Ending::HeldUp,
+                () = self.held_up(&attached.source) => return EndReason::SlowSettlements,
                 received = attached.consumer.next() => received,
             };
             // What came with it follows at once: to look at all that may end this takes longer than to pass one on.
-            let (mut next, mut left) = (Some(received), IN_A_ROW);
+            let (mut next, mut left) = (Some(received), MAX_FORWARD_BATCH);
             while let Some(received) = next {
                 match received {
                     Some(Ok(received)) => self.pass_on(&attached.source, received, items).await,
@@ -149,7 +152,7 @@ impl Subscription {
     }
 
     /// Ends the subscription, and passes on all that came before the end.
-    async fn pass_on_rest(&self, mut attached: Attached, items: &mpsc::Sender<Item>) {
+    async fn pass_on_rest(&self, mut attached: ConsumerChannel, items: &mpsc::Sender<Item>) {
         match attached.stop().await {
             Some(rest) => {
                 for received in rest {
@@ -161,21 +164,21 @@ impl Subscription {
     }
 
     /// Resolves when what can't be settled takes up the prefetch, and there may be another subscription beside it.
-    async fn held_up(&self, source: &Source) {
+    async fn held_up(&self, source: &DeliverySource) {
         loop {
             source.late.many().await;
             let old = self.lock_sources().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
-            if old < MOST_BESIDE {
+            if old < MAX_CHANNELS {
                 return;
             }
-            tokio::time::sleep(BESIDE_PAUSE).await;
+            tokio::time::sleep(CHANNEL_LIMIT_POLL_INTERVAL).await;
         }
     }
 
-    async fn pass_on(&self, source: &Arc<Source>, received: Received, items: &mpsc::Sender<Item>) {
+    async fn pass_on(&self, source: &Arc<DeliverySource>, received: Received, items: &mpsc::Sender<Item>) {
         let envelope = Envelope::from_bytes(&received.data);
         let key = envelope.as_ref().ok().and_then(|envelope| MessageKey::of(&received.properties, envelope));
-        let custody = Custody::new(source.clone(), received.delivery_tag, key);
+        let custody = AckHandle::new(source.clone(), received.delivery_tag, key);
         let envelope = match envelope {
             Ok(envelope) => envelope,
             Err(why) => {
@@ -215,7 +218,7 @@ impl Subscription {
         }
     }
 
-    fn note(&self, attached: &Attached) {
+    fn note(&self, attached: &ConsumerChannel) {
         let mut sources = self.lock_sources();
         sources.retain(|(_, ended)| !ended.is_cancelled());
         sources.push((Arc::downgrade(&attached.source), attached.ended.clone()));
@@ -261,18 +264,18 @@ impl Subscription {
         self.suspended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<Source>, CancellationToken)>> {
+    fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<DeliverySource>, CancellationToken)>> {
         self.sources.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The stream of a subscription.
-pub(super) struct Deliveries {
+pub(super) struct SubscriptionStream {
     pub(super) subscription: Arc<Subscription>,
     received: mpsc::Receiver<Item>,
 }
 
-impl Stream for Deliveries {
+impl Stream for SubscriptionStream {
     type Item = Result<Box<dyn Delivery>>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -288,7 +291,7 @@ impl Stream for Deliveries {
     }
 }
 
-impl Drop for Deliveries {
+impl Drop for SubscriptionStream {
     fn drop(&mut self) {
         self.received.close();
         while let Ok(item) = self.received.try_recv() {

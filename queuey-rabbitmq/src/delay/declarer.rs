@@ -16,56 +16,56 @@ use tokio::sync::OwnedMutexGuard;
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Link, Live, not_connected},
+        connection::{ConnectionHandle, LiveConnection, not_connected},
     },
-    blocked_settlements::HeldUp,
+    blocked_settlements::BlockedSettlements,
 };
 
 /// How many channels are kept that nobody declares on.
-const MOST_SPARE: usize = 4;
+const MAX_SPARE_CHANNELS: usize = 4;
 
 /// How many declares a channel is used for. The client library remembers every queue that was declared on a channel until that is
 /// closed.
-const MOST_DECLARES: u32 = 1_000;
+const MAX_DECLARES_PER_CHANNEL: u32 = 1_000;
 
 /// From this many turns on, those are forgotten that nobody has.
-const MANY_TURNS: usize = 256;
+const LOCK_PRUNE_THRESHOLD: usize = 256;
 
 /// How long an answer may take before that is told.
-const UNANSWERED: Duration = Duration::from_secs(1);
+const SLOW_DECLARE_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// How often a hold queue may vanish under a publish before the caller hears of it.
-pub(super) const MAX_VANISHED: u32 = 5;
+pub(super) const MAX_UNROUTABLE_RETRIES: u32 = 5;
 
 /// The pause before a declare is made again whose connection broke.
-pub(super) const DECLARE_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const DECLARE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) struct Declaring {
-    pub(super) link: Link,
-    held_up: HeldUp,
+pub(super) struct Declarer {
+    pub(super) link: ConnectionHandle,
+    held_up: BlockedSettlements,
     timeout: Duration,
-    spare: Mutex<Vec<Spare>>,
+    spare: Mutex<Vec<SpareChannel>>,
     turns: Mutex<HashMap<ShortString, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 /// A channel on which nobody declares now.
-struct Spare {
+struct SpareChannel {
     channel: Channel,
-    live: Weak<Live>,
+    live: Weak<LiveConnection>,
     /// How many declares it was used for.
     declares: u32,
 }
 
-impl Declaring {
-    pub(super) fn new(link: Link, held_up: HeldUp, timeout: Duration) -> Self {
-        Declaring { link, held_up, timeout, spare: Mutex::default(), turns: Mutex::default() }
+impl Declarer {
+    pub(super) fn new(link: ConnectionHandle, held_up: BlockedSettlements, timeout: Duration) -> Self {
+        Declarer { link, held_up, timeout, spare: Mutex::default(), turns: Mutex::default() }
     }
 
     /// Resolves when nobody else declares the same.
     pub(super) async fn turn(&self, name: &ShortString) -> OwnedMutexGuard<()> {
         let turn = {
             let mut turns = lock(&self.turns);
-            if turns.len() > MANY_TURNS {
+            if turns.len() > LOCK_PRUNE_THRESHOLD {
                 turns.retain(|_, turn| turn.strong_count() > 0);
             }
             let known = turns.get(name).and_then(Weak::upgrade);
@@ -86,7 +86,7 @@ impl Declaring {
     pub(super) async fn declare<T>(
         &self,
         queue: &str,
-        declare: impl AsyncFnOnce(&Channel, &Arc<Live>) -> T,
+        declare: impl AsyncFnOnce(&Channel, &Arc<LiveConnection>) -> T,
     ) -> Result<lapin::Result<T>> {
         let live = self.link.ready().await?;
         let (channel, declares) = match self.take_spare(&live) {
@@ -105,13 +105,16 @@ impl Declaring {
         };
         let Some(answer) = answer else { return Ok(Err(not_connected())) };
         let mut spare = lock(&self.spare);
-        if channel.status().connected() && spare.len() < MOST_SPARE && declares < MOST_DECLARES {
-            spare.push(Spare { channel, live: Arc::downgrade(&live), declares });
+        if channel.status().connected()
+            && spare.len() < MAX_SPARE_CHANNELS
+            && declares < MAX_DECLARES_PER_CHANNEL
+        {
+            spare.push(SpareChannel { channel, live: Arc::downgrade(&live), declares });
         }
         Ok(Ok(answer))
     }
 
-    fn take_spare(&self, live: &Arc<Live>) -> Option<Spare> {
+    fn take_spare(&self, live: &Arc<LiveConnection>) -> Option<SpareChannel> {
         let mut spare = lock(&self.spare);
         spare.retain(|spare| spare.live.as_ptr() == Arc::as_ptr(live) && spare.channel.status().connected());
         spare.pop()
@@ -119,7 +122,7 @@ impl Declaring {
 
     async fn told_if_late<T>(&self, queue: &str, declaring: impl Future<Output = T>) -> T {
         let mut declaring = pin!(declaring);
-        if let Ok(answer) = tokio::time::timeout(UNANSWERED, declaring.as_mut()).await {
+        if let Ok(answer) = tokio::time::timeout(SLOW_DECLARE_THRESHOLD, declaring.as_mut()).await {
             return answer;
         }
         let why = "the broker does not answer the declare of what its jobs wait in; the node that keeps that may be down";

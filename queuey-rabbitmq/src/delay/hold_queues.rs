@@ -17,33 +17,33 @@ use queuey_core::{
 use tracing::debug;
 
 use super::{
-    declarer::{DECLARE_PAUSE, Declaring, MAX_VANISHED, lock},
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, lock},
     lease::{Moment, has_lived, is_fresh, is_trusted, longer},
-    request::Wait,
+    request::DelayRequest,
 };
 use crate::{
-    amqp::{connection::Live, message::Message, publisher::Publisher},
+    amqp::{connection::LiveConnection, message::Message, publisher::Publisher},
     error::said,
     message::warn_of,
     options::RabbitMqOptions,
-    topology::{DeclareError, QueueShape, hold_shape, make},
+    topology::{DeclareError, QueueSpec, hold_shape, make},
 };
 
 /// After this many publishes that were too slow, the hold is made longer.
-const TOO_SLOW: u32 = 2;
+const MAX_SLOW_PUBLISHES: u32 = 2;
 
 /// How many names are tried for a hold queue, where others have queues of these names.
-const MAX_FOREIGN: u32 = 3;
+const MAX_NAME_CONFLICTS: u32 = 3;
 
 /// From this many leases on, those are forgotten that can not be renewed when another comes.
-const MANY_LEASES: usize = 256;
+const LEASE_PRUNE_THRESHOLD: usize = 256;
 
 /// Publisher to the hold queues of all queues.
 pub(super) struct HoldQueues {
     publisher: Publisher,
     options: Arc<RabbitMqOptions>,
     leases: Mutex<Leases>,
-    declaring: Arc<Declaring>,
+    declaring: Arc<Declarer>,
 }
 
 /// The leases of all hold queues.
@@ -61,7 +61,7 @@ struct Lease {
     /// When the first declare of a row was sent over which the queue has lived throughout.
     alive_since: Moment,
     ttl_ms: u32,
-    live: Weak<Live>,
+    live: Weak<LiveConnection>,
 }
 
 impl Lease {
@@ -86,12 +86,8 @@ impl Lease {
 }
 
 impl HoldQueues {
-    pub(super) fn new(
-        publisher: Publisher,
-        options: Arc<RabbitMqOptions>,
-        declaring: Arc<Declaring>,
-    ) -> Self {
-        let leases = Mutex::new(Leases { by_queue: HashMap::new(), enough: MANY_LEASES });
+    pub(super) fn new(publisher: Publisher, options: Arc<RabbitMqOptions>, declaring: Arc<Declarer>) -> Self {
+        let leases = Mutex::new(Leases { by_queue: HashMap::new(), enough: LEASE_PRUNE_THRESHOLD });
         HoldQueues { publisher, options, leases, declaring }
     }
 
@@ -99,7 +95,7 @@ impl HoldQueues {
     pub(super) async fn publish(
         &self,
         message: &Message,
-        wait: &Wait,
+        wait: &DelayRequest,
         mut enough: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
         let mut ttl_ms = wait.ttl_ms()?;
@@ -110,15 +106,15 @@ impl HoldQueues {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
                     slow += 1;
-                    self.observe(if slow < TOO_SLOW {
+                    self.observe(if slow < MAX_SLOW_PUBLISHES {
                         HoldLease::Republished
                     } else {
                         HoldLease::Lengthened
                     });
                 }
-                Err(Error::Unroutable { .. }) if vanished < MAX_VANISHED => vanished += 1,
+                Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => vanished += 1,
                 Err(Error::QueueMismatch { .. })
-                    if wait.may_be_longer && slow == 0 && foreign < MAX_FOREIGN =>
+                    if wait.may_be_longer && slow == 0 && foreign < MAX_NAME_CONFLICTS =>
                 {
                     foreign += 1;
                     ttl_ms = wait.longer_by(foreign)?;
@@ -127,7 +123,7 @@ impl HoldQueues {
                 Err(_) if slow > 0 => return Err(Error::Unconfirmed { job_id: message.job_id }),
                 Err(error) => return Err(error),
             }
-            if slow >= TOO_SLOW {
+            if slow >= MAX_SLOW_PUBLISHES {
                 ttl_ms = longer(ttl_ms);
                 let queue = &wait.config.name;
                 warn_of!(message, queue, ttl_ms, "the broker is slow: a job is held longer, to be safe");
@@ -139,7 +135,7 @@ impl HoldQueues {
     async fn try_hold(
         &self,
         message: &Message,
-        shape: &QueueShape,
+        shape: &QueueSpec,
         ttl_ms: u32,
         mut enough: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<bool> {
@@ -171,7 +167,7 @@ impl HoldQueues {
     }
 
     /// The lease at hand where enough is left of it, else a new one.
-    async fn lease(&self, queue: &str, shape: &QueueShape, ttl_ms: u32) -> Result<Lease> {
+    async fn lease(&self, queue: &str, shape: &QueueSpec, ttl_ms: u32) -> Result<Lease> {
         if let Some(lease) = self.fresh(&shape.name) {
             self.observe(HoldLease::Shared);
             return Ok(lease);
@@ -200,7 +196,7 @@ impl HoldQueues {
                 // The connection broke; wait for the next one.
                 Ok(Err(DeclareError::Lost(error))) | Err(error) => {
                     debug!(queue = shape.name.as_str(), error = said(&error), "hold queue not declared");
-                    tokio::time::sleep(DECLARE_PAUSE).await;
+                    tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
                 }
             }
         }
@@ -215,7 +211,7 @@ impl HoldQueues {
     }
 
     /// The lease that another declare renews.
-    fn spent(&self, queue: &ShortString, live: &Arc<Live>) -> Option<Lease> {
+    fn spent(&self, queue: &ShortString, live: &Arc<LiveConnection>) -> Option<Lease> {
         self.lock().by_queue.get(queue).filter(|lease| lease.live.as_ptr() == Arc::as_ptr(live)).cloned()
     }
 
@@ -225,7 +221,7 @@ impl HoldQueues {
         if leases.by_queue.len() > leases.enough {
             leases.by_queue.retain(|_, lease| has_lived(lease.age(), lease.ttl_ms));
             // Twice as many as live, so that looking at all of them is rare however many there are.
-            leases.enough = MANY_LEASES.max(2 * leases.by_queue.len());
+            leases.enough = LEASE_PRUNE_THRESHOLD.max(2 * leases.by_queue.len());
         }
     }
 

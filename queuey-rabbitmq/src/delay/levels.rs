@@ -13,29 +13,29 @@ use tracing::debug;
 use uuid::Uuid;
 
 use super::{
-    declarer::{DECLARE_PAUSE, Declaring, MAX_VANISHED, lock},
-    request::Wait,
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, lock},
+    request::DelayRequest,
 };
 use crate::{
     amqp::{
-        connection::Live,
+        connection::LiveConnection,
         message::{Message, short},
         publisher::Publisher,
     },
     error::said,
-    topology::{DeclareError, Levels, Way, delay_level_name, warn_of_missing_levels},
+    topology::{DeclareError, LevelRoute, Levels, delay_level_name, warn_of_missing_levels},
 };
 
 /// Publisher to the delay levels of all queues.
 pub(super) struct DelayLevels {
     publisher: Publisher,
     /// The declared levels of each queue, with the connection that declared them.
-    declared: Mutex<HashMap<ShortString, (Levels, Weak<Live>)>>,
-    declaring: Arc<Declaring>,
+    declared: Mutex<HashMap<ShortString, (Levels, Weak<LiveConnection>)>>,
+    declaring: Arc<Declarer>,
 }
 
 impl DelayLevels {
-    pub(super) fn new(publisher: Publisher, declaring: Arc<Declaring>) -> Self {
+    pub(super) fn new(publisher: Publisher, declaring: Arc<Declarer>) -> Self {
         DelayLevels { publisher, declared: Mutex::default(), declaring }
     }
 
@@ -44,7 +44,7 @@ impl DelayLevels {
     pub(super) async fn publish(
         &self,
         message: &Message,
-        wait: &Wait,
+        wait: &DelayRequest,
         mut enough: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
         let (way, queue) = (wait.way()?, short(&wait.config.name)?);
@@ -58,7 +58,7 @@ impl DelayLevels {
             let due = now_ms().saturating_add(u64::from(way.seconds()) * 1_000);
             let held = message.held_in_levels(exchange.clone(), way.key().into(), due);
             match self.publisher.publish_until(held, enough.as_mut()).await {
-                Err(Error::Unroutable { .. }) if vanished < MAX_VANISHED => {
+                Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => {
                     vanished += 1;
                     lock(&self.declared).remove(&queue);
                 }
@@ -68,7 +68,7 @@ impl DelayLevels {
     }
 
     /// Makes sure that the levels are there.
-    async fn ensure_declared(&self, queue: &ShortString, way: Way, job_id: Uuid) -> Result<()> {
+    async fn ensure_declared(&self, queue: &ShortString, way: LevelRoute, job_id: Uuid) -> Result<()> {
         if self.known_levels(queue).allow(way) {
             return Ok(());
         }
@@ -93,14 +93,15 @@ impl DelayLevels {
                 Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
                 Ok(Err(DeclareError::Lost(error))) | Err(error) => {
                     debug!(queue = queue.as_str(), error = said(&error), "delay levels not declared");
-                    tokio::time::sleep(DECLARE_PAUSE).await;
+                    tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
                 }
             }
         }
     }
 
     fn known_levels(&self, queue: &ShortString) -> Levels {
-        let lives = |live: &Weak<Live>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
+        let lives =
+            |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
         let known =
             lock(&self.declared).get(queue).filter(|(_, live)| lives(live)).map(|(levels, _)| *levels);
         known.unwrap_or_default()
@@ -110,17 +111,18 @@ impl DelayLevels {
 /// Queues whose delay levels the broker refused, each with the connection of the refusal. The levels are tried again on
 /// the next connection.
 #[derive(Default)]
-pub(super) struct ForbiddenLevels(Mutex<HashMap<String, Weak<Live>>>);
+pub(super) struct ForbiddenLevels(Mutex<HashMap<String, Weak<LiveConnection>>>);
 
 impl ForbiddenLevels {
     /// Returns `true` if the levels of the queue were refused on the current connection.
     pub(super) fn has(&self, queue: &str) -> bool {
-        let lives = |live: &Weak<Live>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
+        let lives =
+            |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(queue).is_some_and(lives)
     }
 
     /// Remembers a refusal, and logs a warning if it is the first one of the queue.
-    pub(super) fn note(&self, queue: &str, live: Option<&Arc<Live>>) {
+    pub(super) fn note(&self, queue: &str, live: Option<&Arc<LiveConnection>>) {
         let live = live.map(Arc::downgrade).unwrap_or_default();
         let before = self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(queue.to_owned(), live);
         if before.is_none() {

@@ -18,39 +18,39 @@ mod lease;
 mod hold_queues;
 mod levels;
 
-pub(crate) use request::Wait;
+pub(crate) use request::DelayRequest;
 
 use crate::{
-    amqp::{connection::Link, message::Message, publisher::Publisher},
-    blocked_settlements::HeldUp,
+    amqp::{connection::ConnectionHandle, message::Message, publisher::Publisher},
+    blocked_settlements::BlockedSettlements,
     error::once_more,
     options::RabbitMqOptions,
     topology::{has_levels, may_do_without_levels},
 };
-use declarer::Declaring;
+use declarer::Declarer;
 use hold_queues::HoldQueues;
 use levels::{DelayLevels, ForbiddenLevels};
 
 /// Publisher of delayed messages. It chooses between hold queues and delay levels.
-pub(crate) struct Holds {
+pub(crate) struct DelayQueues {
     options: Arc<RabbitMqOptions>,
     hold_queues: HoldQueues,
     levels: DelayLevels,
     forbidden_levels: ForbiddenLevels,
-    declaring: Arc<Declaring>,
+    declaring: Arc<Declarer>,
 }
 
-impl Holds {
+impl DelayQueues {
     pub(crate) fn new(
-        link: Link,
+        link: ConnectionHandle,
         publisher: Publisher,
-        held_up: HeldUp,
+        held_up: BlockedSettlements,
         options: Arc<RabbitMqOptions>,
     ) -> Self {
-        let declaring = Arc::new(Declaring::new(link, held_up, options.publish_timeout));
+        let declaring = Arc::new(Declarer::new(link, held_up, options.publish_timeout));
         let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declaring.clone());
         let levels = DelayLevels::new(publisher, declaring.clone());
-        Holds { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declaring }
+        DelayQueues { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declaring }
     }
 
     /// Holds a message; it is certain to come back when this is Ok. Gives up when `enough` resolves.
@@ -61,7 +61,7 @@ impl Holds {
     pub(crate) async fn hold(
         &self,
         message: &Message,
-        wait: &Wait,
+        wait: &DelayRequest,
         enough: impl Future<Output = Error>,
     ) -> Result<()> {
         let mut enough = pin!(lasting(enough));

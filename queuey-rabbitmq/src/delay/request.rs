@@ -4,11 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use queuey_core::{Error, MAX_DELAY, QueueConfig, Result};
 
-use crate::topology::{MAX_LEVELED, Way, deferred_ttl_ms};
+use crate::topology::{LevelRoute, MAX_LEVEL_DELAY, deferred_ttl_ms};
 
 /// A wait for a queue.
 #[derive(Debug, Clone)]
-pub(crate) struct Wait {
+pub(crate) struct DelayRequest {
     pub(crate) config: Arc<QueueConfig>,
     pub(crate) delay: Duration,
     pub(crate) granularity: Duration,
@@ -16,7 +16,7 @@ pub(crate) struct Wait {
     pub(crate) may_be_longer: bool,
 }
 
-impl Wait {
+impl DelayRequest {
     /// What is held for, in milliseconds.
     ///
     /// # Errors
@@ -28,14 +28,14 @@ impl Wait {
     }
 
     /// The same through delay levels; of nothing it is one granularity.
-    pub(super) fn way(&self) -> Result<Way> {
+    pub(super) fn way(&self) -> Result<LevelRoute> {
         let delay = if self.delay.is_zero() { self.granularity } else { self.delay };
-        Way::of(delay).ok_or(Error::DelayTooLong { delay, max: MAX_LEVELED })
+        LevelRoute::of(delay).ok_or(Error::DelayTooLong { delay, max: MAX_LEVEL_DELAY })
     }
 
     /// The same with so many granularities more.
     pub(super) fn longer_by(&self, times: u32) -> Result<u32> {
         let more = self.granularity.max(Duration::from_millis(1)).saturating_mul(times);
-        Wait { delay: self.delay.saturating_add(more), ..self.clone() }.ttl_ms()
+        DelayRequest { delay: self.delay.saturating_add(more), ..self.clone() }.ttl_ms()
     }
 }

@@ -15,24 +15,24 @@ use queuey_core::{BoxFuture, Error, Result};
 
 mod successor;
 
-use super::{recently_settled::MessageKey, source::Source};
-use crate::{amqp::acks::End, error::failure, topology::consumer_timeout};
+use super::{recently_settled::MessageKey, source::DeliverySource};
+use crate::{amqp::acks::AckMethod, error::failure, topology::consumer_timeout};
 
 /// Why a delivery could not be ended as it should.
-pub(crate) enum Failed {
+pub(crate) enum SettleFailure {
     /// It is out of our hands: the broker hands it out again.
     Lost(Error),
     /// This can never succeed; something else may.
-    Never(Error),
+    Permanent(Error),
 }
 
 /// The claim on a delivery. A clone is the same claim; when the last is gone and nobody has ended the delivery, it goes
 /// back.
 #[derive(Clone)]
-pub(crate) struct Custody(Arc<Claim>);
+pub(crate) struct AckHandle(Arc<AckState>);
 
-struct Claim {
-    source: Arc<Source>,
+struct AckState {
+    source: Arc<DeliverySource>,
     tag: u64,
     /// `None` for a message without a nonce, which can't be recognized when it comes again.
     key: Option<MessageKey>,
@@ -40,11 +40,11 @@ struct Claim {
     ended: AtomicBool,
 }
 
-impl Custody {
-    pub(crate) fn new(source: Arc<Source>, tag: u64, key: Option<MessageKey>) -> Self {
+impl AckHandle {
+    pub(crate) fn new(source: Arc<DeliverySource>, tag: u64, key: Option<MessageKey>) -> Self {
         source.in_hand.fetch_add(1, Relaxed);
         let (received, ended) = (Instant::now(), AtomicBool::new(false));
-        Custody(Arc::new(Claim { source, tag, key, received, ended }))
+        AckHandle(Arc::new(AckState { source, tag, key, received, ended }))
     }
 
     /// Returns the key by which the message is recognized, or `None` if it has no nonce.
@@ -52,7 +52,7 @@ impl Custody {
         self.0.key
     }
 
-    pub(crate) fn source(&self) -> &Arc<Source> {
+    pub(crate) fn source(&self) -> &Arc<DeliverySource> {
         &self.0.source
     }
 
@@ -73,7 +73,7 @@ impl Custody {
     }
 
     /// Ends the delivery.
-    pub(crate) async fn end(&self, end: End) -> Result<(), Failed> {
+    pub(crate) async fn end(&self, end: AckMethod) -> Result<(), SettleFailure> {
         self.0.ended.store(true, SeqCst);
         if self.0.is_lost() || !self.0.source.acks.end(self.0.tag, end).await {
             return Err(self.0.loss());
@@ -83,9 +83,9 @@ impl Custody {
 
     /// Acknowledges the delivery with the next frame. A job that is done has nothing to wait for: if the channel dies before the
     /// frame is through, the message comes again, and this process acknowledges it. Another process runs it again.
-    pub(crate) fn acknowledge(&self) -> Result<(), Failed> {
+    pub(crate) fn acknowledge(&self) -> Result<(), SettleFailure> {
         self.0.ended.store(true, SeqCst);
-        if self.0.is_lost() || !self.0.source.acks.end_now(self.0.tag, End::Ack) {
+        if self.0.is_lost() || !self.0.source.acks.end_now(self.0.tag, AckMethod::Ack) {
             return Err(self.0.loss());
         }
         self.0.remember();
@@ -100,7 +100,7 @@ impl Custody {
     /// Hands the delivery back without waiting for it.
     pub(crate) fn hand_back_now(&self) {
         self.0.ended.store(true, SeqCst);
-        self.0.source.acks.end_now(self.0.tag, End::HandBack);
+        self.0.source.acks.end_now(self.0.tag, AckMethod::NackRequeue);
     }
 }
 
@@ -111,7 +111,7 @@ async fn at(time: Option<Instant>) {
     }
 }
 
-impl Claim {
+impl AckState {
     /// Remembers that the message is settled. Returns false if it can't be recognized.
     fn remember(&self) -> bool {
         self.key.inspect(|key| self.source.settled.remember(*key)).is_some()
@@ -128,8 +128,8 @@ impl Claim {
         self.source.lost.is_cancelled() || (timed_out && self.source.cancelled.is_cancelled())
     }
 
-    fn loss(&self) -> Failed {
-        Failed::Lost(if self.source.desk.context.closed.is_cancelled() {
+    fn loss(&self) -> SettleFailure {
+        SettleFailure::Lost(if self.source.desk.context.closed.is_cancelled() {
             Error::ShutDown
         } else if self.is_lost() {
             failure("the connection or the channel that it came over is gone")
@@ -139,11 +139,11 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for AckState {
     fn drop(&mut self) {
         self.source.in_hand.fetch_sub(1, Relaxed);
         if !self.ended.load(SeqCst) {
-            self.source.acks.end_now(self.tag, End::GiveUp);
+            self.source.acks.end_now(self.tag, AckMethod::RejectRequeue);
         }
     }
 }

@@ -6,56 +6,61 @@ use lapin::message::Delivery as Received;
 use queuey_core::{Body, EnvelopeError, Error};
 
 use super::{
-    ack_handle::{Custody, Failed},
+    ack_handle::{AckHandle, SettleFailure},
     services::Successor,
 };
 use crate::{
-    amqp::{acks::End, message::Message},
+    amqp::{acks::AckMethod, message::Message},
     error::with_sources,
-    message::{Death, Foreign},
+    message::{Death, ForeignMessage},
     options::DeadLetters,
 };
 
 /// What a dead letter gives as the reason.
-const REASON: &str = "malformed envelope";
+const DEATH_REASON: &str = "malformed envelope";
 
 /// The most bytes of the message that its report carries.
-const MAX_REPORTED: usize = 64 * 1024;
+const MAX_REPORTED_BYTES: usize = 64 * 1024;
 
 /// How long a message is kept that can't be put aside, so that it does not go round without a pause.
-const HAND_BACK_PAUSE: Duration = Duration::from_secs(5);
+const REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
 /// Puts a message aside. Gives what is to be reported, or nothing where the broker hands the message out again.
-pub(crate) async fn put_aside(custody: Custody, received: Received, why: EnvelopeError) -> Option<Error> {
+pub(crate) async fn put_aside(custody: AckHandle, received: Received, why: EnvelopeError) -> Option<Error> {
     let desk = custody.source().desk.clone();
     let queue = custody.source().config.name.clone();
     let detail = with_sources(&why);
-    let reported = received.data.get(..MAX_REPORTED).unwrap_or(&received.data).to_vec();
+    let reported = received.data.get(..MAX_REPORTED_BYTES).unwrap_or(&received.data).to_vec();
     let ended = if desk.context.options.dead_letters == DeadLetters::Reject {
-        custody.end(End::Reject).await
+        custody.end(AckMethod::Reject).await
     } else {
         let dead_queue = &desk.dead_queue(&queue);
-        let death =
-            Death { queue: &queue, dead_queue, cause: "malformed", reason: REASON, detail: Some(&detail) };
-        let foreign = Foreign { properties: received.properties, body: received.data };
+        let death = Death {
+            queue: &queue,
+            dead_queue,
+            cause: "malformed",
+            reason: DEATH_REASON,
+            detail: Some(&detail),
+        };
+        let foreign = ForeignMessage { properties: received.properties, body: received.data };
         match Message::malformed(foreign, &death) {
-            Ok(message) => custody.succeed(Successor::Dead(message)).await,
-            Err(error) => Err(Failed::Never(error)),
+            Ok(message) => custody.succeed(Successor::DeadLetter(message)).await,
+            Err(error) => Err(SettleFailure::Permanent(error)),
         }
     };
     match ended {
         Ok(()) => Some(Error::Malformed { queue, reason: detail, body: Body(reported) }),
-        Err(Failed::Lost(_)) => None,
-        Err(Failed::Never(error)) => {
+        Err(SettleFailure::Lost(_)) => None,
+        Err(SettleFailure::Permanent(error)) => {
             let error = with_sources(&error);
             tracing::error!(
                 queue,
                 error,
                 "a message that is no job can't be put aside: handed back in a while"
             );
-            tokio::time::sleep(HAND_BACK_PAUSE).await;
+            tokio::time::sleep(REQUEUE_DELAY).await;
             // Where even that fails, the broker has it already.
-            let _ = custody.end(End::HandBack).await;
+            let _ = custody.end(AckMethod::NackRequeue).await;
             None
         }
     }

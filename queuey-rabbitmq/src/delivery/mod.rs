@@ -13,15 +13,15 @@ mod source;
 mod ack_handle;
 mod malformed;
 
-pub(crate) use ack_handle::{Custody, Failed};
+pub(crate) use ack_handle::{AckHandle, SettleFailure};
 pub(crate) use malformed::put_aside;
 pub(crate) use recently_settled::MessageKey;
-pub(crate) use services::{Desk, Successor};
-pub(crate) use source::{Source, Target};
+pub(crate) use services::{SettleServices, Successor};
+pub(crate) use source::{ConsumeTarget, DeliverySource};
 
 use crate::{
-    amqp::{acks::End, message::Message},
-    delay::Wait,
+    amqp::{acks::AckMethod, message::Message},
+    delay::DelayRequest,
     error::failure,
     message::{Death, available_at_ms, delivery_count},
     options::DeadLetters,
@@ -29,7 +29,7 @@ use crate::{
 
 /// A job in the hands of a worker.
 pub(crate) struct RabbitMqDelivery {
-    custody: Custody,
+    custody: AckHandle,
     envelope: Envelope,
     redelivered: bool,
     delivery_count: Option<u32>,
@@ -38,7 +38,7 @@ pub(crate) struct RabbitMqDelivery {
 }
 
 impl RabbitMqDelivery {
-    pub(crate) fn new(custody: Custody, envelope: Envelope, received: &Received) -> Self {
+    pub(crate) fn new(custody: AckHandle, envelope: Envelope, received: &Received) -> Self {
         // Only a quorum queue counts; on a classic one the header may be anybody's.
         let told = delivery_count(&received.properties);
         let delivery_count = match custody.source().counts {
@@ -55,12 +55,12 @@ impl RabbitMqDelivery {
         self.custody.hand_back_now();
     }
 
-    async fn carry_out(&self, settlement: Settlement) -> Result<(), Failed> {
+    async fn carry_out(&self, settlement: Settlement) -> Result<(), SettleFailure> {
         match settlement {
             Settlement::Ack | Settlement::Discard => self.custody.acknowledge(),
-            Settlement::Requeue => self.custody.end(End::HandBack).await,
+            Settlement::Requeue => self.custody.end(AckMethod::NackRequeue).await,
             Settlement::Retry { next, delay } if delay.is_zero() => {
-                let successor = Successor::Now(self.message(&next)?);
+                let successor = Successor::Immediate(self.message(&next)?);
                 self.custody.succeed(successor).await
             }
             Settlement::Retry { next, delay } => {
@@ -73,48 +73,51 @@ impl RabbitMqDelivery {
             }
             Settlement::Redeliver { next } => {
                 let top = self.custody.source().config.deferral_priority();
-                let successor = Successor::Now(self.copy(&next)?.at_priority(top));
+                let successor = Successor::Immediate(self.copy(&next)?.at_priority(top));
                 self.custody.succeed_once(successor).await
             }
-            Settlement::Rejoin { next } => self.custody.succeed(Successor::Now(self.message(&next)?)).await,
+            Settlement::Rejoin { next } => {
+                self.custody.succeed(Successor::Immediate(self.message(&next)?)).await
+            }
             Settlement::DeadLetter { cause, reason } => self.bury(cause.as_str(), &reason).await,
-            other => Err(Failed::Never(failure(format!(
+            other => Err(SettleFailure::Permanent(failure(format!(
                 "this version does not know how to settle a delivery like this: {other:?}"
             )))),
         }
     }
 
-    fn wait(&self, delay: Duration, granularity: Duration) -> Wait {
+    fn wait(&self, delay: Duration, granularity: Duration) -> DelayRequest {
         // A little longer is better than not at all.
-        Wait { config: self.custody.source().config.clone(), delay, granularity, may_be_longer: true }
+        DelayRequest { config: self.custody.source().config.clone(), delay, granularity, may_be_longer: true }
     }
 
-    async fn hold(&self, next: &Envelope, wait: Wait) -> Result<(), Failed> {
-        let successor = Successor::Held(self.message(next)?, wait);
+    async fn hold(&self, next: &Envelope, wait: DelayRequest) -> Result<(), SettleFailure> {
+        let successor = Successor::Delayed(self.message(next)?, wait);
         self.custody.succeed(successor).await
     }
 
-    async fn bury(&self, cause: &str, reason: &str) -> Result<(), Failed> {
+    async fn bury(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
         let desk = &self.custody.source().desk;
         if desk.context.options.dead_letters == DeadLetters::Reject {
-            return self.custody.end(End::Reject).await;
+            return self.custody.end(AckMethod::Reject).await;
         }
         let queue = self.custody.source().config.name.as_str();
         let dead_queue = &desk.dead_queue(queue);
         let death = Death { queue, dead_queue, cause, reason, detail: None };
-        let successor = Successor::Dead(Message::dead(&self.envelope, &death).map_err(Failed::Never)?);
+        let successor =
+            Successor::DeadLetter(Message::dead(&self.envelope, &death).map_err(SettleFailure::Permanent)?);
         self.custody.succeed(successor).await
     }
 
     /// What is published for a delivery goes to the queue it was consumed from, whatever its body says.
-    fn message(&self, next: &Envelope) -> Result<Message, Failed> {
+    fn message(&self, next: &Envelope) -> Result<Message, SettleFailure> {
         let config = &self.custody.source().config;
-        let message = Message::job(next, &config.name, config.durable).map_err(Failed::Never)?;
+        let message = Message::job(next, &config.name, config.durable).map_err(SettleFailure::Permanent)?;
         Ok(message.after(self.envelope.attempt))
     }
 
     /// Makes what takes the place of a redelivery. It keeps the nonce if it has a higher count: the two keys must differ.
-    fn copy(&self, next: &Envelope) -> Result<Message, Failed> {
+    fn copy(&self, next: &Envelope) -> Result<Message, SettleFailure> {
         let message = self.message(next)?;
         Ok(match self.custody.key() {
             Some(key) if next.redeliveries > self.envelope.redeliveries => message.with_nonce(key.nonce),
@@ -144,8 +147,8 @@ impl Delivery for RabbitMqDelivery {
         Box::pin(async move {
             match self.carry_out(settlement).await {
                 Ok(()) => Ok(()),
-                Err(Failed::Lost(error)) => Err(SettleError { error, delivery: None }),
-                Err(Failed::Never(error)) => Err(SettleError { error, delivery: Some(self) }),
+                Err(SettleFailure::Lost(error)) => Err(SettleError { error, delivery: None }),
+                Err(SettleFailure::Permanent(error)) => Err(SettleError { error, delivery: Some(self) }),
             }
         })
     }

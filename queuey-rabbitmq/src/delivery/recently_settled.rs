@@ -31,9 +31,9 @@ impl MessageKey {
 
 /// The keys of the messages of one queue that were settled last.
 #[derive(Debug, Default)]
-pub(crate) struct Settled(Mutex<VecDeque<MessageKey>>);
+pub(crate) struct RecentlySettled(Mutex<VecDeque<MessageKey>>);
 
-impl Settled {
+impl RecentlySettled {
     /// Remembers a message that is done, or whose successor the broker has confirmed.
     pub(super) fn remember(&self, key: MessageKey) {
         let mut keys = self.lock();
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn a_settled_message_covers_its_originals_and_twins_but_no_later_copy_and_no_other_enqueue() {
-        let settled = Settled::default();
+        let settled = RecentlySettled::default();
         assert!(!settled.contains(key(1, 1), true));
         settled.remember(key(1, 1));
         let table = [
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn the_oldest_messages_are_forgotten() {
-        let settled = Settled::default();
+        let settled = RecentlySettled::default();
         (0..=MAX_REMEMBERED as i64).for_each(|nonce| settled.remember(key(nonce, 0)));
         assert_eq!(settled.lock().len(), MAX_REMEMBERED);
         assert!(!settled.contains(key(0, 0), true) && settled.contains(key(1, 0), true));

@@ -12,58 +12,59 @@ use queuey_core::{Error, Result};
 use tracing::warn;
 use uuid::Uuid;
 
-use super::recently_settled::Settled;
+use super::recently_settled::RecentlySettled;
 use crate::{
     amqp::{
-        connection::{Link, Live},
+        connection::{ConnectionHandle, LiveConnection},
         message::Message,
         publisher::Publisher,
     },
-    blocked_settlements::HeldUp,
+    blocked_settlements::BlockedSettlements,
     context::BackendContext,
-    delay::{Holds, Wait},
+    delay::{DelayQueues, DelayRequest},
     topology::dead_queue_name,
 };
 
 /// How often it is looked at whether the copy of a redelivery can be published, and after how many looks in vain the
 /// redelivery itself is run.
-const COPY_LOOK: Duration = Duration::from_millis(100);
-const COPY_LOOKS: u32 = 10;
+const REPUBLISH_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_DISCONNECTED_POLLS: u32 = 10;
 
 /// How long the broker is taken to take messages, once it has.
-const PROBED_FOR: Duration = Duration::from_secs(1);
+const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A queue that is not there.
-const NOWHERE: &str = "queuey.nowhere";
+const NONEXISTENT_QUEUE: &str = "queuey.nowhere";
 
 /// What settling needs of the backend.
-pub(crate) struct Desk {
+pub(crate) struct SettleServices {
     pub(crate) context: BackendContext,
     /// The link that messages are published over.
-    pub(crate) link: Link,
+    pub(crate) link: ConnectionHandle,
     pub(crate) publisher: Publisher,
-    pub(crate) holds: Holds,
-    pub(crate) held_up: HeldUp,
+    pub(crate) holds: DelayQueues,
+    pub(crate) held_up: BlockedSettlements,
     /// The messages that were settled lately, by the queue of their jobs.
-    settled: Mutex<HashMap<String, Arc<Settled>>>,
+    settled: Mutex<HashMap<String, Arc<RecentlySettled>>>,
     /// Held by the subscription that is tried alone, to find the queue with a message that can't be read.
     pub(crate) probing: tokio::sync::Mutex<()>,
     /// When it was last tried whether the broker takes messages.
     pub(crate) probed: tokio::sync::Mutex<Option<Instant>>,
 }
 
-impl Desk {
+impl SettleServices {
     /// Starts what publishes over a link.
-    pub(crate) fn new(context: BackendContext, link: Link) -> Self {
+    pub(crate) fn new(context: BackendContext, link: ConnectionHandle) -> Self {
         let publisher = Publisher::start(&link, context.options.publish_channels);
-        let held_up = HeldUp::new(context.reporter.clone());
-        let holds = Holds::new(link.clone(), publisher.clone(), held_up.clone(), context.options.clone());
+        let held_up = BlockedSettlements::new(context.reporter.clone());
+        let holds =
+            DelayQueues::new(link.clone(), publisher.clone(), held_up.clone(), context.options.clone());
         let (settled, probing, probed) = Default::default();
-        Desk { context, link, publisher, holds, held_up, settled, probing, probed }
+        SettleServices { context, link, publisher, holds, held_up, settled, probing, probed }
     }
 
     /// Returns the messages of a queue that were settled lately. All subscriptions to the queue share them.
-    pub(super) fn settled(&self, queue: &str) -> Arc<Settled> {
+    pub(super) fn settled(&self, queue: &str) -> Arc<RecentlySettled> {
         let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
         settled.entry(queue.to_owned()).or_default().clone()
     }
@@ -78,8 +79,8 @@ impl Desk {
     pub(super) async fn patience_for_a_copy(&self) -> Error {
         let no_way = async {
             let mut closed = 0;
-            while closed < COPY_LOOKS && !self.link.is_blocked() {
-                tokio::time::sleep(COPY_LOOK).await;
+            while closed < MAX_DISCONNECTED_POLLS && !self.link.is_blocked() {
+                tokio::time::sleep(REPUBLISH_POLL_INTERVAL).await;
                 closed = if self.link.is_open() { 0 } else { closed + 1 };
             }
             self.link.reason()
@@ -95,12 +96,12 @@ impl Desk {
     /// have written when it is over. A copy would come then, though its original was run.
     pub(super) async fn provoke(&self) {
         let mut probed = self.probed.lock().await;
-        if probed.is_some_and(|at| at.elapsed() < PROBED_FOR) {
+        if probed.is_some_and(|at| at.elapsed() < MIN_PROBE_INTERVAL) {
             return;
         }
         // With an id, by which what comes back is known.
         let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
-        if let Ok(probe) = Message::raw(NOWHERE, properties, Vec::new()) {
+        if let Ok(probe) = Message::raw(NONEXISTENT_QUEUE, properties, Vec::new()) {
             // It is refused as unroutable where there is no alarm.
             let _ = self.publisher.publish_until(probe, self.patience_for_a_copy()).await;
         }
@@ -113,10 +114,10 @@ impl Desk {
         enough: impl Future<Output = Error>,
     ) -> Result<()> {
         match successor {
-            Successor::Now(message) | Successor::Dead(message) => {
+            Successor::Immediate(message) | Successor::DeadLetter(message) => {
                 self.publisher.publish_until(message.clone(), enough).await
             }
-            Successor::Held(message, wait) => self.holds.hold(message, wait, enough).await,
+            Successor::Delayed(message, wait) => self.holds.hold(message, wait, enough).await,
         }
     }
 
@@ -131,7 +132,7 @@ impl Desk {
         }
     }
 
-    async fn declare_dead(&self, live: &Live, queue: &str) {
+    async fn declare_dead(&self, live: &LiveConnection, queue: &str) {
         if let Err(error) = self.context.topology.declare_dead(&live.channels, queue).await {
             warn!(queue, error = error.why(), "the dead-letter queue is missing, and can't be declared");
         }
@@ -141,15 +142,17 @@ impl Desk {
 /// What takes the place of a delivery.
 #[derive(Debug, Clone)]
 pub(crate) enum Successor {
-    Now(Message),
-    Held(Message, Wait),
-    Dead(Message),
+    Immediate(Message),
+    Delayed(Message, DelayRequest),
+    DeadLetter(Message),
 }
 
 impl Successor {
     pub(super) fn message(&self) -> &Message {
         match self {
-            Successor::Now(message) | Successor::Held(message, _) | Successor::Dead(message) => message,
+            Successor::Immediate(message)
+            | Successor::Delayed(message, _)
+            | Successor::DeadLetter(message) => message,
         }
     }
 }

@@ -9,26 +9,30 @@ use tokio::sync::Notify;
 
 /// How many of a subscription are late.
 #[derive(Debug)]
-pub(crate) struct Late {
+pub(crate) struct SlowSettlements {
     prefetch: usize,
     count: AtomicUsize,
     many: Notify,
 }
 
 /// One of them. Dropped, it is settled.
-pub(crate) struct IsLate(Arc<Late>);
+pub(crate) struct SlowGuard(Arc<SlowSettlements>);
 
-impl Late {
+impl SlowSettlements {
     pub(crate) fn new(prefetch: u16) -> Arc<Self> {
-        Arc::new(Late { prefetch: prefetch.into(), count: AtomicUsize::new(0), many: Notify::new() })
+        Arc::new(SlowSettlements {
+            prefetch: prefetch.into(),
+            count: AtomicUsize::new(0),
+            many: Notify::new(),
+        })
     }
 
-    pub(crate) fn enter(self: &Arc<Self>) -> IsLate {
+    pub(crate) fn enter(self: &Arc<Self>) -> SlowGuard {
         self.count.fetch_add(1, SeqCst);
         if self.are_many() {
             self.many.notify_one();
         }
-        IsLate(self.clone())
+        SlowGuard(self.clone())
     }
 
     /// Whether they take up half of the prefetch.
@@ -44,7 +48,7 @@ impl Late {
     }
 }
 
-impl Drop for IsLate {
+impl Drop for SlowGuard {
     fn drop(&mut self) {
         self.0.count.fetch_sub(1, SeqCst);
     }
@@ -56,12 +60,12 @@ mod tests {
 
     #[test]
     fn half_of_the_prefetch_is_many() {
-        let late = Late::new(4);
+        let late = SlowSettlements::new(4);
         let first = late.enter();
         assert!(!late.are_many());
         let second = late.enter();
         assert!(late.are_many());
         drop((first, second));
-        assert!(!late.are_many() && Late::new(1).count.load(SeqCst) == 0);
+        assert!(!late.are_many() && SlowSettlements::new(1).count.load(SeqCst) == 0);
     }
 }

@@ -5,16 +5,16 @@ use queuey_core::Error;
 
 /// What is to be expected of another try.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outlook {
+pub(crate) enum Transience {
     /// The trouble passes by itself.
-    Passes,
+    Transient,
     /// Something has to change on the broker: a limit, a permission, a queue, a node that is down.
-    Operator,
+    NeedsOperator,
     /// It can never succeed, whoever does what.
-    Never,
+    Permanent,
 }
 
-impl Outlook {
+impl Transience {
     pub(crate) fn of(error: &Error) -> Self {
         match error {
             // What is given up ends the subscription as well, and the delivery goes to another worker.
@@ -22,14 +22,14 @@ impl Outlook {
             | Error::GaveUp { .. }
             | Error::Blocked { .. }
             | Error::Unconfirmed { .. }
-            | Error::ShutDown => Outlook::Passes,
+            | Error::ShutDown => Transience::Transient,
             Error::Refused { .. }
             | Error::Unavailable { .. }
             | Error::Unroutable { .. }
             | Error::AccessRefused { .. }
             | Error::QueueMismatch { .. }
-            | Error::InvalidQueue { .. } => Outlook::Operator,
-            _ => Outlook::Never,
+            | Error::InvalidQueue { .. } => Transience::NeedsOperator,
+            _ => Transience::Permanent,
         }
     }
 }

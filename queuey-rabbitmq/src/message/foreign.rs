@@ -11,7 +11,7 @@ use crate::topology::headers::{
 };
 
 /// What is kept of foreign headers, in bytes.
-const MAX_FOREIGN_HEADERS: usize = 32 * 1024;
+const MAX_FOREIGN_HEADER_BYTES: usize = 32 * 1024;
 
 /// How deep foreign headers may be nested to be kept.
 pub(super) const MAX_NESTING: usize = 8;
@@ -41,7 +41,7 @@ pub(super) fn kept(foreign: &BasicProperties) -> BasicProperties {
 /// The foreign headers that fit, but for the broker's own bookkeeping and for names we write ourselves.
 fn kept_headers(foreign: Option<&FieldTable>) -> FieldTable {
     let mut headers = FieldTable::default();
-    let mut room = MAX_FOREIGN_HEADERS;
+    let mut room = MAX_FOREIGN_HEADER_BYTES;
     for (name, value) in foreign.into_iter().flat_map(|table| table.inner()) {
         if is_reserved(name.as_str()) {
             continue;
@@ -59,7 +59,7 @@ fn kept_headers(foreign: Option<&FieldTable>) -> FieldTable {
 
 /// Names that mean something to the broker or to us: copied, they would route, loop or lie.
 fn is_reserved(name: &str) -> bool {
-    const OURS: [&str; 9] = [
+    const OWN_HEADERS: [&str; 9] = [
         HEADER_ATTEMPT,
         HEADER_DEFERRALS,
         HEADER_AVAILABLE_AT_MS,
@@ -75,7 +75,7 @@ fn is_reserved(name: &str) -> bool {
         || name.starts_with("x-death")
         || name.starts_with("x-first-death-")
         || name.starts_with("x-last-death-")
-        || OURS.contains(&name)
+        || OWN_HEADERS.contains(&name)
 }
 
 /// The bytes a value takes on the wire; `None` for what is nested too deep or can't be written.

@@ -102,7 +102,7 @@ fn a_dead_letter_says_why_in_a_bounded_header() {
     assert_eq!(found, expected);
     for (name, value) in headers(&message) {
         if let AMQPValue::LongString(text) = value {
-            assert!(text.len() <= MAX_HEADER && std::str::from_utf8(text.as_bytes()).is_ok(), "{name}");
+            assert!(text.len() <= MAX_HEADER_BYTES && std::str::from_utf8(text.as_bytes()).is_ok(), "{name}");
         }
     }
     assert_eq!(*message.body, envelope().to_bytes());
@@ -130,7 +130,7 @@ fn a_malformed_copy_keeps_the_body_and_little_else() {
         .with_delivery_mode(1)
         .with_message_id("theirs".into())
         .with_headers(foreign_headers);
-    let foreign = Foreign { properties, body: b"\xff".to_vec() };
+    let foreign = ForeignMessage { properties, body: b"\xff".to_vec() };
     let message = Message::malformed(foreign, &death("malformed envelope", Some("why"))).expect("a message");
     assert_eq!(*message.body, *b"\xff");
     let properties = &message.properties;
@@ -201,7 +201,7 @@ proptest! {
         let properties = BasicProperties::default().with_headers(headers);
         let _ = delivery_count(&properties);
         let death = death("malformed envelope", Some("why"));
-        let copy = Message::malformed(Foreign { properties, body: body.clone() }, &death).expect("a message");
+        let copy = Message::malformed(ForeignMessage { properties, body: body.clone() }, &death).expect("a message");
         let headers = copy.properties.headers().clone().unwrap_or_default();
         let size = size(&AMQPValue::FieldTable(headers), MAX_NESTING + 1).expect("it can be written");
         prop_assert!(size < 64 * 1024 && *copy.body == *body);

@@ -14,26 +14,26 @@ use queuey_core::{
 
 use super::notice;
 use crate::{
-    amqp::{channels::Channel, connection::Link},
+    amqp::{channels::Channel, connection::ConnectionHandle},
     error::{Refusal, failure, said},
     topology::schedule_queue_name,
 };
 
 /// How long a leader may take to answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const LEADER_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After so much silence all that is on a queue has come.
-const SILENCE: Duration = Duration::from_millis(200);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The broker's own queue for answers: they come over the channel that has asked.
-const ANSWERS: &str = "amq.rabbitmq.reply-to";
+const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// The schedules of a queue; none where it never had any.
 ///
 /// # Errors
 ///
 /// How the connection was lost.
-pub(crate) async fn schedules(link: &Link, queue: &str) -> Result<Listing> {
+pub(crate) async fn schedules(link: &ConnectionHandle, queue: &str) -> Result<Listing> {
     let live = link.ready().await?;
     let failed = |error| failure(format!("the schedules of queue `{queue}`: {}", said(&error)));
     let channel = live.channel().await.map_err(failed)?;
@@ -56,16 +56,18 @@ pub(crate) async fn schedules(link: &Link, queue: &str) -> Result<Listing> {
 /// What the leader answers, where there is one.
 async fn ask(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option<Listing>> {
     let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
-    let mut answers =
-        channel.basic_consume(ANSWERS.into(), "".into(), unacknowledged, FieldTable::default()).await?;
-    let question = Notice::Question { reply_to: ANSWERS.to_owned() };
+    let mut answers = channel
+        .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
+        .await?;
+    let question = Notice::Question { reply_to: DIRECT_REPLY_TO.to_owned() };
     let Ok(question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
     // Nobody needs the answer later.
-    let patience = ShortString::from(PATIENCE.as_millis().to_string());
+    let patience = ShortString::from(LEADER_REPLY_TIMEOUT.as_millis().to_string());
     let properties = question.properties.clone().with_expiration(patience);
     let options = BasicPublishOptions::default();
     channel.basic_publish("".into(), schedules.clone(), options, &question.body, properties).await?;
-    let answer = tokio::time::timeout(PATIENCE, answers.next()).await.ok().flatten().transpose()?;
+    let answer =
+        tokio::time::timeout(LEADER_REPLY_TIMEOUT, answers.next()).await.ok().flatten().transpose()?;
     Ok(answer.and_then(|answer| Listing::from_bytes(&answer.data)))
 }
 
@@ -74,7 +76,7 @@ async fn look(channel: &Channel, schedules: ShortString) -> lapin::Result<Listin
     let options = BasicConsumeOptions::default();
     let mut left = channel.basic_consume(schedules, "".into(), options, FieldTable::default()).await?;
     let mut firings = Vec::new();
-    while let Ok(Some(message)) = tokio::time::timeout(SILENCE, left.next()).await {
+    while let Ok(Some(message)) = tokio::time::timeout(IDLE_TIMEOUT, left.next()).await {
         let message = message?;
         if let Notice::Fired(firing) = notice::read(&message.properties, &message.data) {
             firings.push(firing);

@@ -36,7 +36,7 @@ pub(crate) use listing::schedules;
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Link, Live},
+        connection::{ConnectionHandle, LiveConnection},
         message::{Message, short},
     },
     context::BackendContext,
@@ -51,8 +51,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A place at the schedules of a queue.
-struct RabbitSeat {
-    live: Arc<Live>,
+struct ScheduleSubscription {
+    live: Arc<LiveConnection>,
     channel: Channel,
     /// Where it is looked whether the queue is there: a channel on which it is not is closed.
     looking: Mutex<Option<Channel>>,
@@ -66,7 +66,11 @@ struct RabbitSeat {
 /// # Errors
 ///
 /// What the broker refuses, or how the connection was lost.
-pub(crate) async fn take_seat(link: &Link, context: &BackendContext, config: &QueueConfig) -> Result<Seated> {
+pub(crate) async fn take_seat(
+    link: &ConnectionHandle,
+    context: &BackendContext,
+    config: &QueueConfig,
+) -> Result<Seated> {
     let live = link.ready().await?;
     let failed = |error| failure(format!("the schedules of queue `{}`: {}", config.name, said(&error)));
     // Somebody may have deleted it.
@@ -75,7 +79,7 @@ pub(crate) async fn take_seat(link: &Link, context: &BackendContext, config: &Qu
         Err(DeclareError::Lost(error)) => return Err(failed(error)),
         Ok(()) => {}
     }
-    let seat = RabbitSeat {
+    let seat = ScheduleSubscription {
         channel: live.channel().await.map_err(failed)?,
         looking: Mutex::default(),
         program: context.options.connection_name.clone(),
@@ -105,7 +109,7 @@ pub(crate) async fn take_seat(link: &Link, context: &BackendContext, config: &Qu
     Ok((Box::new(seat), Box::pin(notices)))
 }
 
-impl RabbitSeat {
+impl ScheduleSubscription {
     async fn consume(&self, config: &QueueConfig) -> lapin::Result<lapin::Consumer> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         self.channel.confirm_select(ConfirmSelectOptions::default()).await?;
@@ -172,7 +176,7 @@ impl RabbitSeat {
     }
 }
 
-impl Seat for RabbitSeat {
+impl Seat for ScheduleSubscription {
     fn name(&self) -> &str {
         &self.program
     }

@@ -45,29 +45,29 @@ pub const ARG_MAX_LENGTH_BYTES: &str = "x-max-length-bytes";
 pub const ARG_SEGMENT_BYTES: &str = "x-stream-max-segment-size-bytes";
 
 /// How long a message may be held where its queue says nothing: the broker's own limit.
-pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+pub(crate) const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Acknowledgement timeout of a job on RabbitMQ 4.3 if its queue has no `ack_timeout`.
 ///
 /// The argument of a consumer beats the node's own limit, which the operator may have raised for long jobs. So this
 /// timeout is long.
-const LONGEST_RUN: Duration = Duration::from_secs(24 * 60 * 60);
+const DEFAULT_CONSUMER_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The broker's own limit is this many times the worker's: a backstop for what no worker sees.
-const BACKSTOP: u32 = 2;
+const DELIVERY_LIMIT_FACTOR: u32 = 2;
 
 /// A queue as it is declared.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct QueueShape {
+pub(crate) struct QueueSpec {
     pub(crate) name: ShortString,
     pub(crate) durable: bool,
     pub(crate) arguments: FieldTable,
     /// What will do as well where it is there already.
-    pub(crate) or: Option<Box<QueueShape>>,
+    pub(crate) or: Option<Box<QueueSpec>>,
     /// Drawback of this queue compared with one that is declared today. `None` if it has no drawback.
     pub(crate) drawback: Option<&'static str>,
     /// The dead-letter queue without which the broker drops what such a queue rejects. `None` if the queue can do without one.
-    pub(crate) dead_queue: Option<Box<QueueShape>>,
+    pub(crate) dead_queue: Option<Box<QueueSpec>>,
 }
 
 /// The drawback of a work queue that an older version declared with `DeadLetters::Reject`.
@@ -77,12 +77,12 @@ const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route
 const DEAD_LETTERS_ON_ONE_NODE: &str =
     "its dead letters are in a classic queue, which is on one node and is not replicated: see `upgrading.md`";
 
-impl QueueShape {
+impl QueueSpec {
     fn new(name: &str, durable: bool, kind: QueueKind) -> Result<Self> {
         let name = short(name)?;
         let kind = if kind == QueueKind::Quorum { "quorum" } else { "classic" };
         let (or, drawback, dead_queue) = (None, None, None);
-        Ok(QueueShape { name, durable, arguments: FieldTable::default(), or, drawback, dead_queue }
+        Ok(QueueSpec { name, durable, arguments: FieldTable::default(), or, drawback, dead_queue }
             .with(ARG_QUEUE_TYPE, text(kind)))
     }
 
@@ -90,7 +90,7 @@ impl QueueShape {
     pub(super) fn with_value(&self, argument: &str, value: &str) -> Self {
         let mut shape = self.clone();
         if argument == "durable" {
-            return QueueShape { durable: value == "true", ..shape };
+            return QueueSpec { durable: value == "true", ..shape };
         }
         let mut arguments = shape.arguments.inner().clone();
         arguments.remove(argument);
@@ -149,7 +149,8 @@ impl QueueShape {
 pub(crate) fn schedules_consumer(config: &QueueConfig) -> FieldTable {
     let mut arguments = FieldTable::default();
     if config.kind == QueueKind::Quorum {
-        arguments.insert(ARG_CONSUMER_TIMEOUT.into(), millis(config.ack_timeout.unwrap_or(ACK_TIMEOUT)));
+        arguments
+            .insert(ARG_CONSUMER_TIMEOUT.into(), millis(config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT)));
     }
     arguments
 }
@@ -157,7 +158,7 @@ pub(crate) fn schedules_consumer(config: &QueueConfig) -> FieldTable {
 /// Returns how long a broker that applies the timeout of the consumer waits for the acknowledgement of a job. `None` on
 /// classic queues.
 pub(crate) fn consumer_timeout(config: &QueueConfig) -> Option<Duration> {
-    (config.kind == QueueKind::Quorum).then(|| config.ack_timeout.unwrap_or(LONGEST_RUN))
+    (config.kind == QueueKind::Quorum).then(|| config.ack_timeout.unwrap_or(DEFAULT_CONSUMER_TIMEOUT))
 }
 
 /// Returns the arguments of a consumer of jobs.
@@ -174,8 +175,8 @@ pub(crate) fn jobs_consumer(config: &QueueConfig) -> FieldTable {
 }
 
 /// The queue that workers consume.
-pub(crate) fn work_shape(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueShape> {
-    let mut shape = QueueShape::new(&config.name, config.durable, config.kind)?;
+pub(crate) fn work_shape(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueSpec> {
+    let mut shape = QueueSpec::new(&config.name, config.durable, config.kind)?;
     if let Some(ttl) = config.message_ttl {
         shape = shape.with(ARG_MESSAGE_TTL, millis(ttl));
     }
@@ -187,7 +188,7 @@ pub(crate) fn work_shape(config: &QueueConfig, options: &RabbitMqOptions) -> Res
         shape = shape.with(ARG_CONSUMER_TIMEOUT, millis(timeout));
     }
     if let (true, Some(limit)) = (quorum, config.redelivery_limit) {
-        let limit = i64::from(limit) * i64::from(BACKSTOP);
+        let limit = i64::from(limit) * i64::from(DELIVERY_LIMIT_FACTOR);
         shape = shape.with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(limit));
     }
     if !quorum && !config.dead_letter_expired {
@@ -199,27 +200,27 @@ pub(crate) fn work_shape(config: &QueueConfig, options: &RabbitMqOptions) -> Res
     }
     // The argument of a queue beats the operator's policy, so new queues are declared without it.
     let dead_queue = Some(Box::new(dead_shape(&config.name, config.kind, options)?));
-    let old = QueueShape { drawback: Some(KEEPS_OLD_ROUTE), dead_queue, ..routed };
-    Ok(QueueShape { or: Some(Box::new(old)), ..shape })
+    let old = QueueSpec { drawback: Some(KEEPS_OLD_ROUTE), dead_queue, ..routed };
+    Ok(QueueSpec { or: Some(Box::new(old)), ..shape })
 }
 
 /// The queue of dead letters, of the kind of the queue they come from. It may have been there before that became another.
-pub(crate) fn dead_shape(queue: &str, kind: QueueKind, options: &RabbitMqOptions) -> Result<QueueShape> {
+pub(crate) fn dead_shape(queue: &str, kind: QueueKind, options: &RabbitMqOptions) -> Result<QueueSpec> {
     let name = dead_queue_name(queue, &options.dead_suffix);
-    let classic = QueueShape::new(&name, true, QueueKind::Classic)?;
+    let classic = QueueSpec::new(&name, true, QueueKind::Classic)?;
     // From 4.0 on a quorum queue drops what was handed out 20 times, and each look at it counts.
-    let quorum = QueueShape::new(&name, true, QueueKind::Quorum)?
+    let quorum = QueueSpec::new(&name, true, QueueKind::Quorum)?
         .with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(i32::MAX.into()));
     let (shape, other) = match kind {
-        QueueKind::Quorum => (quorum, QueueShape { drawback: Some(DEAD_LETTERS_ON_ONE_NODE), ..classic }),
+        QueueKind::Quorum => (quorum, QueueSpec { drawback: Some(DEAD_LETTERS_ON_ONE_NODE), ..classic }),
         _ => (classic, quorum),
     };
-    Ok(QueueShape { or: Some(Box::new(other)), ..shape })
+    Ok(QueueSpec { or: Some(Box::new(other)), ..shape })
 }
 
 /// The queue of the schedules of a queue, of the same kind. It outlives the broker's restart in any case, for the last firing does.
-pub(crate) fn schedules_shape(config: &QueueConfig) -> Result<QueueShape> {
-    let shape = QueueShape::new(&schedule_queue_name(&config.name), true, config.kind)?
+pub(crate) fn schedules_shape(config: &QueueConfig) -> Result<QueueSpec> {
+    let shape = QueueSpec::new(&schedule_queue_name(&config.name), true, config.kind)?
         .with(ARG_SINGLE_ACTIVE_CONSUMER, AMQPValue::Boolean(true));
     // Each worker that goes hands all of it out once more.
     let unlimited = AMQPValue::LongLongInt(i32::MAX.into());
@@ -227,11 +228,11 @@ pub(crate) fn schedules_shape(config: &QueueConfig) -> Result<QueueShape> {
 }
 
 /// About how many bytes a control log keeps: some thousand messages, of which each says all that holds.
-const CONTROL_BYTES: i64 = 1_000_000;
+const MAX_CONTROL_LOG_BYTES: i64 = 1_000_000;
 
 /// The stream in which all workers are told something. What is old goes, a segment at a time.
-pub(crate) fn control_shape(log: &str) -> Result<QueueShape> {
-    let shape = QueueShape {
+pub(crate) fn control_shape(log: &str) -> Result<QueueSpec> {
+    let shape = QueueSpec {
         name: short(log)?,
         durable: true,
         arguments: FieldTable::default(),
@@ -241,13 +242,13 @@ pub(crate) fn control_shape(log: &str) -> Result<QueueShape> {
     };
     Ok(shape
         .with(ARG_QUEUE_TYPE, text("stream"))
-        .with(ARG_MAX_LENGTH_BYTES, AMQPValue::LongLongInt(CONTROL_BYTES))
-        .with(ARG_SEGMENT_BYTES, AMQPValue::LongLongInt(CONTROL_BYTES / 4)))
+        .with(ARG_MAX_LENGTH_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES))
+        .with(ARG_SEGMENT_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES / 4)))
 }
 
 /// The queue of a delay level. It keeps a job until the next one has confirmed it, and refuses what it can't keep.
-pub(crate) fn level_shape(queue: &str, level: u8) -> Result<QueueShape> {
-    let shape = QueueShape::new(&delay_level_name(queue, level), true, QueueKind::Quorum)?
+pub(crate) fn level_shape(queue: &str, level: u8) -> Result<QueueSpec> {
+    let shape = QueueSpec::new(&delay_level_name(queue, level), true, QueueKind::Quorum)?
         .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(1_000 << level))
         .with(ARG_OVERFLOW, text("reject-publish"))
         .with(ARG_DEAD_LETTER_STRATEGY, text("at-least-once"));
@@ -259,9 +260,9 @@ pub(crate) fn level_shape(queue: &str, level: u8) -> Result<QueueShape> {
 
 /// The queue that holds jobs for `ttl_ms`. Its arguments follow from its name, so that no two programs can disagree.
 /// It is classic: a quorum queue would not be kept alive by another declare.
-pub(crate) fn hold_shape(config: &QueueConfig, ttl_ms: u32, options: &RabbitMqOptions) -> Result<QueueShape> {
+pub(crate) fn hold_shape(config: &QueueConfig, ttl_ms: u32, options: &RabbitMqOptions) -> Result<QueueSpec> {
     let name = deferred_queue_name(&config.name, &options.deferred_suffix, ttl_ms);
-    let shape = QueueShape::new(&name, config.durable, QueueKind::Classic)?
+    let shape = QueueSpec::new(&name, config.durable, QueueKind::Classic)?
         .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(ttl_ms.into()))
         .with(ARG_EXPIRES, AMQPValue::LongLongInt(i64::from(ttl_ms) * 2));
     Ok(shape.dead_lettering_to(&config.name))
@@ -282,7 +283,7 @@ mod tests {
 
     use super::*;
 
-    fn shown(shape: Result<QueueShape>) -> String {
+    fn shown(shape: Result<QueueSpec>) -> String {
         let shape = shape.expect("a shape");
         let names = shape.arguments.inner().keys();
         let arguments: Vec<String> =

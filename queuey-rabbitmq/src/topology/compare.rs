@@ -6,8 +6,8 @@ use queuey_core::{
 };
 
 use super::{
-    arguments::{QueueShape, dead_shape, work_shape},
-    differences::Differences,
+    arguments::{QueueSpec, dead_shape, work_shape},
+    differences::DifferenceSearch,
     queue_declare::{DeclareError, make, open},
     registry::Topology,
 };
@@ -22,7 +22,7 @@ impl Topology {
         let Some(declared) = shapes.into_iter().find(|shape| shape.name.as_str() == queue) else {
             return error;
         };
-        let mut differences = Differences::new(&declared);
+        let mut differences = DifferenceSearch::new(&declared);
         if differences.learn(Err(&error)) {
             // What was learnt until the connection breaks is told.
             let _ = ask(channels, &mut differences).await;
@@ -35,12 +35,12 @@ impl Topology {
     pub(crate) async fn differences(
         &self,
         channels: &Channels,
-        shape: &QueueShape,
+        shape: &QueueSpec,
     ) -> Result<(Vec<Difference>, Option<&'static str>), DeclareError> {
-        let mut differences = Differences::new(shape);
+        let mut differences = DifferenceSearch::new(shape);
         ask(channels, &mut differences).await?;
         if let (Some(other), false) = (&shape.or, differences.told.is_empty()) {
-            let mut others = Differences::new(other);
+            let mut others = DifferenceSearch::new(other);
             ask(channels, &mut others).await?;
             if others.told.is_empty() {
                 return Ok((Vec::new(), other.drawback));
@@ -50,7 +50,7 @@ impl Topology {
     }
 
     /// How a queue and its dead-letter queue would be made.
-    pub(crate) fn both_shapes(&self, config: &QueueConfig) -> Result<[QueueShape; 2]> {
+    pub(crate) fn both_shapes(&self, config: &QueueConfig) -> Result<[QueueSpec; 2]> {
         Ok([work_shape(config, &self.options)?, dead_shape(&config.name, config.kind, &self.options)?])
     }
 }
@@ -60,7 +60,7 @@ impl Topology {
 /// # Errors
 ///
 /// The state of the connection, or a missing permission to configure the queue: the broker then compares nothing.
-async fn ask(channels: &Channels, differences: &mut Differences) -> Result<(), DeclareError> {
+async fn ask(channels: &Channels, differences: &mut DifferenceSearch) -> Result<(), DeclareError> {
     let mut more = true;
     while more {
         let mut channel = None;

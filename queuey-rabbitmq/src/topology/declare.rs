@@ -5,7 +5,7 @@ use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::{QueueShape, control_shape, dead_shape, schedules_shape, work_shape},
+    arguments::{QueueSpec, control_shape, dead_shape, schedules_shape, work_shape},
     levels::{has_levels, make_exchange, may_do_without_levels},
     queue_declare::{DeclareError, look_for, make, open, refused},
     registry::Topology,
@@ -15,12 +15,12 @@ use crate::{
         channels::{Channel, Channels},
         connection::Redeclare,
     },
-    error::{Lasting, failure, with_sources},
+    error::{RefusalDuration, failure, with_sources},
     options::{DeadLetters, TopologyMode},
 };
 
 /// How many queues are declared at once. None waits for another: a broker may leave one without an answer for a minute.
-pub(crate) const AT_ONCE: usize = 32;
+pub(crate) const MAX_CONCURRENT_DECLARES: usize = 32;
 
 impl Topology {
     /// Makes a queue and its dead-letter queue, or looks for them, as the mode says. Gives those that are missing, and not to be
@@ -102,7 +102,7 @@ impl Topology {
     }
 
     /// What there must be for a queue, in the order in which it is made: what leads somewhere comes after that.
-    pub(super) fn shapes(&self, config: &QueueConfig) -> Result<Vec<QueueShape>> {
+    pub(super) fn shapes(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
         let (dead, work) =
             (dead_shape(&config.name, config.kind, &self.options)?, work_shape(config, &self.options)?);
         Ok(match (self.options.topology, self.options.dead_letters) {
@@ -118,7 +118,7 @@ impl Topology {
         &self,
         channel: &mut Option<Channel>,
         channels: &Channels,
-        shape: &QueueShape,
+        shape: &QueueSpec,
     ) -> Result<(), DeclareError> {
         let opened = open(channel, channels).await?;
         if self.options.topology == TopologyMode::Verify {
@@ -158,7 +158,7 @@ impl Topology {
         self.declare_alone(channels, &dead_shape(queue, kind, &self.options).map_err(refused)?).await
     }
 
-    async fn declare_alone(&self, channels: &Channels, shape: &QueueShape) -> Result<(), DeclareError> {
+    async fn declare_alone(&self, channels: &Channels, shape: &QueueSpec) -> Result<(), DeclareError> {
         let mut channel = channels.take_spare();
         let declared = self.declare_one(&mut channel, channels, shape).await;
         channels.keep_spare(channel);
@@ -211,7 +211,7 @@ impl Topology {
         };
         let declaring: Vec<_> = wanted.iter().map(|config| replayed(config).boxed()).collect();
         // All of them, also where the connection breaks: the one that broke it is left out next time.
-        let at_once = channels.for_declares(AT_ONCE);
+        let at_once = channels.for_declares(MAX_CONCURRENT_DECLARES);
         let replayed: Vec<_> = stream::iter(declaring).buffer_unordered(at_once).collect().await;
         channels.close_spare();
         replayed.into_iter().collect()
@@ -228,7 +228,7 @@ impl Redeclare for Topology {
 ///
 /// RabbitMQ 4.3 answers only users who have a permission on the queue, which a producer does not need. Without a
 /// permission the queue is assumed to exist.
-async fn verify(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareError> {
+async fn verify(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError> {
     match look_for(channel, shape).await {
         Err(DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. }) => {
             let error = with_sources(&error);
@@ -243,7 +243,7 @@ async fn verify(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareErro
 }
 
 /// Makes a queue, or accepts the one that exists, whatever its arguments are.
-async fn make_any(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareError> {
+async fn make_any(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError> {
     match make(channel, shape).await {
         Err(DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => Ok(()),
         made => made,
@@ -259,5 +259,5 @@ pub(crate) fn none_missing(missing: &[String]) -> Result<(), DeclareError> {
         "queues are missing on the broker, which this backend was told not to make: {}",
         missing.join(", ")
     );
-    Err(DeclareError::Refused { error: failure(what), lasts: Lasting::ForNow, missing: true })
+    Err(DeclareError::Refused { error: failure(what), lasts: RefusalDuration::ForNow, missing: true })
 }

@@ -7,7 +7,7 @@ use tracing::warn;
 
 use super::{
     arguments::hold_shape,
-    levels::{Levels, Way, has_levels, may_do_without_levels, warn_of_missing_levels},
+    levels::{LevelRoute, Levels, has_levels, may_do_without_levels, warn_of_missing_levels},
     names::{MIN_HOLD_MS, deferred_ttl_ms},
     queue_declare::{DeclareError, make, open, refused},
     registry::Topology,
@@ -30,7 +30,7 @@ impl Topology {
         let mut tried = Ok(());
         if has_levels(config, &self.options) {
             let opened = open(&mut channel, channels).await?;
-            tried = Levels::default().make_for(opened, &config.name, Way::SHORTEST).await;
+            tried = Levels::default().make_for(opened, &config.name, LevelRoute::SHORTEST).await;
         }
         let is_forbidden =
             matches!(&tried, Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. }));

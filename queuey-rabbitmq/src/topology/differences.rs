@@ -3,25 +3,25 @@
 
 use queuey_core::{__private::Difference, Error};
 
-use super::arguments::{ARG_DELIVERY_LIMIT, ARG_MAX_PRIORITY, ARG_QUEUE_TYPE, QueueShape};
+use super::arguments::{ARG_DELIVERY_LIMIT, ARG_MAX_PRIORITY, ARG_QUEUE_TYPE, QueueSpec};
 
 /// How many arguments are asked for, at most: each takes a channel.
-const MOST: usize = 8;
+const MAX_DIFFERENCES: usize = 8;
 
 /// How the broker writes that there is no such argument.
 const NONE: &str = "none";
 
 /// What is known of a queue that is not as it was declared.
-pub(super) struct Differences {
-    declared: QueueShape,
+pub(super) struct DifferenceSearch {
+    declared: QueueSpec,
     /// The declaration with all that is known of the queue.
-    known: QueueShape,
+    known: QueueSpec,
     pub(super) told: Vec<Difference>,
 }
 
-impl Differences {
-    pub(super) fn new(declared: &QueueShape) -> Self {
-        Differences { declared: declared.clone(), known: declared.clone(), told: Vec::new() }
+impl DifferenceSearch {
+    pub(super) fn new(declared: &QueueSpec) -> Self {
+        DifferenceSearch { declared: declared.clone(), known: declared.clone(), told: Vec::new() }
     }
 
     /// Takes in what the broker has answered. Whether there may be more to learn.
@@ -53,7 +53,7 @@ impl Differences {
         }
         // The broker cuts its text, and the value with it. Asked without the argument it has more room.
         self.known = self.known.with_value(argument, found.as_deref().unwrap_or(NONE));
-        argument != ARG_QUEUE_TYPE && self.told.len() < MOST
+        argument != ARG_QUEUE_TYPE && self.told.len() < MAX_DIFFERENCES
     }
 
     /// What was left out of the last question, and not complained of again, the queue is without.
@@ -65,7 +65,7 @@ impl Differences {
 
     /// The next declaration. It asks for what a queue of this kind can't have, which the broker overlooks where the queue
     /// exists, and refuses where it does not: so that none is made, should somebody delete it at this moment.
-    pub(super) fn question(&self) -> QueueShape {
+    pub(super) fn question(&self) -> QueueSpec {
         self.known.with_value(self.guard(), "1")
     }
 
@@ -95,12 +95,12 @@ mod tests {
     use super::*;
     use crate::{options::RabbitMqOptions, topology::arguments::work_shape};
 
-    fn shape(config: &QueueConfig) -> QueueShape {
+    fn shape(config: &QueueConfig) -> QueueSpec {
         work_shape(config, &RabbitMqOptions::default()).expect("a shape")
     }
 
     /// What a broker answers: the first argument that differs of those that a queue of this kind can have.
-    fn answer(existing: &QueueShape, asked: &QueueShape) -> Result<(), Error> {
+    fn answer(existing: &QueueSpec, asked: &QueueSpec) -> Result<(), Error> {
         let quorum = existing.value_of(ARG_QUEUE_TYPE) == "quorum";
         let own = if quorum { ARG_DELIVERY_LIMIT } else { ARG_MAX_PRIORITY };
         let compared = ["durable", "x-message-ttl", own, "x-dead-letter-routing-key", ARG_QUEUE_TYPE];
@@ -147,7 +147,7 @@ mod tests {
             ),
         ] {
             let (existing, declared) = (shape(&existing), shape(&declared));
-            let mut differences = Differences::new(&declared);
+            let mut differences = DifferenceSearch::new(&declared);
             let mut answered = answer(&existing, &declared);
             while differences.learn(answered.as_ref().copied()) {
                 answered = answer(&existing, &differences.question());
@@ -178,7 +178,7 @@ mod tests {
             (Err(other), true, Some("none")),
             (Err(Error::NotConnected), false, None),
         ] {
-            let mut differences = Differences::new(&shape(&QueueConfig::new("q")));
+            let mut differences = DifferenceSearch::new(&shape(&QueueConfig::new("q")));
             assert!(differences.learn(Err(&answer(None))));
             assert_eq!(differences.learn(second.as_ref().copied()), more, "{second:?}");
             let told = &differences.told[0];

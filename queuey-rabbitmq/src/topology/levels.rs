@@ -29,10 +29,10 @@ use crate::{
 };
 
 /// How many levels there are.
-pub(crate) const LEVELS: u8 = 25;
+pub(crate) const LEVEL_COUNT: u8 = 25;
 
 /// The longest wait in levels: 388 days.
-pub(crate) const MAX_LEVELED: Duration = Duration::from_secs((1 << LEVELS) - 1);
+pub(crate) const MAX_LEVEL_DELAY: Duration = Duration::from_secs((1 << LEVEL_COUNT) - 1);
 
 /// Whether what waits for a queue waits in levels.
 pub(crate) fn has_levels(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
@@ -55,16 +55,16 @@ pub(crate) fn warn_of_missing_levels(queue: &str) {
 
 /// The levels at which a job waits, as the bits of its delay in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Way(u32);
+pub(crate) struct LevelRoute(u32);
 
-impl Way {
-    pub(crate) const SHORTEST: Way = Way(1);
+impl LevelRoute {
+    pub(crate) const SHORTEST: LevelRoute = LevelRoute(1);
 
-    /// The way of a delay, which is rounded up to a second. `None` above [`MAX_LEVELED`].
+    /// The way of a delay, which is rounded up to a second. `None` above [`MAX_LEVEL_DELAY`].
     pub(crate) fn of(delay: Duration) -> Option<Self> {
         let seconds = delay.as_nanos().div_ceil(1_000_000_000).max(1);
         let seconds = u32::try_from(seconds).ok()?;
-        (seconds < 1 << LEVELS).then_some(Way(seconds))
+        (seconds < 1 << LEVEL_COUNT).then_some(LevelRoute(seconds))
     }
 
     pub(crate) fn seconds(self) -> u32 {
@@ -105,7 +105,7 @@ pub(crate) struct Levels {
 
 impl Levels {
     /// Whether a job can go this way.
-    pub(crate) fn allow(self, way: Way) -> bool {
+    pub(crate) fn allow(self, way: LevelRoute) -> bool {
         way.highest() < self.exchanges && way.0 & !self.queues == 0
     }
 
@@ -118,7 +118,7 @@ impl Levels {
         &mut self,
         channel: &Channel,
         queue: &str,
-        way: Way,
+        way: LevelRoute,
     ) -> Result<(), DeclareError> {
         for level in 0..=way.highest() {
             if level >= self.exchanges {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     /// For how long a job is held that goes where the bindings lead it.
-    fn held(way: Way) -> u64 {
+    fn held(way: LevelRoute) -> u64 {
         let (key, mut seconds) = (way.key(), 0);
         for level in (0..=way.highest()).rev() {
             let waits = matches(&pattern(true, level), &key);
@@ -203,31 +203,31 @@ mod tests {
             (ms(1_000), Some((1, "1"))),
             (ms(1_001), Some((2, "1.0"))),
             (ms(4_999), Some((5, "1.0.1"))),
-            (MAX_LEVELED, Some((33_554_431, "1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1"))),
-            (MAX_LEVELED + ms(1), None),
+            (MAX_LEVEL_DELAY, Some((33_554_431, "1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1.1"))),
+            (MAX_LEVEL_DELAY + ms(1), None),
             (Duration::MAX, None),
         ] {
-            let found = Way::of(delay).map(|way| (way.seconds(), way.key()));
+            let found = LevelRoute::of(delay).map(|way| (way.seconds(), way.key()));
             assert_eq!(found, way.map(|(seconds, key)| (seconds, key.to_owned())), "{delay:?}");
         }
     }
 
     #[test]
     fn a_way_is_open_when_all_its_levels_are_there() {
-        let way = Way(0b101);
+        let way = LevelRoute(0b101);
         for (exchanges, queues, open) in
             [(3, 0b101, true), (3, 0b111, true), (2, 0b101, false), (3, 0b100, false)]
         {
             assert_eq!(Levels { exchanges, queues }.allow(way), open);
         }
-        assert!(!Levels::default().allow(Way(1)));
+        assert!(!Levels::default().allow(LevelRoute(1)));
     }
 
     proptest! {
         #[test]
         fn what_goes_through_the_levels_is_held_for_its_delay_and_never_less(ms in 0..33_554_431_000_u64) {
             let delay = Duration::from_millis(ms);
-            let way = Way::of(delay).expect("short enough");
+            let way = LevelRoute::of(delay).expect("short enough");
             prop_assert_eq!(held(way), u64::from(way.seconds()));
             prop_assert!(Duration::from_secs(held(way)) >= delay);
             prop_assert!(held(way) <= 1 || Duration::from_secs(held(way) - 1) < delay);

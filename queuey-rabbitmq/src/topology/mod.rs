@@ -43,12 +43,13 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    ACK_TIMEOUT, QueueShape, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer,
+    DEFAULT_ACK_TIMEOUT, QueueSpec, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer,
 };
 pub(crate) use levels::{
-    LEVELS, Levels, MAX_LEVELED, Way, has_levels, may_do_without_levels, warn_of_missing_levels,
+    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, has_levels, may_do_without_levels,
+    warn_of_missing_levels,
 };
 pub(crate) use names::is_delay_level;
 pub(crate) use queue_declare::{DeclareError, make};
-pub(crate) use registry::{Forbidden, Topology};
-pub(crate) use startup::Starting;
+pub(crate) use registry::{Suspension, Topology};
+pub(crate) use startup::StartupDeclare;

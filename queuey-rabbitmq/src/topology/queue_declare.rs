@@ -3,10 +3,10 @@
 use lapin::options::QueueDeclareOptions;
 use queuey_core::{Error, Result};
 
-use super::arguments::QueueShape;
+use super::arguments::QueueSpec;
 use crate::{
     amqp::channels::{Channel, Channels},
-    error::{Lasting, Refusal, said, with_sources},
+    error::{Refusal, RefusalDuration, said, with_sources},
 };
 
 /// Why a declare was not answered with yes.
@@ -15,7 +15,7 @@ pub(crate) enum DeclareError {
     /// The connection broke or the broker did not answer; asking again may help.
     Lost(lapin::Error),
     /// The broker said no.
-    Refused { error: Error, lasts: Lasting, missing: bool },
+    Refused { error: Error, lasts: RefusalDuration, missing: bool },
 }
 
 impl DeclareError {
@@ -41,14 +41,14 @@ impl DeclareError {
 
     /// The same with the value that was asked for: the broker leaves it out where the name of the queue is long. A queue that is
     /// not durable may be denied altogether.
-    fn of_shape(error: lapin::Error, shape: &QueueShape) -> Self {
+    fn of_shape(error: lapin::Error, shape: &QueueSpec) -> Self {
         if let Some(denied) = Refusal::of(&error).filter(|refusal| !shape.durable && refusal.is_denied()) {
             let why = format!(
                 "it is not durable, and this broker refuses such queues, as RabbitMQ 4.3 does by default; set `durable = true` ({})",
                 denied.text.lines().next().unwrap_or_default()
             );
             let error = Error::InvalidQueue { name: shape.name.to_string(), why };
-            return DeclareError::Refused { error, lasts: Lasting::ForEver, missing: false };
+            return DeclareError::Refused { error, lasts: RefusalDuration::ForEver, missing: false };
         }
         let mut error = DeclareError::of(error, shape.name.as_str());
         if let DeclareError::Refused { error: Error::QueueMismatch { argument, wanted, .. }, .. } = &mut error
@@ -61,7 +61,7 @@ impl DeclareError {
 
 /// A refusal of our own, before the broker is asked.
 pub(super) fn refused(error: Error) -> DeclareError {
-    DeclareError::Refused { error, lasts: Lasting::ForNow, missing: false }
+    DeclareError::Refused { error, lasts: RefusalDuration::ForNow, missing: false }
 }
 
 /// A channel that is open: the one at hand, or a new one after a refusal has closed that.
@@ -78,13 +78,13 @@ pub(super) async fn open<'a>(
 }
 
 /// Declares one queue.
-pub(crate) async fn make(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareError> {
+pub(crate) async fn make(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError> {
     let declared = channel.queue_declare(shape.name.clone(), shape.options(), shape.arguments.clone()).await;
     declared.map(drop).map_err(|error| DeclareError::of_shape(error, shape))
 }
 
 /// Looks whether a queue is there.
-pub(super) async fn look_for(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareError> {
+pub(super) async fn look_for(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError> {
     let passive = QueueDeclareOptions { passive: true, ..shape.options() };
     let found = channel.queue_declare(shape.name.clone(), passive, Default::default()).await;
     found.map(drop).map_err(|error| DeclareError::of(error, shape.name.as_str()))
@@ -110,7 +110,10 @@ mod tests {
             DeclareError::of_shape(ErrorKind::ProtocolError(closed).into(), &shape)
         };
         let denied = "INTERNAL_ERROR - Feature `transient_nonexcl_queues` is deprecated.";
-        assert!(matches!(answered(false, denied), DeclareError::Refused { lasts: Lasting::ForEver, .. }));
+        assert!(matches!(
+            answered(false, denied),
+            DeclareError::Refused { lasts: RefusalDuration::ForEver, .. }
+        ));
         // All that was asked on the connection has the same answer.
         assert!(matches!(answered(true, denied), DeclareError::Lost(_)));
         assert!(matches!(answered(false, "INTERNAL_ERROR"), DeclareError::Lost(_)));

@@ -10,12 +10,12 @@ use queuey_core::{__private::check_queues, Error, QueueConfig, QueueKind, Result
 use tracing::{error, info, warn};
 
 use super::{
-    levels::{LEVELS, has_levels},
+    levels::{LEVEL_COUNT, has_levels},
     names::{dead_queue_name, delay_level_name},
     queue_declare::DeclareError,
 };
 use crate::{
-    error::Lasting,
+    error::RefusalDuration,
     options::{DeadLetters, RabbitMqOptions, TopologyMode},
 };
 
@@ -23,22 +23,22 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Topology {
     pub(super) options: Arc<RabbitMqOptions>,
-    known: Mutex<BTreeMap<String, Known>>,
+    known: Mutex<BTreeMap<String, DeclaredQueue>>,
     /// Queues whose drawback was logged.
     weaker: Mutex<BTreeSet<ShortString>>,
 }
 
 #[derive(Debug, Clone)]
-struct Known {
+struct DeclaredQueue {
     config: Arc<QueueConfig>,
-    forbidden: Option<Forbidden>,
+    forbidden: Option<Suspension>,
 }
 
 /// Why a queue is not declared any more, and for how long.
 #[derive(Debug, Clone)]
-pub(crate) struct Forbidden {
+pub(crate) struct Suspension {
     pub(crate) why: String,
-    pub(crate) lasts: Lasting,
+    pub(crate) lasts: RefusalDuration,
 }
 
 impl Topology {
@@ -58,7 +58,7 @@ impl Topology {
             let Some((owner, _)) = name.rsplit_once(".delay.") else { continue };
             let is_level = |of: &&QueueConfig| {
                 has_levels(of, &self.options)
-                    && (0..LEVELS).any(|level| delay_level_name(owner, level) == *name)
+                    && (0..LEVEL_COUNT).any(|level| delay_level_name(owner, level) == *name)
             };
             if let Some(of) = all.get(owner).filter(is_level) {
                 let why = format!("that is the name of a delay level of queue `{}`", of.name);
@@ -74,7 +74,7 @@ impl Topology {
     }
 
     /// Why a queue was given up on.
-    pub(crate) fn forbidden(&self, queue: &str) -> Option<Forbidden> {
+    pub(crate) fn forbidden(&self, queue: &str) -> Option<Suspension> {
         self.lock().get(queue).and_then(|known| known.forbidden.clone())
     }
 
@@ -90,13 +90,13 @@ impl Topology {
             Entry::Occupied(mut known) => known.get_mut().forbidden = None,
             Entry::Vacant(place) => {
                 warn_of_surprises(config, &self.options);
-                place.insert(Known { config: Arc::new(config.clone()), forbidden: None });
+                place.insert(DeclaredQueue { config: Arc::new(config.clone()), forbidden: None });
             }
         }
     }
 
     /// Gives a queue up. Whether that is news.
-    fn forbid(&self, queue: &str, forbidden: Forbidden) -> bool {
+    fn forbid(&self, queue: &str, forbidden: Suspension) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(queue) else { return true };
         let is_news = known.forbidden.as_ref().is_none_or(|before| before.why != forbidden.why);
@@ -115,16 +115,17 @@ impl Topology {
     pub(crate) fn note_refusal(&self, queue: &str, refused: &DeclareError) {
         let DeclareError::Refused { lasts, .. } = refused else { return };
         let why = refused.why();
-        let forbidden = Forbidden { why: why.clone(), lasts: *lasts };
-        if *lasts == Lasting::ForNow || self.forbid(queue, forbidden) {
+        let forbidden = Suspension { why: why.clone(), lasts: *lasts };
+        if *lasts == RefusalDuration::ForNow || self.forbid(queue, forbidden) {
             error!(queue, error = why, ?lasts, "queue can't be declared again: the others go on without it");
         }
     }
 
     /// Returns the queues to declare on a new connection: all except those that the broker refuses permanently.
     pub(super) fn queues_to_redeclare(&self) -> Vec<Arc<QueueConfig>> {
-        let is_allowed =
-            |known: &&Known| !known.forbidden.as_ref().is_some_and(|f| f.lasts == Lasting::ForEver);
+        let is_allowed = |known: &&DeclaredQueue| {
+            !known.forbidden.as_ref().is_some_and(|f| f.lasts == RefusalDuration::ForEver)
+        };
         self.lock().values().filter(is_allowed).map(|known| known.config.clone()).collect()
     }
 
@@ -133,7 +134,7 @@ impl Topology {
         lock(&self.weaker).insert(queue.clone())
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, DeclaredQueue>> {
         lock(&self.known)
     }
 }

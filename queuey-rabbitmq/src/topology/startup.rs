@@ -9,33 +9,36 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use super::{
-    declare::{AT_ONCE, none_missing},
+    declare::{MAX_CONCURRENT_DECLARES, none_missing},
     queue_declare::DeclareError,
     registry::Topology,
 };
 use crate::{
-    amqp::connection::{Link, Live},
+    amqp::connection::{ConnectionHandle, LiveConnection},
     error::{failure, said, with_sources},
 };
 
 /// How long the broker's answer for a queue is waited for, as a part of `publish_timeout`: since 4.3 it takes a minute where the
 /// queue's node has crashed.
-const PART_FOR_ONE: u32 = 3;
+const QUEUE_TIMEOUT_DIVISOR: u32 = 3;
 
 /// The queues of a program that starts, and the connection over which they are declared.
-pub(crate) struct Starting<'a> {
-    pub(crate) link: &'a Link,
+pub(crate) struct StartupDeclare<'a> {
+    pub(crate) link: &'a ConnectionHandle,
     pub(crate) topology: &'a Arc<Topology>,
     pub(crate) configs: &'a [QueueConfig],
 }
 
-impl Starting<'_> {
+impl StartupDeclare<'_> {
     /// Makes the queues with what belongs to them, or looks for them, as the mode says.
     ///
     /// # Errors
     ///
     /// The first thing that is wrong; what is missing, where nothing is to be made; a broker that answers nothing in time.
-    pub(crate) async fn declare(&self, live: impl Future<Output = Result<Arc<Live>>>) -> Result<()> {
+    pub(crate) async fn declare(
+        &self,
+        live: impl Future<Output = Result<Arc<LiveConnection>>>,
+    ) -> Result<()> {
         self.in_time(async {
             let live = live.await?;
             let declared = self.each(&live, |topology, live, config| async move {
@@ -87,8 +90,8 @@ impl Starting<'_> {
     /// be closed before.
     async fn each<T, F>(
         &self,
-        live: &Arc<Live>,
-        declare: impl Fn(Arc<Topology>, Arc<Live>, QueueConfig) -> F,
+        live: &Arc<LiveConnection>,
+        declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
     ) -> Result<Vec<T>, DeclareError>
     where
         T: Default + Send + 'static,
@@ -104,7 +107,7 @@ impl Starting<'_> {
             })
             .collect();
         // All come to their end: the first error in their order is told, whichever came first.
-        let at_once = live.channels.for_declares(AT_ONCE);
+        let at_once = live.channels.for_declares(MAX_CONCURRENT_DECLARES);
         let mut declared: Vec<_> = stream::iter(declaring).buffer_unordered(at_once).collect().await;
         live.channels.close_spare();
         // The end of a connection comes last: it may be the answer to another declare.
@@ -115,12 +118,12 @@ impl Starting<'_> {
 
     async fn one<T: Default + Send + 'static>(
         &self,
-        live: &Live,
+        live: &LiveConnection,
         config: &QueueConfig,
         declaring: impl Future<Output = Result<T, DeclareError>> + Send + 'static,
     ) -> Result<T, DeclareError> {
         let mut declaring = tokio::spawn(declaring);
-        if let Ok(declared) = timeout(self.link.timeouts().0 / PART_FOR_ONE, &mut declaring).await {
+        if let Ok(declared) = timeout(self.link.timeouts().0 / QUEUE_TIMEOUT_DIVISOR, &mut declaring).await {
             return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
                 // It is there, and its node will be.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
@@ -148,9 +151,9 @@ impl Starting<'_> {
     /// Describes how many channels the broker allows, and how many the program needs.
     fn channels_missing(&self) -> String {
         /// Channels of a connection that belong to no queue: for publishing, declares and delays.
-        const OTHERS: usize = 8;
+        const SHARED_CHANNELS: usize = 8;
         let allowed = self.link.state().live.map_or(0, |live| live.channels.most());
-        let needed = self.configs.len() + OTHERS;
+        let needed = self.configs.len() + SHARED_CHANNELS;
         format!(
             "the broker allows {allowed} channels on a connection; set its `channel_max` to {needed} or more"
         )
@@ -179,12 +182,12 @@ impl Starting<'_> {
 
 /// The names of queues, for messages; of many the first.
 fn listed(configs: &[QueueConfig]) -> String {
-    const SHOWN: usize = 3;
-    let names: Vec<_> = configs.iter().take(SHOWN).map(|config| format!("`{}`", config.name)).collect();
+    const MAX_NAMES: usize = 3;
+    let names: Vec<_> = configs.iter().take(MAX_NAMES).map(|config| format!("`{}`", config.name)).collect();
     let names = names.join(", ");
     match configs.len() {
         1 => format!("queue {names}"),
-        all if all > SHOWN => format!("queues {names} and {} more", all - SHOWN),
+        all if all > MAX_NAMES => format!("queues {names} and {} more", all - MAX_NAMES),
         _ => format!("queues {names}"),
     }
 }

@@ -12,51 +12,55 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 mod outstanding;
 
-pub(crate) use outstanding::End;
+pub(crate) use outstanding::AckMethod;
 
-use crate::amqp::{channels::Channel, connection::Live};
+use crate::amqp::{channels::Channel, connection::LiveConnection};
 use outstanding::{Frame, Outstanding};
 
 /// How long a delivery is kept that was dropped unsettled: where its stream is dropped as well, it goes elsewhere.
-const GIVE_UP_PAUSE: Duration = Duration::from_millis(200);
+const DROPPED_REQUEUE_DELAY: Duration = Duration::from_millis(200);
 
 /// How long acknowledgements wait for more of them, where as many came at once.
-const GATHERING: Duration = Duration::from_millis(1);
+const BATCH_LINGER: Duration = Duration::from_millis(1);
 
-const MANY: usize = 4;
+const MIN_BATCH_TO_LINGER: usize = 4;
 
 /// How often a channel is looked at that nobody reads.
-const LOOK: Duration = Duration::from_secs(1);
+const CHANNEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where deliveries of one channel are ended, each once.
-pub(crate) struct Acks {
+pub(crate) struct AckSender {
     commands: mpsc::Sender<Command>,
     /// Lets one flush in at a time, so that there is always room for the ends.
     flushing: Arc<Mutex<()>>,
 }
 
-impl Acks {
+impl AckSender {
     /// Starts the writer of a channel. It ends, and the token fires, when the last delivery of the channel is gone
     /// and the broker knows of it.
-    pub(crate) fn start(channel: Channel, prefetch: u16, signals: Signals) -> (Self, CancellationToken) {
+    pub(crate) fn start(
+        channel: Channel,
+        prefetch: u16,
+        signals: ChannelSignals,
+    ) -> (Self, CancellationToken) {
         // Every delivery is ended once, and the broker lets no more than the prefetch be out: with one more place for a
         // flush there is always room.
         let (commands, received) = mpsc::channel(usize::from(prefetch) + 1);
         let ended = CancellationToken::new();
-        tokio::spawn(Writer::new(channel, prefetch, signals, &ended).run(received));
-        (Acks { commands, flushing: Arc::default() }, ended)
+        tokio::spawn(AckWriter::new(channel, prefetch, signals, &ended).run(received));
+        (AckSender { commands, flushing: Arc::default() }, ended)
     }
 
     /// Ends a delivery; false where the channel is gone, and the broker will hand the delivery out again. It is ended though
     /// nobody waits for the answer.
-    pub(crate) async fn end(&self, tag: u64, end: End) -> bool {
+    pub(crate) async fn end(&self, tag: u64, end: AckMethod) -> bool {
         let (waiting, written) = oneshot::channel();
-        self.tell(Ended { tag, end, waiting: Some(waiting) }) && written.await.unwrap_or(false)
+        self.tell(AckRequest { tag, end, waiting: Some(waiting) }) && written.await.unwrap_or(false)
     }
 
     /// Ends a delivery without waiting for it; false where the channel is gone.
-    pub(crate) fn end_now(&self, tag: u64, end: End) -> bool {
-        self.tell(Ended { tag, end, waiting: None })
+    pub(crate) fn end_now(&self, tag: u64, end: AckMethod) -> bool {
+        self.tell(AckRequest { tag, end, waiting: None })
     }
 
     /// Resolves when all that was ended before has reached the broker, or the channel is gone.
@@ -69,30 +73,30 @@ impl Acks {
     }
 
     /// It fails only when the channel is gone.
-    fn tell(&self, ended: Ended) -> bool {
-        self.commands.try_send(Command::End(ended)).is_ok()
+    fn tell(&self, ended: AckRequest) -> bool {
+        self.commands.try_send(Command::Settle(ended)).is_ok()
     }
 }
 
 /// What a writer is told.
 enum Command {
-    End(Ended),
+    Settle(AckRequest),
     Flush(Flush),
 }
 
 impl Command {
     fn is_waited_for(&self) -> bool {
         match self {
-            Command::End(ended) => ended.waiting.is_some(),
+            Command::Settle(ended) => ended.waiting.is_some(),
             Command::Flush(_) => true,
         }
     }
 }
 
 /// A delivery that has ended.
-struct Ended {
+struct AckRequest {
     tag: u64,
-    end: End,
+    end: AckMethod,
     /// Who waits to hear whether that was written.
     waiting: Option<oneshot::Sender<bool>>,
 }
@@ -106,7 +110,7 @@ struct Flush {
 
 /// What a writer has to know of its channel.
 #[derive(Clone)]
-pub(crate) struct Signals {
+pub(crate) struct ChannelSignals {
     /// The channel is gone.
     pub(crate) lost: CancellationToken,
     /// Nobody wants deliveries any more.
@@ -114,23 +118,23 @@ pub(crate) struct Signals {
     /// The broker delivers nothing more.
     pub(crate) quiet: CancellationToken,
     /// The connection it is on: not closed for want of use before all ends are written.
-    pub(crate) _live: Arc<Live>,
+    pub(crate) _live: Arc<LiveConnection>,
 }
 
-struct Writer {
+struct AckWriter {
     channel: Channel,
     prefetch: u16,
-    signals: Signals,
+    signals: ChannelSignals,
     outstanding: Outstanding,
     /// Deliveries that nobody settled, and when they go back.
     given_up: VecDeque<(u64, Instant)>,
     _ended: DropGuard,
 }
 
-impl Writer {
+impl AckWriter {
     /// A writer whose token fires when it has ended, and all that it wrote has reached the broker.
-    fn new(channel: Channel, prefetch: u16, signals: Signals, ended: &CancellationToken) -> Self {
-        Writer {
+    fn new(channel: Channel, prefetch: u16, signals: ChannelSignals, ended: &CancellationToken) -> Self {
+        AckWriter {
             channel,
             prefetch,
             signals,
@@ -147,7 +151,7 @@ impl Writer {
         let mut batch = Vec::with_capacity(most);
         loop {
             let due = self.given_up.front().map(|(_, due)| *due);
-            let left = self.outstanding.has_left().then(|| Instant::now() + GATHERING);
+            let left = self.outstanding.has_left().then(|| Instant::now() + BATCH_LINGER);
             tokio::select! {
                 biased;
                 () = at(due) => self.end_given_up(|due| due <= Instant::now()).await,
@@ -170,7 +174,7 @@ impl Writer {
     async fn gone_unread(&self) {
         self.signals.quiet.cancelled().await;
         while self.channel.status().connected() {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(CHANNEL_POLL_INTERVAL).await;
         }
     }
 
@@ -179,16 +183,18 @@ impl Writer {
         for command in commands {
             match command {
                 Command::Flush(asked) => flush = Some(asked),
-                Command::End(Ended { tag, end: End::GiveUp, .. }) => {
-                    self.given_up.push_back((tag, Instant::now() + GIVE_UP_PAUSE));
+                Command::Settle(AckRequest { tag, end: AckMethod::RejectRequeue, .. }) => {
+                    self.given_up.push_back((tag, Instant::now() + DROPPED_REQUEUE_DELAY));
                 }
-                Command::End(ended) if ended.end.goes_back() => back.push(ended),
-                Command::End(ended) => done.push(ended),
+                Command::Settle(ended) if ended.end.goes_back() => back.push(ended),
+                Command::Settle(ended) => done.push(ended),
             }
         }
         // What goes back may have to wait, and would take with it what was left.
         let nothing_else = back.is_empty() && self.given_up.is_empty() && flush.is_none();
-        let may_wait = nothing_else && done.len() >= MANY && done.iter().all(|ended| ended.waiting.is_none());
+        let may_wait = nothing_else
+            && done.len() >= MIN_BATCH_TO_LINGER
+            && done.iter().all(|ended| ended.waiting.is_none());
         self.end(done, may_wait).await;
         if !back.is_empty() {
             self.end(back, false).await;
@@ -212,11 +218,12 @@ impl Writer {
     async fn end_given_up(&mut self, is_due: impl Fn(Instant) -> bool) {
         let due = self.given_up.iter().take_while(|(_, due)| is_due(*due)).count();
         let due = self.given_up.drain(..due);
-        let ended = due.map(|(tag, _)| Ended { tag, end: End::GiveUp, waiting: None }).collect();
+        let ended =
+            due.map(|(tag, _)| AckRequest { tag, end: AckMethod::RejectRequeue, waiting: None }).collect();
         self.end(ended, false).await;
     }
 
-    async fn end(&mut self, ended: Vec<Ended>, may_wait: bool) {
+    async fn end(&mut self, ended: Vec<AckRequest>, may_wait: bool) {
         let frames = self.outstanding.end(ended.iter().map(|ended| (ended.tag, ended.end)), may_wait);
         let written = self.write(&frames).await;
         for waiting in ended.into_iter().filter_map(|ended| ended.waiting) {
@@ -247,10 +254,14 @@ impl Writer {
 
     async fn write_one(&self, &Frame { tag, end, multiple }: &Frame) -> lapin::Result<()> {
         match end {
-            End::Ack => self.channel.basic_ack(tag, BasicAckOptions { multiple }).await,
-            End::HandBack => self.channel.basic_nack(tag, BasicNackOptions { multiple, requeue: true }).await,
-            End::GiveUp => self.channel.basic_reject(tag, BasicRejectOptions { requeue: true }).await,
-            End::Reject => self.channel.basic_reject(tag, BasicRejectOptions { requeue: false }).await,
+            AckMethod::Ack => self.channel.basic_ack(tag, BasicAckOptions { multiple }).await,
+            AckMethod::NackRequeue => {
+                self.channel.basic_nack(tag, BasicNackOptions { multiple, requeue: true }).await
+            }
+            AckMethod::RejectRequeue => {
+                self.channel.basic_reject(tag, BasicRejectOptions { requeue: true }).await
+            }
+            AckMethod::Reject => self.channel.basic_reject(tag, BasicRejectOptions { requeue: false }).await,
         }
     }
 }
@@ -266,12 +277,12 @@ async fn gather(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>
             break;
         }
     }
-    if batch.len() < MANY || batch.iter().any(Command::is_waited_for) {
+    if batch.len() < MIN_BATCH_TO_LINGER || batch.iter().any(Command::is_waited_for) {
         return;
     }
     let full =
         async { while batch.len() < most && commands.recv_many(batch, most - batch.len()).await > 0 {} };
-    let _ = tokio::time::timeout(GATHERING, full).await;
+    let _ = tokio::time::timeout(BATCH_LINGER, full).await;
 }
 
 fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, most: usize) {

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 /// How a delivery ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum AckMethod {
     /// It is done, or its successor is there.
     Ack,
     /// It goes back to its queue, which RabbitMQ 4.3 does not count on a quorum queue.
-    HandBack,
+    NackRequeue,
     /// It goes back to its queue as one that nobody settled, which a quorum queue counts.
-    GiveUp,
+    RejectRequeue,
     /// It is rejected, for a dead-letter policy to take it.
     Reject,
 }
 
-impl End {
+impl AckMethod {
     /// Whether the broker hands the delivery out again.
     pub(super) fn goes_back(self) -> bool {
-        matches!(self, End::HandBack | End::GiveUp)
+        matches!(self, AckMethod::NackRequeue | AckMethod::RejectRequeue)
     }
 }
 
@@ -26,12 +26,12 @@ impl End {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Frame {
     pub(super) tag: u64,
-    pub(super) end: End,
+    pub(super) end: AckMethod,
     pub(super) multiple: bool,
 }
 
 impl Frame {
-    fn one(tag: u64, end: End) -> Self {
+    fn one(tag: u64, end: AckMethod) -> Self {
         Frame { tag, end, multiple: false }
     }
 }
@@ -58,13 +58,17 @@ impl Outstanding {
     ///
     /// An acknowledgement that is in no run `may_wait` for the next flush: by then what was before it may have ended too, and
     /// one frame ends them all.
-    pub(super) fn end(&mut self, ended: impl IntoIterator<Item = (u64, End)>, may_wait: bool) -> Vec<Frame> {
+    pub(super) fn end(
+        &mut self,
+        ended: impl IntoIterator<Item = (u64, AckMethod)>,
+        may_wait: bool,
+    ) -> Vec<Frame> {
         let waited = std::mem::take(&mut self.left);
         let (mut acked, mut frames) = (waited.clone(), Vec::new());
         for (tag, end) in ended {
             self.hear_of(tag);
             match end {
-                End::Ack => acked.push(tag),
+                AckMethod::Ack => acked.push(tag),
                 end => frames.push(Frame::one(tag, end)),
             }
         }
@@ -74,10 +78,10 @@ impl Outstanding {
         let written: Vec<u64>;
         (self.left, written) =
             stragglers.iter().partition(|tag| may_wait && waited.binary_search(tag).is_err());
-        frames.extend(written.into_iter().map(|tag| Frame::one(tag, End::Ack)));
+        frames.extend(written.into_iter().map(|tag| Frame::one(tag, AckMethod::Ack)));
         frames.iter().for_each(|frame| self.settle(frame.tag));
         run.iter().for_each(|tag| self.settle(*tag));
-        frames.extend(run.last().map(|&tag| Frame { tag, end: End::Ack, multiple: run.len() > 1 }));
+        frames.extend(run.last().map(|&tag| Frame { tag, end: AckMethod::Ack, multiple: run.len() > 1 }));
         frames
     }
 

@@ -37,15 +37,15 @@ pub(crate) struct Dialler {
     pub(crate) timeout: Duration,
     pub(crate) heartbeat: u16,
     /// The address of the connection there was last.
-    pub(crate) last: Last,
-    pub(crate) failed: Failed,
+    pub(crate) last: LastAddress,
+    pub(crate) failed: FailedAddresses,
 }
 
 /// Socket addresses that did not connect, in the order of their last failure. A host name may have several addresses.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Failed(Arc<Mutex<Vec<SocketAddr>>>);
+pub(crate) struct FailedAddresses(Arc<Mutex<Vec<SocketAddr>>>);
 
-impl Failed {
+impl FailedAddresses {
     /// Moves the addresses that failed behind the others, so that each attempt begins with another address.
     fn sort(&self, addresses: &mut [SocketAddr]) {
         let failed = self.lock();
@@ -54,12 +54,12 @@ impl Failed {
 
     pub(super) fn note(&self, address: SocketAddr, has_failed: bool) {
         /// Maximum number of remembered addresses. Names in a cloud get new addresses over time.
-        const MOST: usize = 64;
+        const MAX_FAILED_ADDRESSES: usize = 64;
         let mut failed = self.lock();
         failed.retain(|other| *other != address);
         if has_failed {
             failed.push(address);
-            let extra = failed.len().saturating_sub(MOST);
+            let extra = failed.len().saturating_sub(MAX_FAILED_ADDRESSES);
             failed.drain(..extra);
         }
     }
@@ -71,10 +71,10 @@ impl Failed {
 
 /// Which of the addresses a connection was made to.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Last(Arc<Mutex<Option<usize>>>);
+pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
 
 /// A connection that was made, and its socket.
-pub(crate) struct Dialled {
+pub(crate) struct DialledConnection {
     pub(crate) connection: Connection,
     pub(crate) socket: Socket,
     /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
@@ -90,7 +90,7 @@ impl Dialler {
     /// # Errors
     ///
     /// What all of them failed with.
-    pub(crate) async fn dial(&self) -> Result<Dialled> {
+    pub(crate) async fn dial(&self) -> Result<DialledConnection> {
         let credentials = match &self.credentials {
             Some(source) => Some(source.get(self.timeout).await?),
             None => None,
@@ -108,7 +108,7 @@ impl Dialler {
                 Ok(dialled) => {
                     *last() = Some(at);
                     let valid_for = credentials.and_then(|credentials| credentials.valid_for);
-                    return Ok(Dialled { valid_for, ..dialled });
+                    return Ok(DialledConnection { valid_for, ..dialled });
                 }
                 Err(error) => errors.push(error),
             }
@@ -118,7 +118,7 @@ impl Dialler {
 
     /// Returns a copy whose connection name tells the purpose of the connection.
     pub(crate) fn named(&self, purpose: &str) -> Self {
-        Dialler { name: format!("{} ({purpose})", self.name), last: Last::default(), ..self.clone() }
+        Dialler { name: format!("{} ({purpose})", self.name), last: LastAddress::default(), ..self.clone() }
     }
 
     /// Where it dials, for messages.
@@ -126,13 +126,18 @@ impl Dialler {
         self.addresses.iter().map(Address::shown).collect::<Vec<_>>().join(" or ")
     }
 
-    async fn dial_one(&self, address: &Address) -> Result<Dialled> {
+    async fn dial_one(&self, address: &Address) -> Result<DialledConnection> {
         let until = Instant::now() + self.timeout;
         self.dial_all(address, self.resolve(address).await?, until).await
     }
 
     /// Tries each socket address of a host in turn.
-    async fn dial_all(&self, address: &Address, mut all: Vec<SocketAddr>, until: Instant) -> Result<Dialled> {
+    async fn dial_all(
+        &self,
+        address: &Address,
+        mut all: Vec<SocketAddr>,
+        until: Instant,
+    ) -> Result<DialledConnection> {
         self.failed.sort(&mut all);
         let mut errors: Vec<Error> = Vec::new();
         for (at, socket) in all.iter().enumerate() {
@@ -145,7 +150,7 @@ impl Dialler {
                 Err(error) => errors.push(error),
                 Ok(dialled) => {
                     let one_of_several = Some(*socket).filter(|socket| has_others(*socket, &all));
-                    return Ok(Dialled { one_of_several, ..dialled });
+                    return Ok(DialledConnection { one_of_several, ..dialled });
                 }
             }
         }
@@ -173,13 +178,13 @@ impl Dialler {
         address: &Address,
         socket_address: SocketAddr,
         timeout: Duration,
-    ) -> Result<Dialled> {
+    ) -> Result<DialledConnection> {
         let runtime = lapin::runtime::default_runtime()
             .map_err(|error| failure(format!("there is no runtime to connect on: {}", said(&error))))?;
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
         let socket = Socket::default();
         let opened = socket.clone();
-        let guard = ShutOnDrop(Some(socket));
+        let guard = ShutdownOnDrop(Some(socket));
         let uri = address.uri(self.heartbeat);
         let dialling = Connection::connector(
             uri,
@@ -206,7 +211,7 @@ impl Dialler {
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
                 let (socket, one_of_several, valid_for) = (guard.disarm(), None, None);
-                Ok(Dialled { connection, socket, one_of_several, valid_for })
+                Ok(DialledConnection { connection, socket, one_of_several, valid_for })
             }
             Ok(Err(error)) => Err(of_dial(&address.shown(), &error)),
             Err(_) => Err(failure(format!(
@@ -257,15 +262,15 @@ impl Socket {
 }
 
 /// Shuts a socket whose dial came to nothing, or was given up.
-struct ShutOnDrop(Option<Socket>);
+struct ShutdownOnDrop(Option<Socket>);
 
-impl ShutOnDrop {
+impl ShutdownOnDrop {
     fn disarm(mut self) -> Socket {
         self.0.take().unwrap_or_default()
     }
 }
 
-impl Drop for ShutOnDrop {
+impl Drop for ShutdownOnDrop {
     fn drop(&mut self) {
         if let Some(socket) = &self.0 {
             socket.shut();
@@ -290,8 +295,8 @@ mod tests {
             name: "test".to_owned(),
             timeout,
             heartbeat: 1,
-            last: Last::default(),
-            failed: Failed::default(),
+            last: LastAddress::default(),
+            failed: FailedAddresses::default(),
         };
         let error = dialler.dial_all(&address, all, Instant::now() + timeout).await.err().expect("no answer");
         assert!(error.to_string().contains("several:5672: no answer within"), "{error}");
@@ -325,7 +330,7 @@ mod tests {
     #[test]
     fn the_next_attempt_begins_at_another_address() {
         let all = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"].map(|text| text.parse().expect("an address"));
-        let failed = Failed::default();
+        let failed = FailedAddresses::default();
         let order = || {
             let mut sorted = all;
             failed.sort(&mut sorted);

@@ -8,7 +8,7 @@ use std::{
 use lapin::options::BasicQosOptions;
 use tracing::{info, warn};
 
-use super::{Link, Live};
+use super::{ConnectionHandle, LiveConnection};
 use crate::amqp::channels::Channel;
 
 /// Pause between two checks whether the broker answers.
@@ -16,15 +16,15 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Length of one part of the time limit for an answer. The limit is counted in parts, so that a runtime that was
 /// blocked for long finds the answer that has arrived meanwhile.
-const PART: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT_STEP: Duration = Duration::from_secs(1);
 
 /// Number of parts that an answer may take.
-const MAX_PARTS: u32 = 5;
+const MAX_PROBE_STEPS: u32 = 5;
 
-impl Link {
+impl ConnectionHandle {
     /// Waits until the broker does not answer, and returns the reason if another address can be tried. Without another
     /// address, `health()` and the log report the broker until it answers again.
-    pub(super) async fn silence(&self, live: &Live) -> String {
+    pub(super) async fn silence(&self, live: &LiveConnection) -> String {
         let mut channel = None;
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
@@ -38,13 +38,13 @@ impl Link {
                 tokio::select! {
                     biased;
                     () = &mut answer => break,
-                    () = tokio::time::sleep(PART) => {}
+                    () = tokio::time::sleep(PROBE_TIMEOUT_STEP) => {}
                 }
                 parts = if self.is_blocked() || live.is_busy() { 0 } else { parts + 1 };
-                if parts == MAX_PARTS {
+                if parts == MAX_PROBE_STEPS {
                     let reason = format!(
                         "the broker has not answered for {:?}: its node may be frozen",
-                        PART * MAX_PARTS
+                        PROBE_TIMEOUT_STEP * MAX_PROBE_STEPS
                     );
                     if let Some(silent) = live.one_of_several {
                         // The next dial begins at another node.
@@ -71,7 +71,7 @@ impl Link {
 
 /// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or its
 /// channel is then closed.
-async fn probe(live: &Live, channel: &mut Option<Channel>) {
+async fn probe(live: &LiveConnection, channel: &mut Option<Channel>) {
     let usable = channel.take().filter(|channel| channel.status().connected());
     let opened = match usable {
         Some(usable) => Ok(usable),

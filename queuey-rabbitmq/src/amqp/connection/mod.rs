@@ -18,9 +18,9 @@ mod password_renewal;
 mod liveness;
 mod supervise;
 
-pub(crate) use dial::{Dialler, Failed, Last};
-pub(crate) use report::Reporter;
-pub(crate) use supervise::HEALTHY;
+pub(crate) use dial::{Dialler, FailedAddresses, LastAddress};
+pub(crate) use report::EventReporter;
+pub(crate) use supervise::MIN_HEALTHY_UPTIME;
 
 use crate::{
     amqp::channels::{Channel, Channels},
@@ -28,7 +28,7 @@ use crate::{
     options::RabbitMqOptions,
     reconnect::GivenUp,
 };
-use dial::{Dialled, Socket};
+use dial::{DialledConnection, Socket};
 
 /// Time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -47,24 +47,24 @@ pub(crate) trait Redeclare: Send + Sync {
 pub(crate) struct ConnectionContext {
     pub(crate) options: Arc<RabbitMqOptions>,
     pub(crate) topology: Arc<dyn Redeclare>,
-    pub(crate) reporter: Reporter,
+    pub(crate) reporter: EventReporter,
     /// Fires when the backend is closed.
     pub(crate) closed: CancellationToken,
 }
 
 /// A connection of one purpose, over all its rebuilds. Cheap to clone: every publish does.
 #[derive(Clone)]
-pub(crate) struct Link {
+pub(crate) struct ConnectionHandle {
     who: &'static str,
     context: Arc<ConnectionContext>,
     dialler: Arc<Dialler>,
-    state: watch::Sender<State>,
+    state: watch::Sender<ConnectionStatus>,
 }
 
 /// How a link stands.
 #[derive(Clone, Default)]
-pub(crate) struct State {
-    pub(crate) live: Option<Arc<Live>>,
+pub(crate) struct ConnectionStatus {
+    pub(crate) live: Option<Arc<LiveConnection>>,
     /// Why the broker takes no messages.
     pub(crate) blocked: Option<String>,
     pub(crate) rebuilding: Option<Reconnecting>,
@@ -79,7 +79,7 @@ pub(crate) struct State {
     pub(crate) given_up: Option<GivenUp>,
 }
 
-impl State {
+impl ConnectionStatus {
     /// Returns why the connection can't be used now: it is being rebuilt, or the broker does not answer. `None` if the
     /// connection can be used.
     pub(crate) fn trouble(&self) -> Option<Reconnecting> {
@@ -90,7 +90,7 @@ impl State {
 }
 
 /// A connection while it lives.
-pub(crate) struct Live {
+pub(crate) struct LiveConnection {
     pub(crate) channels: Channels,
     /// Fires when it is lost. What was received over it will be handed out again.
     pub(crate) lost: CancellationToken,
@@ -108,10 +108,10 @@ pub(crate) struct Live {
     valid_for: Option<Duration>,
 }
 
-impl Live {
-    pub(crate) fn new(dialled: Dialled) -> Arc<Self> {
-        let Dialled { connection, socket, one_of_several, valid_for } = dialled;
-        Arc::new(Live {
+impl LiveConnection {
+    pub(crate) fn new(dialled: DialledConnection) -> Arc<Self> {
+        let DialledConnection { connection, socket, one_of_several, valid_for } = dialled;
+        Arc::new(LiveConnection {
             channels: Channels::new(connection),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
@@ -163,7 +163,7 @@ pub(crate) fn not_connected() -> lapin::Error {
     lapin::ErrorKind::InvalidConnectionState(lapin::ConnectionState::Closed).into()
 }
 
-impl Link {
+impl ConnectionHandle {
     /// Dials, and from then on keeps the connection alive until the backend is closed.
     ///
     /// # Errors
@@ -175,18 +175,19 @@ impl Link {
         dialler: Dialler,
     ) -> Result<Self> {
         let first = tokio::select! {
-            dialled = dialler.dial() => Live::new(dialled?),
+            dialled = dialler.dial() => LiveConnection::new(dialled?),
             () = context.closed.cancelled() => return Err(Error::ShutDown),
         };
-        let (state, _) = watch::channel(State { live: Some(first.clone()), ..State::default() });
-        let link = Link { who, context: Arc::new(context), dialler: Arc::new(dialler), state };
+        let (state, _) =
+            watch::channel(ConnectionStatus { live: Some(first.clone()), ..ConnectionStatus::default() });
+        let link = ConnectionHandle { who, context: Arc::new(context), dialler: Arc::new(dialler), state };
         link.observe(ConnectionState::Up { again: false });
         link.renew_secret(&first);
         tokio::spawn(link.clone().supervise(first));
         Ok(link)
     }
 
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> ConnectionStatus {
         self.state.borrow().clone()
     }
 
@@ -208,7 +209,7 @@ impl Link {
     /// # Errors
     ///
     /// When it never will be again.
-    pub(crate) async fn live(&self) -> Result<Arc<Live>> {
+    pub(crate) async fn live(&self) -> Result<Arc<LiveConnection>> {
         self.wait_for(|state| state.live.clone().filter(|live| !live.channels.are_spent())).await
     }
 
@@ -217,8 +218,8 @@ impl Link {
     /// # Errors
     ///
     /// When it never will be again.
-    pub(crate) async fn ready(&self) -> Result<Arc<Live>> {
-        let ready = |live: &Arc<Live>| live.takes_messages() && !live.channels.are_spent();
+    pub(crate) async fn ready(&self) -> Result<Arc<LiveConnection>> {
+        let ready = |live: &Arc<LiveConnection>| live.takes_messages() && !live.channels.are_spent();
         self.wait_for(|state| state.live.clone().filter(|_| state.blocked.is_none()).filter(ready)).await
     }
 
@@ -228,9 +229,9 @@ impl Link {
         state.blocked.is_none() && state.live.as_ref().is_some_and(|live| live.takes_messages())
     }
 
-    async fn wait_for<T>(&self, pick: impl Fn(&State) -> Option<T>) -> Result<T> {
+    async fn wait_for<T>(&self, pick: impl Fn(&ConnectionStatus) -> Option<T>) -> Result<T> {
         /// How often to look for what is told by no event.
-        const LOOK: Duration = Duration::from_millis(100);
+        const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(100);
         let mut states = self.state.subscribe();
         loop {
             {
@@ -249,7 +250,7 @@ impl Link {
             tokio::select! {
                 _ = states.changed() => {}
                 () = self.context.closed.cancelled() => {}
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(STATUS_POLL_INTERVAL) => {}
             }
         }
     }

@@ -9,22 +9,22 @@ use std::{
 
 use queuey_core::observe::{ConnectionState, Observation, Role};
 
-use super::Link;
+use super::ConnectionHandle;
 
 /// How often it is told that a connection is still not well.
-const PERIOD: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A time in which a connection is not well. What has passed of it is told when it is dropped at the latest.
-pub(super) struct Unwell<'a> {
-    link: &'a Link,
+pub(super) struct OutageTimer<'a> {
+    link: &'a ConnectionHandle,
     state: fn(Duration) -> ConnectionState,
     told: Instant,
 }
 
-impl<'a> Unwell<'a> {
-    pub(super) fn begin(link: &'a Link, state: fn(Duration) -> ConnectionState) -> Self {
+impl<'a> OutageTimer<'a> {
+    pub(super) fn begin(link: &'a ConnectionHandle, state: fn(Duration) -> ConnectionState) -> Self {
         link.observe(state(Duration::ZERO));
-        Unwell { link, state, told: Instant::now() }
+        OutageTimer { link, state, told: Instant::now() }
     }
 
     /// Tells what has passed since the last time.
@@ -35,13 +35,13 @@ impl<'a> Unwell<'a> {
     }
 }
 
-impl Drop for Unwell<'_> {
+impl Drop for OutageTimer<'_> {
     fn drop(&mut self) {
         self.lasts();
     }
 }
 
-impl Link {
+impl ConnectionHandle {
     /// Tells how the connection stands.
     pub(super) fn observe(&self, state: ConnectionState) {
         let role = if self.who == "publish" { Role::Publish } else { Role::Consume };
@@ -49,10 +49,12 @@ impl Link {
     }
 
     /// Tells whether the broker takes messages, however that was heard of: `blocked` since it does not.
-    pub(super) fn observe_block<'a>(&'a self, blocked: &mut Option<Unwell<'a>>) {
+    pub(super) fn observe_block<'a>(&'a self, blocked: &mut Option<OutageTimer<'a>>) {
         match (blocked.as_mut(), self.is_blocked()) {
             (Some(blocked), true) => blocked.lasts(),
-            (None, true) => *blocked = Some(Unwell::begin(self, |more| ConnectionState::Blocked { more })),
+            (None, true) => {
+                *blocked = Some(OutageTimer::begin(self, |more| ConnectionState::Blocked { more }))
+            }
             (Some(_), false) => {
                 *blocked = None;
                 self.observe(ConnectionState::Unblocked);
@@ -63,13 +65,13 @@ impl Link {
 
     /// Tells that it is down for as long as this takes.
     pub(super) async fn down_during<T>(&self, work: impl Future<Output = T>) -> T {
-        let mut down = Unwell::begin(self, |more| ConnectionState::Down { more });
+        let mut down = OutageTimer::begin(self, |more| ConnectionState::Down { more });
         let mut work = pin!(work);
         loop {
             tokio::select! {
                 biased;
                 done = &mut work => return done,
-                () = tokio::time::sleep(PERIOD) => down.lasts(),
+                () = tokio::time::sleep(REPORT_INTERVAL) => down.lasts(),
             }
         }
     }

@@ -4,24 +4,24 @@ use std::{sync::Arc, time::Duration};
 
 use tracing::{debug, warn};
 
-use super::{Link, Live};
+use super::{ConnectionHandle, LiveConnection};
 use crate::error::{said, with_sources};
 
 /// Pause after a renewal that failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Minimum pause between two renewals. An application may return a cached password that has little time left.
-const MIN_PAUSE: Duration = Duration::from_secs(1);
+const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the time after which a password is renewed: three quarters of its validity.
 fn renewal(valid_for: Duration) -> Duration {
-    (valid_for / 4 * 3).max(MIN_PAUSE)
+    (valid_for / 4 * 3).max(MIN_RENEWAL_INTERVAL)
 }
 
-impl Link {
+impl ConnectionHandle {
     /// Starts a task that sends a new password over a connection each time before the current one expires, until the connection ends. A
     /// connection that was replaced still carries the jobs that came over it, so its password is renewed as well.
-    pub(super) fn renew_secret(&self, live: &Arc<Live>) {
+    pub(super) fn renew_secret(&self, live: &Arc<LiveConnection>) {
         let (who, timeout, lost) = (self.who, self.dialler.timeout, live.lost.clone());
         let (Some(source), mut next) = (self.dialler.credentials.clone(), live.valid_for.map(renewal)) else {
             return;

@@ -10,21 +10,21 @@ use tracing::{debug, error, info, warn};
 
 use crate::{event::ConnectionEvent, options::RabbitMqOptions};
 
-/// The log gets at most this many events per [`PERIOD`]; the function gets all.
-const BURST: u32 = 20;
-const PERIOD: Duration = Duration::from_secs(10);
+/// The log gets at most this many events per [`LOG_PERIOD`]; the function gets all.
+const MAX_LOGS_PER_PERIOD: u32 = 20;
+const LOG_PERIOD: Duration = Duration::from_secs(10);
 
 /// Tells of events.
 #[derive(Debug, Clone)]
-pub(crate) struct Reporter {
+pub(crate) struct EventReporter {
     options: Arc<RabbitMqOptions>,
     /// Since when the log counts, and how much it got since.
     logged: Arc<Mutex<(Instant, u32)>>,
 }
 
-impl Reporter {
+impl EventReporter {
     pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
-        Reporter { options, logged: Arc::new(Mutex::new((Instant::now(), 0))) }
+        EventReporter { options, logged: Arc::new(Mutex::new((Instant::now(), 0))) }
     }
 
     /// Tells of an event of a connection or a subscription, with the reason where there is one.
@@ -43,11 +43,11 @@ impl Reporter {
 
     fn may_log(&self) -> bool {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.0.elapsed() >= PERIOD {
+        if logged.0.elapsed() >= LOG_PERIOD {
             *logged = (Instant::now(), 0);
         }
         logged.1 += 1;
-        logged.1 <= BURST
+        logged.1 <= MAX_LOGS_PER_PERIOD
     }
 }
 

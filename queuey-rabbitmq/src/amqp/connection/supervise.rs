@@ -11,7 +11,7 @@ use lapin::{ErrorKind, Event};
 use queuey_core::{Reconnecting, observe::ConnectionState};
 use tracing::{debug, error, warn};
 
-use super::{Link, Live, State, after, not_connected};
+use super::{ConnectionHandle, ConnectionStatus, LiveConnection, after, not_connected};
 use crate::{
     error::{said, with_sources},
     event::ConnectionEvent,
@@ -19,44 +19,44 @@ use crate::{
 };
 
 /// How long a connection must have lived for its loss to be the first one.
-pub(crate) const HEALTHY: Duration = Duration::from_secs(10);
+pub(crate) const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(10);
 
 /// How often the state of a connection is looked at, should an event have been missed.
-const LOOK: Duration = Duration::from_secs(1);
+const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a new connection waits for its queues to be declared again. What takes longer goes on beside it.
-const REPLAY_PATIENCE: Duration = Duration::from_secs(2);
+const REDECLARE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause between two attempts to replace a connection that still works, where the first failed, or where the broker
 /// allows so few channels that the next one will soon be short of them, too.
 const REPLACE_PAUSE: Duration = Duration::from_secs(5);
 
 /// How a connection was lost.
-struct Loss {
+struct ConnectionLoss {
     reason: String,
     unreadable: bool,
 }
 
-impl Loss {
+impl ConnectionLoss {
     fn of(error: &lapin::Error) -> Self {
-        Loss { reason: said(error), unreadable: matches!(error.kind(), ErrorKind::ParsingError(_)) }
+        ConnectionLoss { reason: said(error), unreadable: matches!(error.kind(), ErrorKind::ParsingError(_)) }
     }
 }
 
 /// Ends the link where its task is dropped: the runtime that carried its connection is no more.
-struct EndsWithRuntime(Link);
+struct SupervisorGuard(ConnectionHandle);
 
-impl Drop for EndsWithRuntime {
+impl Drop for SupervisorGuard {
     fn drop(&mut self) {
         self.0.state.send_if_modified(|state| {
             let is_news = !state.ended;
             if is_news {
                 let what = format!("the connection to {}", self.0.dialler.shown());
                 let why = "the runtime it was made on has ended, and each `#[tokio::test]` has a runtime of its own";
-                *state = State {
+                *state = ConnectionStatus {
                     ended: true,
                     given_up: Some(GivenUp { what, why: why.to_owned() }),
-                    ..State::default()
+                    ..ConnectionStatus::default()
                 };
             }
             is_news
@@ -65,30 +65,30 @@ impl Drop for EndsWithRuntime {
 }
 
 /// What has become of a connection.
-enum Watched {
+enum WatchOutcome {
     Closed,
-    Lost(Loss),
+    Lost(ConnectionLoss),
     /// It has few channels left.
-    Spent,
+    LowOnChannels,
 }
 
-impl Link {
+impl ConnectionHandle {
     /// Whether a connection that is lost now will have a successor.
     fn reconnects(&self) -> bool {
         self.context.options.reconnect.is_some() && !self.context.closed.is_cancelled()
     }
 
     /// Keeps the link alive until the backend is closed or the policy gives up.
-    pub(super) async fn supervise(self, first: Arc<Live>) {
-        let _ends = EndsWithRuntime(self.clone());
+    pub(super) async fn supervise(self, first: Arc<LiveConnection>) {
+        let _ends = SupervisorGuard(self.clone());
         let mut live = first;
         let mut failures = 0;
         // When it may be replaced while it works.
         let mut replaceable = Instant::now();
         loop {
             let loss = match self.watch(&live, replaceable).await {
-                Watched::Lost(loss) => loss,
-                Watched::Spent => {
+                WatchOutcome::Lost(loss) => loss,
+                WatchOutcome::LowOnChannels => {
                     replaceable = Instant::now();
                     match self.succeed().await {
                         Some(next) => {
@@ -101,7 +101,7 @@ impl Link {
                         }
                         // It may be in the way itself, of a broker that takes no more connections.
                         None if live.channels.are_spent() && self.reconnects() => {
-                            Loss { reason: "it has no channels left".to_owned(), unreadable: false }
+                            ConnectionLoss { reason: "it has no channels left".to_owned(), unreadable: false }
                         }
                         None => {
                             replaceable += REPLACE_PAUSE;
@@ -109,10 +109,10 @@ impl Link {
                         }
                     }
                 }
-                Watched::Closed => {
+                WatchOutcome::Closed => {
                     live.lost.cancel();
                     live.close().await;
-                    self.state.send_replace(State { ended: true, ..State::default() });
+                    self.state.send_replace(ConnectionStatus { ended: true, ..ConnectionStatus::default() });
                     self.observe(ConnectionState::Closed);
                     return;
                 }
@@ -123,7 +123,7 @@ impl Link {
             if in_hand > 0 {
                 error!(in_hand, "the broker hands out again what was in hand: jobs that run will run twice");
             }
-            if live.since.elapsed() >= HEALTHY {
+            if live.since.elapsed() >= MIN_HEALTHY_UPTIME {
                 failures = 0;
             }
             match self.down_during(self.rebuild(&mut failures, loss)).await {
@@ -133,7 +133,11 @@ impl Link {
                 }
                 Err(given_up) => {
                     let why = given_up.as_ref().map(ToString::to_string);
-                    self.state.send_replace(State { ended: true, given_up, ..State::default() });
+                    self.state.send_replace(ConnectionStatus {
+                        ended: true,
+                        given_up,
+                        ..ConnectionStatus::default()
+                    });
                     if let Some(why) = why {
                         self.tell(ConnectionEvent::GaveUp, &why);
                     }
@@ -144,10 +148,10 @@ impl Link {
     }
 
     /// Resolves when there is something to do about the connection.
-    async fn watch(&self, live: &Live, replaceable: Instant) -> Watched {
+    async fn watch(&self, live: &LiveConnection, replaceable: Instant) -> WatchOutcome {
         let connection = &live.channels.connection;
         let mut events = pin!(connection.events_listener());
-        let mut loss = Loss { reason: said(&not_connected()), unreadable: false };
+        let mut loss = ConnectionLoss { reason: said(&not_connected()), unreadable: false };
         let mut spent = pin!(async {
             live.channels.few_left.cancelled().await;
             tokio::time::sleep_until(replaceable.into()).await;
@@ -158,17 +162,17 @@ impl Link {
             self.observe_block(&mut blocked);
             tokio::select! {
                 biased;
-                () = self.context.closed.cancelled() => return Watched::Closed,
+                () = self.context.closed.cancelled() => return WatchOutcome::Closed,
                 event = events.next() => match event {
                     Some(Event::ConnectionBlocked(reason)) => self.block(reason),
                     Some(Event::ConnectionUnblocked) => self.unblock(),
-                    Some(Event::Error(error)) => loss = Loss::of(&error),
+                    Some(Event::Error(error)) => loss = ConnectionLoss::of(&error),
                     Some(_) => {}
-                    None => return Watched::Lost(loss),
+                    None => return WatchOutcome::Lost(loss),
                 },
-                () = &mut spent => return Watched::Spent,
-                reason = &mut silence => return Watched::Lost(Loss { reason, unreadable: false }),
-                () = tokio::time::sleep(LOOK) => match (connection.status().blocked(), self.is_blocked()) {
+                () = &mut spent => return WatchOutcome::LowOnChannels,
+                reason = &mut silence => return WatchOutcome::Lost(ConnectionLoss { reason, unreadable: false }),
+                () = tokio::time::sleep(STATUS_POLL_INTERVAL) => match (connection.status().blocked(), self.is_blocked()) {
                     // It was told before anybody listened.
                     (true, false) => self.block("it does not say why".to_owned()),
                     (false, true) => self.unblock(),
@@ -176,13 +180,13 @@ impl Link {
                 },
             }
             if !live.is_connected() {
-                return Watched::Lost(loss);
+                return WatchOutcome::Lost(loss);
             }
         }
     }
 
     /// Puts another connection in the place of one that has few channels left; `None` where there is none to be had now.
-    async fn succeed(&self) -> Option<Arc<Live>> {
+    async fn succeed(&self) -> Option<Arc<LiveConnection>> {
         debug!(who = self.who, "connection has few channels left: another one takes its place");
         let dialled = tokio::select! {
             dialled = self.dial_and_replay() => dialled,
@@ -201,11 +205,11 @@ impl Link {
     }
 
     /// Closes a connection that was replaced, once nobody uses it any more.
-    async fn retire(self, old: Arc<Live>) {
+    async fn retire(self, old: Arc<LiveConnection>) {
         while old.is_connected() && Arc::strong_count(&old) > 1 {
             tokio::select! {
                 () = self.context.closed.cancelled() => break,
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(STATUS_POLL_INTERVAL) => {}
             }
         }
         old.close().await;
@@ -222,13 +226,17 @@ impl Link {
     }
 
     /// Dials until it works, the backend is closed or the policy gives up, which is told.
-    async fn rebuild(&self, failures: &mut u32, loss: Loss) -> Result<Arc<Live>, Option<GivenUp>> {
-        let Loss { mut reason, unreadable } = loss;
+    async fn rebuild(
+        &self,
+        failures: &mut u32,
+        loss: ConnectionLoss,
+    ) -> Result<Arc<LiveConnection>, Option<GivenUp>> {
+        let ConnectionLoss { mut reason, unreadable } = loss;
         let (since, start) = (SystemTime::now(), Instant::now());
         let mut attempt: u32 = 0;
         loop {
             let rebuilding = Some(Reconnecting::new(since, attempt, reason.clone()));
-            self.state.send_replace(State { rebuilding, ..State::default() });
+            self.state.send_replace(ConnectionStatus { rebuilding, ..ConnectionStatus::default() });
             let Some(wait) = self.wait_before(*failures, &reason) else {
                 let attempts = self.context.options.reconnect.is_some().then_some(attempt);
                 let what = format!("the connection to the broker at {}", self.dialler.shown());
@@ -247,10 +255,10 @@ impl Link {
             };
             match dialled {
                 Ok(live) => {
-                    self.state.send_replace(State {
+                    self.state.send_replace(ConnectionStatus {
                         live: Some(live.clone()),
                         unreadable,
-                        ..State::default()
+                        ..ConnectionStatus::default()
                     });
                     self.tell(ConnectionEvent::Recovered { downtime: start.elapsed() }, "");
                     return Ok(live);
@@ -269,8 +277,8 @@ impl Link {
         }
     }
 
-    async fn dial_and_replay(&self) -> Result<Arc<Live>, String> {
-        let live = Live::new(self.dialler.dial().await.map_err(|error| with_sources(&error))?);
+    async fn dial_and_replay(&self) -> Result<Arc<LiveConnection>, String> {
+        let live = LiveConnection::new(self.dialler.dial().await.map_err(|error| with_sources(&error))?);
         self.renew_secret(&live);
         let (context, on) = (self.context.clone(), live.clone());
         let mut replaying = tokio::spawn(async move {
@@ -280,7 +288,7 @@ impl Link {
                 () = context.closed.cancelled() => Ok(()),
             }
         });
-        match tokio::time::timeout(REPLAY_PATIENCE, &mut replaying).await {
+        match tokio::time::timeout(REDECLARE_TIMEOUT, &mut replaying).await {
             Ok(Ok(Err(error))) => {
                 live.end();
                 Err(said(&error))

@@ -2,34 +2,34 @@
 
 use queuey_core::Error;
 
-use super::{channel_scheduler::Suspicion, request::Request, window::Left};
+use super::{channel_scheduler::Isolation, request::PublishRequest, window::UnconfirmedPublishes};
 use crate::error::{ACCESS_REFUSED, Refusal, failure, said};
 
 /// The reply code of a broker that ends connections for reasons of its own.
 const CONNECTION_FORCED: u16 = 320;
 
 /// How often a connection may break while a message is alone on it, before that is taken for the cause.
-const MAX_BREAKS: u32 = 3;
+const MAX_CONNECTION_LOSSES: u32 = 3;
 
 /// What a channel died of, as far as that matters to all who publish.
-pub(super) struct Verdict {
+pub(super) struct Attribution {
     /// What is to be written again.
-    pub(super) again: Vec<Request>,
+    pub(super) again: Vec<PublishRequest>,
     /// What the broker said, where it lets nobody write.
     pub(super) forbidden: Option<Refusal>,
 }
 
 /// Tells the message that a channel died of, where that is certain, and marks those that may be the cause. `alone` says
 /// whether nothing else was under way on the whole connection that it could have broken of.
-pub(super) fn blame(left: Left, alone: bool) -> Verdict {
-    let Left { in_doubt: mut again, error, sole } = left;
+pub(super) fn blame(left: UnconfirmedPublishes, alone: bool) -> Attribution {
+    let UnconfirmedPublishes { in_doubt: mut again, error, sole } = left;
     let refusal = error.as_ref().and_then(Refusal::of).filter(|refusal| refusal.code != CONNECTION_FORCED);
     let (Some(error), Some(refusal)) = (error, refusal) else {
-        return Verdict { again, forbidden: None };
+        return Attribution { again, forbidden: None };
     };
     let of_channel = error.is_amqp_soft_error();
     // The exchange of a level: nothing is wrong with what goes elsewhere.
-    let is_named = |request: &Request| {
+    let is_named = |request: &PublishRequest| {
         let exchange = &request.message.exchange;
         !exchange.as_str().is_empty() && refusal.text.contains(&format!("'{exchange}'"))
     };
@@ -40,31 +40,31 @@ pub(super) fn blame(left: Left, alone: bool) -> Verdict {
             request.answer(Err(why));
         });
         again.retain(|request| !request.is_over());
-        return Verdict { again, forbidden: None };
+        return Attribution { again, forbidden: None };
     }
     if of_channel && is_forbidden {
         // The default exchange, and so all of them.
         again.iter().for_each(|request| request.answer(Err(refusal.access_refused())));
-        return Verdict { again: Vec::new(), forbidden: Some(refusal) };
+        return Attribution { again: Vec::new(), forbidden: Some(refusal) };
     }
     for request in &mut again {
         if of_channel {
-            request.suspicion = request.suspicion.max(Suspicion::Channel);
+            request.suspicion = request.suspicion.max(Isolation::Channel);
         } else {
             request.breaks += u32::from(alone);
-            request.suspicion = Suspicion::Connection;
+            request.suspicion = Isolation::Connection;
         }
-        let is_cause = if of_channel { sole } else { request.breaks >= MAX_BREAKS };
+        let is_cause = if of_channel { sole } else { request.breaks >= MAX_CONNECTION_LOSSES };
         if is_cause {
             request.answer(Err(refused(request, &refusal, &error)));
         }
     }
     again.retain(|request| !request.is_over());
-    Verdict { again, forbidden: None }
+    Attribution { again, forbidden: None }
 }
 
 /// What a message is told that is the cause.
-fn refused(request: &Request, refusal: &Refusal, error: &lapin::Error) -> Error {
+fn refused(request: &PublishRequest, refusal: &Refusal, error: &lapin::Error) -> Error {
     match refusal.too_large() {
         Some((size, limit)) => Error::TooLarge { size, limit },
         None => {
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use crate::amqp::{
         message::Message,
-        publisher::request::{Asked, ask},
+        publisher::request::{PublishFuture, ask},
     };
 
     const REFUSED: AMQPErrorKind = AMQPErrorKind::Soft(AMQPSoftError::PRECONDITIONFAILED);
@@ -90,23 +90,23 @@ mod tests {
     const BROKEN: AMQPErrorKind = AMQPErrorKind::Hard(AMQPHardError::FRAMEERROR);
     const CLOSED: AMQPErrorKind = AMQPErrorKind::Hard(AMQPHardError::CONNECTIONFORCED);
 
-    fn left(messages: usize, kind: AMQPErrorKind, sole: bool) -> (Left, Vec<Asked>) {
+    fn left(messages: usize, kind: AMQPErrorKind, sole: bool) -> (UnconfirmedPublishes, Vec<PublishFuture>) {
         let envelope = Envelope::raw("job", "q", Default::default());
         let message = Message::job(&envelope, "q", true).expect("a message");
         let (in_doubt, asked) = (0..messages).map(|_| ask(message.clone(), false)).unzip();
         let error = Some(lapin::ErrorKind::ProtocolError(AMQPError::new(kind, "so it is".into())).into());
-        (Left { in_doubt, error, sole }, asked)
+        (UnconfirmedPublishes { in_doubt, error, sole }, asked)
     }
 
     #[test]
     fn only_what_is_certainly_the_cause_is_told_so() {
         for (messages, kind, sole, alone, refused, suspicion) in [
-            (1, REFUSED, true, true, true, Suspicion::None),
-            (1, REFUSED, false, false, false, Suspicion::Channel),
-            (3, REFUSED, false, true, false, Suspicion::Channel),
-            (3, BROKEN, false, false, false, Suspicion::Connection),
-            (1, BROKEN, true, true, false, Suspicion::Connection),
-            (3, CLOSED, false, true, false, Suspicion::None),
+            (1, REFUSED, true, true, true, Isolation::None),
+            (1, REFUSED, false, false, false, Isolation::Channel),
+            (3, REFUSED, false, true, false, Isolation::Channel),
+            (3, BROKEN, false, false, false, Isolation::Connection),
+            (1, BROKEN, true, true, false, Isolation::Connection),
+            (3, CLOSED, false, true, false, Isolation::None),
         ] {
             let (left, asked) = left(messages, kind.clone(), sole);
             let verdict = blame(left, alone);
@@ -123,9 +123,9 @@ mod tests {
         // B05: another one, on another channel, may have been the cause each time.
         let (mut left, asked) = left(1, BROKEN, true);
         for (alone, breaks) in [(false, 0), (true, 1), (false, 1), (true, 2)] {
-            let Verdict { again, .. } = blame(left, alone);
+            let Attribution { again, .. } = blame(left, alone);
             assert_eq!(again[0].breaks, breaks);
-            left = Left { in_doubt: again, ..self::left(0, BROKEN, true).0 };
+            left = UnconfirmedPublishes { in_doubt: again, ..self::left(0, BROKEN, true).0 };
         }
         assert!(blame(left, true).again.is_empty());
         assert!(matches!(asked[0].take(), Some(Err(Error::Backend(_)))));

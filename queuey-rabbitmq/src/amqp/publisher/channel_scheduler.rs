@@ -13,39 +13,39 @@ use lapin::types::ShortString;
 
 mod lanes;
 
-use super::load::{Cargo, Load};
+use super::load::{ChannelLoad, Footprint};
 
 /// What a connection breaks of, it breaks of at once: what was written this long ago is not to blame.
-pub(super) const BLAMELESS: Duration = Duration::from_secs(1);
+pub(super) const ATTRIBUTION_PERIOD: Duration = Duration::from_secs(1);
 
 /// What is passed to the writer at a time.
 #[derive(Debug)]
-pub(super) enum Row<T> {
+pub(super) enum Batch<T> {
     One(T),
     /// Those of one call, which keep their order.
     Many(VecDeque<T>),
 }
 
-impl<T> Row<T> {
+impl<T> Batch<T> {
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         let (one, many) = match self {
-            Row::One(one) => (Some(one), None),
-            Row::Many(many) => (None, Some(many.iter_mut())),
+            Batch::One(one) => (Some(one), None),
+            Batch::Many(many) => (None, Some(many.iter_mut())),
         };
         one.into_iter().chain(many.into_iter().flatten())
     }
 }
 
 /// What is to be known of a message that is sent.
-pub(super) trait Shipment {
+pub(super) trait Publishable {
     fn queue(&self) -> &ShortString;
-    fn cargo(&self) -> Cargo;
-    fn suspicion(&self) -> Suspicion;
+    fn cargo(&self) -> Footprint;
+    fn suspicion(&self) -> Isolation;
 }
 
 /// What a message may be to blame for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Suspicion {
+pub(super) enum Isolation {
     None,
     /// The end of its channel: it is written with nothing else on the channel.
     Channel,
@@ -55,7 +55,7 @@ pub(super) enum Suspicion {
 
 /// How a channel stands, as the one who writes knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum ChannelStatus {
     Open,
     /// It has to be opened first.
     Closed,
@@ -72,12 +72,12 @@ pub(super) enum Step<T> {
 
 /// What waits to be written, and what is under way.
 #[derive(Debug)]
-pub(super) struct Schedule<T> {
+pub(super) struct ChannelScheduler<T> {
     /// Calls that no channel has taken, in their order.
-    waiting: VecDeque<Row<T>>,
+    waiting: VecDeque<Batch<T>>,
     /// What may be to blame for the end of a channel.
     suspects: VecDeque<T>,
-    channels: Vec<Channel<T>>,
+    channels: Vec<ChannelState<T>>,
     /// The channel of each queue that confirms late.
     lanes: HashMap<ShortString, usize>,
     /// The ordinary channel whose turn it is.
@@ -96,24 +96,30 @@ enum Role {
     /// For queues that confirm late.
     Lane,
     /// For none: its place can be used again.
-    None,
+    Unused,
 }
 
 #[derive(Debug)]
-struct Channel<T> {
+struct ChannelState<T> {
     role: Role,
     /// What it has taken and not written: that keeps its order.
     taken: VecDeque<T>,
-    load: Load,
+    load: ChannelLoad,
     /// Whether a confirm was late since nothing was under way.
     late: bool,
     /// When a confirm was late for the last time.
     calm_since: Instant,
 }
 
-impl<T> Channel<T> {
+impl<T> ChannelState<T> {
     fn new(role: Role, now: Instant) -> Self {
-        Channel { role, taken: VecDeque::new(), load: Load::default(), late: false, calm_since: now }
+        ChannelState {
+            role,
+            taken: VecDeque::new(),
+            load: ChannelLoad::default(),
+            late: false,
+            calm_since: now,
+        }
     }
 
     fn is_idle(&self) -> bool {
@@ -126,13 +132,13 @@ impl<T> Channel<T> {
     }
 }
 
-impl<T: Shipment> Schedule<T> {
+impl<T: Publishable> ChannelScheduler<T> {
     pub(super) fn new(ordinary: usize, now: Instant) -> Self {
         let roles = std::iter::once(Role::Probe).chain(std::iter::repeat_n(Role::Ordinary, ordinary.max(1)));
-        Schedule {
+        ChannelScheduler {
             waiting: VecDeque::new(),
             suspects: VecDeque::new(),
-            channels: roles.map(|role| Channel::new(role, now)).collect(),
+            channels: roles.map(|role| ChannelState::new(role, now)).collect(),
             lanes: HashMap::new(),
             turn: 1,
             is_alone: false,
@@ -141,16 +147,16 @@ impl<T: Shipment> Schedule<T> {
     }
 
     /// A call wants its messages to be written.
-    pub(super) fn ask(&mut self, row: Row<T>) {
+    pub(super) fn ask(&mut self, row: Batch<T>) {
         match row {
-            Row::One(message) => match self.lanes.get(message.queue()) {
+            Batch::One(message) => match self.lanes.get(message.queue()) {
                 Some(lane) => self.channels[*lane].taken.push_back(message),
-                None => self.waiting.push_back(Row::One(message)),
+                None => self.waiting.push_back(Batch::One(message)),
             },
-            Row::Many(messages) if self.lanes.is_empty() => self.waiting.push_back(Row::Many(messages)),
-            Row::Many(messages) => {
+            Batch::Many(messages) if self.lanes.is_empty() => self.waiting.push_back(Batch::Many(messages)),
+            Batch::Many(messages) => {
                 let others = self.sort_into_lanes(messages);
-                self.waiting.extend((!others.is_empty()).then_some(Row::Many(others)));
+                self.waiting.extend((!others.is_empty()).then_some(Batch::Many(others)));
             }
         }
     }
@@ -162,12 +168,12 @@ impl<T: Shipment> Schedule<T> {
 
     /// Whether nothing is to be done on a channel any more, so that it can be closed.
     pub(super) fn is_over(&self, channel: usize) -> bool {
-        self.channels[channel].role == Role::None
+        self.channels[channel].role == Role::Unused
     }
 
     /// Whether nothing waits and nothing is under way.
     pub(super) fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.suspects.is_empty() && self.channels.iter().all(Channel::is_idle)
+        self.waiting.is_empty() && self.suspects.is_empty() && self.channels.iter().all(ChannelState::is_idle)
     }
 
     /// Whether anything waits to be written.
@@ -190,9 +196,13 @@ impl<T: Shipment> Schedule<T> {
     }
 
     /// What is to be done next; nothing where all that waits has to wait on.
-    pub(super) fn next(&mut self, now: Instant, standing: impl Fn(usize) -> Standing) -> Option<Step<T>> {
+    pub(super) fn next(
+        &mut self,
+        now: Instant,
+        standing: impl Fn(usize) -> ChannelStatus,
+    ) -> Option<Step<T>> {
         let wants_connection =
-            self.suspects.front().is_some_and(|next| next.suspicion() == Suspicion::Connection);
+            self.suspects.front().is_some_and(|next| next.suspicion() == Isolation::Connection);
         if self.is_alone || (wants_connection && !self.is_quiet(now)) {
             return None;
         }
@@ -206,21 +216,21 @@ impl<T: Shipment> Schedule<T> {
 
     /// Whether nothing is under way that a connection could still break of.
     fn is_quiet(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.written) >= BLAMELESS
+        now.saturating_duration_since(self.written) >= ATTRIBUTION_PERIOD
             || self.channels.iter().all(|channel| channel.load.messages() == 0)
     }
 
-    fn next_suspect(&mut self, now: Instant, standing: &impl Fn(usize) -> Standing) -> Option<Step<T>> {
+    fn next_suspect(&mut self, now: Instant, standing: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         let suspect = self.suspects.front()?;
         let probe = self.channels.iter().position(|channel| channel.role == Role::Probe)?;
         match standing(probe) {
-            Standing::Open if self.channels[probe].load.messages() == 0 => {
+            ChannelStatus::Open if self.channels[probe].load.messages() == 0 => {
                 self.channels[probe].load.take(&suspect.cargo());
-                self.is_alone = suspect.suspicion() == Suspicion::Connection;
+                self.is_alone = suspect.suspicion() == Isolation::Connection;
                 self.written = now;
                 self.suspects.pop_front().map(|suspect| Step::Write(probe, suspect))
             }
-            Standing::Closed => Some(Step::Open(probe)),
+            ChannelStatus::Closed => Some(Step::Open(probe)),
             _ => None,
         }
     }
@@ -230,30 +240,30 @@ impl<T: Shipment> Schedule<T> {
         &mut self,
         at: usize,
         now: Instant,
-        standing: &impl Fn(usize) -> Standing,
+        standing: &impl Fn(usize) -> ChannelStatus,
     ) -> Option<Step<T>> {
         let channel = &mut self.channels[at];
         let cargo = channel.taken.front()?.cargo();
         match standing(at) {
-            Standing::Open if channel.load.fits(&cargo) => {
+            ChannelStatus::Open if channel.load.fits(&cargo) => {
                 channel.load.take(&cargo);
                 self.written = now;
                 channel.taken.pop_front().map(|message| Step::Write(at, message))
             }
-            Standing::Closed => Some(Step::Open(at)),
+            ChannelStatus::Closed => Some(Step::Open(at)),
             _ => None,
         }
     }
 
-    fn next_waiting(&mut self, now: Instant, standing: &impl Fn(usize) -> Standing) -> Option<Step<T>> {
+    fn next_waiting(&mut self, now: Instant, standing: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         while !self.waiting.is_empty() {
             let channel = self.free_channel(standing)?;
-            if standing(channel) == Standing::Closed {
+            if standing(channel) == ChannelStatus::Closed {
                 return Some(Step::Open(channel));
             }
             match self.waiting.pop_front()? {
-                Row::One(message) => self.channels[channel].taken.push_back(message),
-                Row::Many(messages) => self.channels[channel].taken = messages,
+                Batch::One(message) => self.channels[channel].taken.push_back(message),
+                Batch::Many(messages) => self.channels[channel].taken = messages,
             }
             if let Some(step) = self.next_taken(channel, now, standing) {
                 return Some(step);
@@ -263,13 +273,13 @@ impl<T: Shipment> Schedule<T> {
     }
 
     /// The ordinary channel that takes the next call. While it is being opened, that is another one.
-    fn free_channel(&self, standing: &impl Fn(usize) -> Standing) -> Option<usize> {
+    fn free_channel(&self, standing: &impl Fn(usize) -> ChannelStatus) -> Option<usize> {
         let mut in_turn = (self.turn..self.channels.len()).chain(0..self.turn);
-        in_turn.find(|at| self.channels[*at].is_free() && standing(*at) != Standing::Busy)
+        in_turn.find(|at| self.channels[*at].is_free() && standing(*at) != ChannelStatus::Busy)
     }
 
     /// A message has its confirm.
-    pub(super) fn confirmed(&mut self, at: usize, cargo: &Cargo) {
+    pub(super) fn confirmed(&mut self, at: usize, cargo: &Footprint) {
         self.channels[at].load.give_back(cargo);
         if self.channels[at].load.messages() == 0 {
             self.landed(at);
@@ -290,12 +300,12 @@ impl<T: Shipment> Schedule<T> {
     /// A channel came to its end with these in doubt, which are to be written again: first, in their order, and suspects one
     /// at a time.
     pub(super) fn died(&mut self, at: usize, in_doubt: Vec<T>) {
-        self.channels[at].load = Load::default();
+        self.channels[at].load = ChannelLoad::default();
         let is_lane = self.channels[at].role == Role::Lane;
         let mut others = VecDeque::new();
         for message in in_doubt.into_iter().rev() {
             match self.lanes.get(message.queue()) {
-                _ if message.suspicion() != Suspicion::None => self.suspects.push_front(message),
+                _ if message.suspicion() != Isolation::None => self.suspects.push_front(message),
                 // What is left of its call may be there.
                 Some(lane) => self.channels[*lane].taken.push_front(message),
                 None if is_lane => others.push_front(message),
@@ -303,7 +313,7 @@ impl<T: Shipment> Schedule<T> {
             }
         }
         if !others.is_empty() {
-            self.waiting.push_front(Row::Many(others));
+            self.waiting.push_front(Batch::Many(others));
         }
         self.landed(at);
     }
@@ -312,8 +322,8 @@ impl<T: Shipment> Schedule<T> {
     pub(super) fn forget(&mut self, is_over: impl Fn(&T) -> bool) {
         self.suspects.retain(|message| !is_over(message));
         self.waiting.retain_mut(|row| match row {
-            Row::One(message) => !is_over(message),
-            Row::Many(messages) => {
+            Batch::One(message) => !is_over(message),
+            Batch::Many(messages) => {
                 messages.retain(|message| !is_over(message));
                 !messages.is_empty()
             }

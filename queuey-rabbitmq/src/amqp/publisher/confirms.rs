@@ -16,7 +16,7 @@ use std::cmp::Reverse;
 
 /// What has become of a publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum PublishOutcome {
     /// It is in its queue.
     Arrived,
     /// There is no such queue.
@@ -29,8 +29,8 @@ pub(super) enum Verdict {
 
 /// What a look at a confirm shows.
 #[derive(Debug)]
-pub(super) enum Seen<R> {
-    Open,
+pub(super) enum ConfirmPoll<R> {
+    Pending,
     /// It has resolved, and a return came out with it: of whichever publish.
     Confirmed {
         acked: bool,
@@ -41,8 +41,8 @@ pub(super) enum Seen<R> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Confirm {
-    Open,
+enum ConfirmState {
+    Pending,
     Acked,
     Nacked,
     Lost,
@@ -53,14 +53,14 @@ struct Publish<T> {
     what: T,
     /// Counts up, so that the order of the publishes is known.
     number: u64,
-    confirm: Confirm,
+    confirm: ConfirmState,
     returned: bool,
     told: bool,
 }
 
 /// The publishes of one channel that are not settled, each in a place of its own.
 #[derive(Debug)]
-pub(super) struct Matching<T> {
+pub(super) struct ConfirmTracker<T> {
     places: Vec<Option<Publish<T>>>,
     free: Vec<usize>,
     published: u64,
@@ -71,15 +71,27 @@ pub(super) struct Matching<T> {
     news: Vec<usize>,
 }
 
-impl<T> Matching<T> {
+impl<T> ConfirmTracker<T> {
     pub(super) fn new() -> Self {
-        Matching { places: Vec::new(), free: Vec::new(), published: 0, open: 0, doubts: 0, news: Vec::new() }
+        ConfirmTracker {
+            places: Vec::new(),
+            free: Vec::new(),
+            published: 0,
+            open: 0,
+            doubts: 0,
+            news: Vec::new(),
+        }
     }
 
     /// Adds a publish, and gives its place.
     pub(super) fn push(&mut self, what: T) -> usize {
-        let publish =
-            Publish { what, number: self.published, confirm: Confirm::Open, returned: false, told: false };
+        let publish = Publish {
+            what,
+            number: self.published,
+            confirm: ConfirmState::Pending,
+            returned: false,
+            told: false,
+        };
         self.published += 1;
         self.open += 1;
         match self.free.pop() {
@@ -102,34 +114,35 @@ impl<T> Matching<T> {
     /// The publish at a place whose confirm has not been seen.
     pub(super) fn at(&mut self, place: usize) -> Option<&mut T> {
         let publish = self.places.get_mut(place)?.as_mut()?;
-        (publish.confirm == Confirm::Open).then_some(&mut publish.what)
+        (publish.confirm == ConfirmState::Pending).then_some(&mut publish.what)
     }
 
     /// Those that have no confirm.
     pub(super) fn all_open(&mut self) -> impl Iterator<Item = &mut T> {
-        let open = self.places.iter_mut().flatten().filter(|publish| publish.confirm == Confirm::Open);
+        let open =
+            self.places.iter_mut().flatten().filter(|publish| publish.confirm == ConfirmState::Pending);
         open.map(|publish| &mut publish.what)
     }
 
     /// Those that may have arrived or not: without a confirm, and where none will come.
     pub(super) fn all_in_doubt(&mut self) -> impl Iterator<Item = &mut T> {
         let is_in_doubt =
-            |publish: &&mut Publish<T>| matches!(publish.confirm, Confirm::Open | Confirm::Lost);
+            |publish: &&mut Publish<T>| matches!(publish.confirm, ConfirmState::Pending | ConfirmState::Lost);
         self.places.iter_mut().flatten().filter(is_in_doubt).map(|publish| &mut publish.what)
     }
 
     /// Notes what a look at the confirm of [`at`](Self::at) showed; `is` finds the publish of a return.
-    pub(super) fn see<R>(&mut self, place: usize, seen: Seen<R>, is: impl Fn(&T, &R) -> bool) {
+    pub(super) fn see<R>(&mut self, place: usize, seen: ConfirmPoll<R>, is: impl Fn(&T, &R) -> bool) {
         let (confirm, returned) = match seen {
-            Seen::Open => return,
-            Seen::Confirmed { acked: true, returned } => (Confirm::Acked, returned),
-            Seen::Confirmed { acked: false, returned } => (Confirm::Nacked, returned),
-            Seen::Lost => (Confirm::Lost, None),
+            ConfirmPoll::Pending => return,
+            ConfirmPoll::Confirmed { acked: true, returned } => (ConfirmState::Acked, returned),
+            ConfirmPoll::Confirmed { acked: false, returned } => (ConfirmState::Nacked, returned),
+            ConfirmPoll::Lost => (ConfirmState::Lost, None),
         };
         let Some(publish) = &mut self.places[place] else { return };
         publish.confirm = confirm;
         self.open -= 1;
-        self.doubts -= usize::from(publish.returned && confirm != Confirm::Lost);
+        self.doubts -= usize::from(publish.returned && confirm != ConfirmState::Lost);
         self.news.push(place);
         if let Some(returned) = returned {
             self.is_returned(|what| is(what, &returned));
@@ -143,7 +156,7 @@ impl<T> Matching<T> {
         if let Some(place) = self.places.iter().position(found)
             && let Some(publish) = &mut self.places[place]
         {
-            self.doubts += usize::from(matches!(publish.confirm, Confirm::Open | Confirm::Lost));
+            self.doubts += usize::from(matches!(publish.confirm, ConfirmState::Pending | ConfirmState::Lost));
             publish.returned = true;
             self.news.push(place);
         }
@@ -151,7 +164,11 @@ impl<T> Matching<T> {
 
     /// Tells the verdicts that are certain and were not told yet, once nobody is awake any more. Gives what is settled, with
     /// its place, which is free.
-    pub(super) fn tell(&mut self, mut tell: impl FnMut(&mut T, Verdict), mut settled: impl FnMut(usize, T)) {
+    pub(super) fn tell(
+        &mut self,
+        mut tell: impl FnMut(&mut T, PublishOutcome),
+        mut settled: impl FnMut(usize, T),
+    ) {
         let (doubt, mut news) = (self.doubts > 0, std::mem::take(&mut self.news));
         news.retain(|place| {
             let Some(publish) = &mut self.places[*place] else { return false };
@@ -161,7 +178,7 @@ impl<T> Matching<T> {
             {
                 tell(&mut publish.what, verdict);
             }
-            let has_confirm = matches!(publish.confirm, Confirm::Acked | Confirm::Nacked);
+            let has_confirm = matches!(publish.confirm, ConfirmState::Acked | ConfirmState::Nacked);
             if publish.told
                 && has_confirm
                 && let Some(publish) = self.places[*place].take()
@@ -177,13 +194,13 @@ impl<T> Matching<T> {
 
     /// Tells all verdicts that were not told yet, where no open confirm will be looked at any more. Gives what is left, in
     /// the order of the publishes.
-    pub(super) fn end(self, mut tell: impl FnMut(&mut T, Verdict)) -> impl Iterator<Item = T> {
+    pub(super) fn end(self, mut tell: impl FnMut(&mut T, PublishOutcome)) -> impl Iterator<Item = T> {
         let doubt = self.doubts > 0;
         let mut left: Vec<_> = self.places.into_iter().flatten().collect();
         left.sort_unstable_by_key(|publish| Reverse(publish.number));
         std::iter::from_fn(move || left.pop()).map(move |mut publish| {
             if !publish.told {
-                let verdict = publish.verdict(doubt).unwrap_or(Verdict::Unknown);
+                let verdict = publish.verdict(doubt).unwrap_or(PublishOutcome::Unknown);
                 tell(&mut publish.what, verdict);
             }
             publish.what
@@ -192,11 +209,11 @@ impl<T> Matching<T> {
 }
 
 impl<T> Publish<T> {
-    fn verdict(&self, doubt: bool) -> Option<Verdict> {
+    fn verdict(&self, doubt: bool) -> Option<PublishOutcome> {
         match self.confirm {
-            _ if self.returned => Some(Verdict::Returned),
-            Confirm::Nacked => Some(Verdict::Refused),
-            Confirm::Acked if !doubt => Some(Verdict::Arrived),
+            _ if self.returned => Some(PublishOutcome::Returned),
+            ConfirmState::Nacked => Some(PublishOutcome::Refused),
+            ConfirmState::Acked if !doubt => Some(PublishOutcome::Arrived),
             _ => None,
         }
     }

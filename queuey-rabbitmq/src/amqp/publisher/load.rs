@@ -7,17 +7,17 @@ use uuid::Uuid;
 /// The most messages under way. The broker lets a channel have 400 messages that a queue has not taken, grants the next
 /// 200 when it has 200 of them, and then reads no more from the whole connection: what is under way to a queue that takes
 /// nothing must stay below that, or no other channel gets through.
-pub(super) const MAX_MESSAGES: usize = 200;
+pub(super) const MAX_IN_FLIGHT_MESSAGES: usize = 200;
 
 /// The most bytes under way, bodies only.
-const MAX_BYTES: usize = 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES: usize = 1024 * 1024;
 
 /// A body above this has the channel for itself.
-pub(super) const LARGE: usize = 64 * 1024;
+pub(super) const LARGE_BODY_BYTES: usize = 64 * 1024;
 
 /// What matters of a message to those beside it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Cargo {
+pub(super) struct Footprint {
     pub(super) job_id: Uuid,
     pub(super) bytes: usize,
     /// It is no job, so that the broker may find anything wrong with it.
@@ -26,7 +26,7 @@ pub(super) struct Cargo {
 
 /// How much is under way, and of what.
 #[derive(Debug, Default)]
-pub(super) struct Load {
+pub(super) struct ChannelLoad {
     messages: usize,
     bytes: usize,
     /// Two copies of a job are not under way at once: the return of one could not be told from that of the other.
@@ -35,32 +35,32 @@ pub(super) struct Load {
     closed: bool,
 }
 
-impl Cargo {
+impl Footprint {
     fn wants_own(&self) -> bool {
-        self.is_foreign || self.bytes > LARGE
+        self.is_foreign || self.bytes > LARGE_BODY_BYTES
     }
 }
 
-impl Load {
+impl ChannelLoad {
     /// Whether there is room for a message.
-    pub(super) fn fits(&self, cargo: &Cargo) -> bool {
+    pub(super) fn fits(&self, cargo: &Footprint) -> bool {
         let beside = || {
             self.has_room()
                 && !cargo.wants_own()
-                && self.bytes + cargo.bytes <= MAX_BYTES
+                && self.bytes + cargo.bytes <= MAX_IN_FLIGHT_BYTES
                 && !self.jobs.contains(&cargo.job_id)
         };
         self.messages == 0 || beside()
     }
 
-    pub(super) fn take(&mut self, cargo: &Cargo) {
+    pub(super) fn take(&mut self, cargo: &Footprint) {
         self.jobs.insert(cargo.job_id);
         self.messages += 1;
         self.bytes += cargo.bytes;
         self.closed |= cargo.wants_own();
     }
 
-    pub(super) fn give_back(&mut self, cargo: &Cargo) {
+    pub(super) fn give_back(&mut self, cargo: &Footprint) {
         self.jobs.remove(&cargo.job_id);
         self.messages -= 1;
         self.bytes -= cargo.bytes;
@@ -69,7 +69,7 @@ impl Load {
 
     /// Whether a small message would find room.
     pub(super) fn has_room(&self) -> bool {
-        !self.closed && self.messages < MAX_MESSAGES
+        !self.closed && self.messages < MAX_IN_FLIGHT_MESSAGES
     }
 
     pub(super) fn messages(&self) -> usize {
@@ -81,16 +81,16 @@ impl Load {
 mod tests {
     use super::*;
 
-    fn cargo(bytes: usize) -> Cargo {
-        Cargo { job_id: Uuid::now_v7(), bytes, is_foreign: false }
+    fn cargo(bytes: usize) -> Footprint {
+        Footprint { job_id: Uuid::now_v7(), bytes, is_foreign: false }
     }
 
     /// How many find room at a time, where all that is under way is confirmed before there are more.
-    fn sizes(all: impl IntoIterator<Item = Cargo>) -> Vec<usize> {
+    fn sizes(all: impl IntoIterator<Item = Footprint>) -> Vec<usize> {
         let mut all = all.into_iter().peekable();
         let mut sizes = Vec::new();
         while all.peek().is_some() {
-            let mut load = Load::default();
+            let mut load = ChannelLoad::default();
             while let Some(cargo) = all.next_if(|cargo| load.fits(cargo)) {
                 load.take(&cargo);
             }
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn a_large_message_and_one_that_is_no_job_go_alone() {
         assert_eq!(sizes([0, 0, 70_000, 0, 2_000_000, 70_000].map(cargo)), [2, 1, 1, 1, 1]);
-        let foreign = Cargo { is_foreign: true, ..cargo(0) };
+        let foreign = Footprint { is_foreign: true, ..cargo(0) };
         assert_eq!(sizes([cargo(0), foreign, cargo(0), cargo(0)]), [1, 1, 2]);
     }
 
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn what_is_confirmed_leaves_its_room() {
-        let (mut load, all) = (Load::default(), [70_000, 0, 0].map(cargo));
+        let (mut load, all) = (ChannelLoad::default(), [70_000, 0, 0].map(cargo));
         load.take(&all[0]);
         assert!(!load.has_room() && !load.fits(&all[1]));
         load.give_back(&all[0]);

@@ -24,15 +24,15 @@ mod writer;
 
 pub(crate) use request_queue::Publisher;
 
-use crate::amqp::connection::Link;
-use request_queue::Intake;
-use writer::Writer;
+use crate::amqp::connection::ConnectionHandle;
+use request_queue::RequestQueue;
+use writer::PublishWriter;
 
 impl Publisher {
     /// Starts the writer; it ends when the last clone of the publisher is gone.
-    pub(crate) fn start(link: &Link, channels: u16) -> Self {
-        let intake = Arc::new(Intake::new());
-        tokio::spawn(Writer::new(link.clone(), intake.clone(), channels).write_all());
+    pub(crate) fn start(link: &ConnectionHandle, channels: u16) -> Self {
+        let intake = Arc::new(RequestQueue::new());
+        tokio::spawn(PublishWriter::new(link.clone(), intake.clone(), channels).write_all());
         Publisher::new(intake, link.clone())
     }
 }

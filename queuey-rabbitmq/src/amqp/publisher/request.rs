@@ -12,57 +12,57 @@ use lapin::types::ShortString;
 use queuey_core::{Error, Result};
 
 use super::{
-    channel_scheduler::{Shipment, Suspicion},
-    load::Cargo,
+    channel_scheduler::{Isolation, Publishable},
+    load::Footprint,
 };
 use crate::amqp::message::Message;
 
 /// How far a request has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    Waiting,
-    HandedOver,
+    Queued,
+    Sent,
     /// It was answered, or nobody waits for the answer.
-    Over,
+    Finished,
 }
 
 /// What both sides see.
-struct Shared {
+struct ReplyState {
     stage: Stage,
     answer: Option<Result<()>>,
     waker: Option<Waker>,
 }
 
-type Slip = Arc<Mutex<Shared>>;
+type SharedReply = Arc<Mutex<ReplyState>>;
 
 /// The writer's side.
-pub(super) struct Request {
+pub(super) struct PublishRequest {
     pub(super) message: Arc<Message>,
     /// Whether the writer is to see to it that the caller does not wait for too long.
     pub(super) is_limited: bool,
     /// Since when it waits, where that is so.
-    pub(super) began: Option<Began>,
+    pub(super) began: Option<WaitStart>,
     /// A channel died with it, and it may be why.
-    pub(super) suspicion: Suspicion,
+    pub(super) suspicion: Isolation,
     /// How many connections it has been alone on when they broke.
     pub(super) breaks: u32,
     /// It was written before, and may be there, whatever becomes of it now.
     pub(super) in_doubt: bool,
-    slip: Slip,
+    slip: SharedReply,
 }
 
 /// The caller's side: the answer, once it is there. Dropped, it gives the request up, unless that was handed over already.
-pub(super) struct Asked(Slip);
+pub(super) struct PublishFuture(SharedReply);
 
 /// Asks for a message to be published. Where the caller's patience `is_limited`, the writer sees to it.
-pub(super) fn ask(message: Message, is_limited: bool) -> (Request, Asked) {
-    let slip = Slip::new(Mutex::new(Shared { stage: Stage::Waiting, answer: None, waker: None }));
-    let asked = Asked(slip.clone());
-    let request = Request {
+pub(super) fn ask(message: Message, is_limited: bool) -> (PublishRequest, PublishFuture) {
+    let slip = SharedReply::new(Mutex::new(ReplyState { stage: Stage::Queued, answer: None, waker: None }));
+    let asked = PublishFuture(slip.clone());
+    let request = PublishRequest {
         message: Arc::new(message),
         is_limited,
         began: None,
-        suspicion: Suspicion::None,
+        suspicion: Isolation::None,
         breaks: 0,
         in_doubt: false,
         slip,
@@ -70,32 +70,32 @@ pub(super) fn ask(message: Message, is_limited: bool) -> (Request, Asked) {
     (request, asked)
 }
 
-fn lock(slip: &Slip) -> MutexGuard<'_, Shared> {
+fn lock(slip: &SharedReply) -> MutexGuard<'_, ReplyState> {
     slip.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Request {
+impl PublishRequest {
     /// Claims the request for the wire; from then on the message may be there. False where nobody waits for it any more.
     pub(super) fn hand_over(&self) -> bool {
         let mut shared = lock(&self.slip);
-        if shared.stage == Stage::Waiting {
-            shared.stage = Stage::HandedOver;
+        if shared.stage == Stage::Queued {
+            shared.stage = Stage::Sent;
         }
-        shared.stage == Stage::HandedOver
+        shared.stage == Stage::Sent
     }
 
     /// Whether nobody waits for the answer any more.
     pub(super) fn is_over(&self) -> bool {
-        lock(&self.slip).stage == Stage::Over
+        lock(&self.slip).stage == Stage::Finished
     }
 
     /// Answers the caller; only the first answer counts.
     pub(super) fn answer(&self, result: Result<()>) {
         let mut shared = lock(&self.slip);
-        if shared.stage == Stage::Over {
+        if shared.stage == Stage::Finished {
             return;
         }
-        (shared.stage, shared.answer) = (Stage::Over, Some(result));
+        (shared.stage, shared.answer) = (Stage::Finished, Some(result));
         let waker = shared.waker.take();
         drop(shared);
         if let Some(waker) = waker {
@@ -111,35 +111,35 @@ impl Request {
     }
 }
 
-impl Drop for Request {
+impl Drop for PublishRequest {
     /// The writer is gone, and the backend with it.
     fn drop(&mut self) {
         self.fail(Error::ShutDown);
     }
 }
 
-impl Shipment for Request {
+impl Publishable for PublishRequest {
     fn queue(&self) -> &ShortString {
         self.message.queue()
     }
 
-    fn cargo(&self) -> Cargo {
+    fn cargo(&self) -> Footprint {
         let Message { job_id, body, .. } = &*self.message;
-        Cargo { job_id: *job_id, bytes: body.len(), is_foreign: self.message.is_foreign() }
+        Footprint { job_id: *job_id, bytes: body.len(), is_foreign: self.message.is_foreign() }
     }
 
-    fn suspicion(&self) -> Suspicion {
+    fn suspicion(&self) -> Isolation {
         self.suspicion
     }
 }
 
-impl Asked {
+impl PublishFuture {
     /// Takes the request back. False where it was handed over, so that the message may be there.
     pub(super) fn give_up(&self) -> bool {
         let mut shared = lock(&self.0);
-        let was_waiting = shared.stage == Stage::Waiting;
+        let was_waiting = shared.stage == Stage::Queued;
         if was_waiting {
-            shared.stage = Stage::Over;
+            shared.stage = Stage::Finished;
         }
         was_waiting
     }
@@ -150,7 +150,7 @@ impl Asked {
     }
 }
 
-impl Future for Asked {
+impl Future for PublishFuture {
     type Output = Result<()>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
@@ -165,15 +165,15 @@ impl Future for Asked {
     }
 }
 
-impl Drop for Asked {
+impl Drop for PublishFuture {
     fn drop(&mut self) {
-        lock(&self.0).stage = Stage::Over;
+        lock(&self.0).stage = Stage::Finished;
     }
 }
 
 /// Since when a caller waits.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Began {
+pub(super) struct WaitStart {
     at: Instant,
     /// For how long the broker had taken messages by then.
     open_for: Duration,
@@ -182,7 +182,7 @@ pub(super) struct Began {
 /// Clock for the timeouts of requests. `publish_timeout` counts only while the broker accepts publishes;
 /// `blocked_timeout` limits each period in which the broker blocks publishers.
 #[derive(Debug, Clone)]
-pub(super) struct Patience {
+pub(super) struct PublishTimeout {
     publish_timeout: Duration,
     blocked_timeout: Option<Duration>,
     open_for: Duration,
@@ -190,9 +190,9 @@ pub(super) struct Patience {
     told: Instant,
 }
 
-impl Patience {
+impl PublishTimeout {
     pub(super) fn new(publish_timeout: Duration, blocked_timeout: Option<Duration>, now: Instant) -> Self {
-        Patience {
+        PublishTimeout {
             publish_timeout,
             blocked_timeout,
             open_for: Duration::ZERO,
@@ -211,12 +211,12 @@ impl Patience {
     }
 
     /// A caller begins to wait.
-    pub(super) fn begin(&self, now: Instant) -> Began {
-        Began { at: now, open_for: self.open_for }
+    pub(super) fn begin(&self, now: Instant) -> WaitStart {
+        WaitStart { at: now, open_for: self.open_for }
     }
 
     /// Whether a caller has waited for long enough.
-    pub(super) fn is_over(&self, began: Began) -> bool {
+    pub(super) fn is_over(&self, began: WaitStart) -> bool {
         match self.blocked_since {
             Some(since) => self
                 .blocked_timeout
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
     use queuey_core::Envelope;
 
-    fn asked() -> (Request, Asked) {
+    fn asked() -> (PublishRequest, PublishFuture) {
         let envelope = Envelope::raw("job", "q", Default::default());
         ask(Message::job(&envelope, "q", true).expect("a message"), false)
     }
@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn only_the_time_in_which_the_broker_takes_messages_counts_and_an_alarm_has_its_own() {
         let start = Instant::now();
-        let mut patience = Patience::new(10 * SECOND, Some(5 * SECOND), start);
+        let mut patience = PublishTimeout::new(10 * SECOND, Some(5 * SECOND), start);
         let first = patience.begin(start);
         patience.tell(start + 9 * SECOND, true);
         assert!(!patience.is_over(first));
@@ -306,7 +306,7 @@ mod tests {
     fn an_alarm_can_be_waited_out_or_end_a_call_at_once() {
         let start = Instant::now();
         for (timeout, over) in [(None, false), (Some(Duration::ZERO), true)] {
-            let mut patience = Patience::new(SECOND, timeout, start);
+            let mut patience = PublishTimeout::new(SECOND, timeout, start);
             patience.tell(start, true);
             let began = patience.begin(start);
             patience.tell(start + Duration::from_secs(3600), true);

@@ -10,21 +10,21 @@ use futures_util::task::AtomicWaker;
 use queuey_core::{Error, Result};
 
 use super::{
-    channel_scheduler::Row,
-    request::{Request, ask},
+    channel_scheduler::Batch,
+    request::{PublishRequest, ask},
 };
-use crate::amqp::{connection::Link, message::Message};
+use crate::amqp::{connection::ConnectionHandle, message::Message};
 
 /// Publishes over the channels of one link.
 #[derive(Clone)]
 pub(crate) struct Publisher {
-    door: Arc<Door>,
-    link: Link,
+    door: Arc<RequestSender>,
+    link: ConnectionHandle,
 }
 
 impl Publisher {
-    pub(super) fn new(intake: Arc<Intake>, link: Link) -> Self {
-        Publisher { door: Arc::new(Door(intake)), link }
+    pub(super) fn new(intake: Arc<RequestQueue>, link: ConnectionHandle) -> Self {
+        Publisher { door: Arc::new(RequestSender(intake)), link }
     }
 
     /// Publishes a message, with the patience of a producer.
@@ -37,7 +37,7 @@ impl Publisher {
         // The message is put away at once: a future that holds it would be a large one, and be moved about.
         let (request, asked) = ask(message, true);
         async move {
-            self.door.0.put(Row::One(request));
+            self.door.0.put(Batch::One(request));
             asked.await.map_err(|error| self.explain(error))
         }
     }
@@ -49,7 +49,7 @@ impl Publisher {
         enough: impl Future<Output = Error>,
     ) -> Result<()> {
         let (job_id, (request, mut asked)) = (message.job_id, ask(message, false));
-        self.door.0.put(Row::One(request));
+        self.door.0.put(Batch::One(request));
         tokio::select! {
             biased;
             answer = &mut asked => return answer.map_err(|error| self.explain(error)),
@@ -63,7 +63,7 @@ impl Publisher {
     pub(crate) async fn publish_many(&self, messages: Vec<Message>) -> Vec<Result<()>> {
         let (requests, all_asked): (_, Vec<_>) =
             messages.into_iter().map(|message| ask(message, true)).unzip();
-        self.door.0.put(Row::Many(requests));
+        self.door.0.put(Batch::Many(requests));
         let mut results = Vec::with_capacity(all_asked.len());
         for asked in all_asked {
             results.push(asked.await.map_err(|error| self.explain(error)));
@@ -79,22 +79,22 @@ impl Publisher {
 
 /// Where callers put their requests, and the writer gets them.
 #[derive(Default)]
-pub(super) struct Intake {
+pub(super) struct RequestQueue {
     /// `None` once there is no writer any more.
-    rows: Mutex<Option<Vec<Row<Request>>>>,
+    rows: Mutex<Option<Vec<Batch<PublishRequest>>>>,
     /// Nobody can ask any more.
     is_closed: AtomicBool,
     /// The writer's task.
     pub(super) task: Arc<AtomicWaker>,
 }
 
-impl Intake {
+impl RequestQueue {
     pub(super) fn new() -> Self {
-        Intake { rows: Mutex::new(Some(Vec::new())), ..Self::default() }
+        RequestQueue { rows: Mutex::new(Some(Vec::new())), ..Self::default() }
     }
 
     /// Without a writer the request is answered by being dropped.
-    fn put(&self, row: Row<Request>) {
+    fn put(&self, row: Batch<PublishRequest>) {
         if let Some(rows) = &mut *self.lock() {
             rows.push(row);
             self.task.wake();
@@ -102,7 +102,7 @@ impl Intake {
     }
 
     /// Moves what is there into `into`, which is empty.
-    pub(super) fn take(&self, into: &mut Vec<Row<Request>>) {
+    pub(super) fn take(&self, into: &mut Vec<Batch<PublishRequest>>) {
         if let Some(rows) = &mut *self.lock() {
             std::mem::swap(rows, into);
         }
@@ -118,15 +118,15 @@ impl Intake {
         drop(rows);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Vec<Row<Request>>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Vec<Batch<PublishRequest>>>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The callers' end: the writer stops once the last clone of it is gone, and all is written.
-struct Door(Arc<Intake>);
+struct RequestSender(Arc<RequestQueue>);
 
-impl Drop for Door {
+impl Drop for RequestSender {
     fn drop(&mut self) {
         self.0.is_closed.store(true, SeqCst);
         self.0.task.wake();

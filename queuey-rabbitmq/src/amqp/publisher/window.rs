@@ -18,29 +18,29 @@ use queuey_core::Error;
 use tokio_util::sync::ReusableBoxFuture;
 
 use super::{
-    channel_scheduler::{BLAMELESS, Shipment},
-    confirms::{Matching, Seen, Verdict},
-    load::{Cargo, LARGE},
-    request::Request,
+    channel_scheduler::{ATTRIBUTION_PERIOD, Publishable},
+    confirms::{ConfirmPoll, ConfirmTracker, PublishOutcome},
+    load::{Footprint, LARGE_BODY_BYTES},
+    request::PublishRequest,
 };
-use crate::amqp::{channels::Channel, connection::Live, message::Message};
+use crate::amqp::{channels::Channel, connection::LiveConnection, message::Message};
 
 /// A publish until its confirm, in a box that is used again: it takes a kilobyte, for each message.
-type Confirming = ReusableBoxFuture<'static, lapin::Result<Confirmation>>;
+type ConfirmFuture = ReusableBoxFuture<'static, lapin::Result<Confirmation>>;
 
 struct Publish {
-    request: Request,
+    request: PublishRequest,
     since: Instant,
     /// Keeps the connection from being taken for silent while a large body is written. `None` for a small one.
     _large: Option<Arc<()>>,
 }
 
 /// The publishes under way on one channel.
-pub(super) struct Window {
-    publishes: Matching<Publish>,
+pub(super) struct PublishWindow {
+    publishes: ConfirmTracker<Publish>,
     /// By the places of the publishes.
-    confirms: Vec<(Confirming, Alarm)>,
-    awake: Awake,
+    confirms: Vec<(ConfirmFuture, WakeHandle)>,
+    awake: WakeSet,
     woken: Vec<usize>,
     /// What the channel died of.
     error: Option<lapin::Error>,
@@ -49,27 +49,40 @@ pub(super) struct Window {
 }
 
 /// What a window is left with.
-pub(super) struct Left {
+pub(super) struct UnconfirmedPublishes {
     /// They may have arrived; their callers wait.
-    pub(super) in_doubt: Vec<Request>,
+    pub(super) in_doubt: Vec<PublishRequest>,
     /// What the channel died of, where it did.
     pub(super) error: Option<lapin::Error>,
     /// Whether no other message was under way on the channel.
     pub(super) sole: bool,
 }
 
-impl Window {
+impl PublishWindow {
     /// `task` is woken when there is something to look at.
     pub(super) fn new(task: &Arc<AtomicWaker>) -> Self {
-        let (publishes, awake) = (Matching::new(), Awake::new(task));
-        Window { publishes, confirms: Vec::new(), awake, woken: Vec::new(), error: None, refused: false }
+        let (publishes, awake) = (ConfirmTracker::new(), WakeSet::new(task));
+        PublishWindow {
+            publishes,
+            confirms: Vec::new(),
+            awake,
+            woken: Vec::new(),
+            error: None,
+            refused: false,
+        }
     }
 
     /// Publishes a request with the next look, after those before it. Nothing is waited for: else each message would cost a
     /// write to the socket.
-    pub(super) fn publish(&mut self, live: &Live, channel: &Channel, request: Request, since: Instant) {
+    pub(super) fn publish(
+        &mut self,
+        live: &LiveConnection,
+        channel: &Channel,
+        request: PublishRequest,
+        since: Instant,
+    ) {
         let publishing = publish(channel.clone(), request.message.clone());
-        let _large = (request.message.body.len() > LARGE).then(|| live.large_publishes.clone());
+        let _large = (request.message.body.len() > LARGE_BODY_BYTES).then(|| live.large_publishes.clone());
         let place = self.publishes.push(Publish { request, since, _large });
         match self.confirms.get_mut(place) {
             Some((confirming, alarm)) => {
@@ -86,7 +99,7 @@ impl Window {
 
     /// Looks at the confirms that were woken, and answers the callers for whom it is certain what to. Gives what is settled
     /// to `settled`; true where there was anything to look at.
-    pub(super) fn look(&mut self, mut settled: impl FnMut(Cargo)) -> bool {
+    pub(super) fn look(&mut self, mut settled: impl FnMut(Footprint)) -> bool {
         let mut any = false;
         loop {
             self.awake.take(&mut self.woken);
@@ -111,17 +124,17 @@ impl Window {
             return;
         }
         let seen = match confirming.poll(&mut Context::from_waker(&alarm.waker)) {
-            Poll::Pending => Seen::Open,
+            Poll::Pending => ConfirmPoll::Pending,
             Poll::Ready(Ok(confirmation)) => {
                 self.refused |= !confirmation.is_ack();
-                Seen::Confirmed { acked: confirmation.is_ack(), returned: confirmation.take_message() }
+                ConfirmPoll::Confirmed { acked: confirmation.is_ack(), returned: confirmation.take_message() }
             }
             Poll::Ready(Err(error)) => {
                 // What is published while a channel dies is only told that it is closed.
                 if self.error.as_ref().is_none_or(|known| is_reason(&error) && !is_reason(known)) {
                     self.error = Some(error);
                 }
-                Seen::Lost
+                ConfirmPoll::Lost
             }
         };
         self.publishes.see(place, seen, |publish, returned| publish.request.message.is(returned));
@@ -162,32 +175,35 @@ impl Window {
 
     /// How many were written so lately that their connection may break of them.
     pub(super) fn young(&mut self, now: Instant) -> usize {
-        let is_young = |publish: &&mut Publish| now.saturating_duration_since(publish.since) < BLAMELESS;
+        let is_young =
+            |publish: &&mut Publish| now.saturating_duration_since(publish.since) < ATTRIBUTION_PERIOD;
         self.publishes.all_in_doubt().filter(is_young).count()
     }
 
     /// The requests that have no confirm.
-    pub(super) fn requests(&mut self) -> impl Iterator<Item = &Request> {
+    pub(super) fn requests(&mut self) -> impl Iterator<Item = &PublishRequest> {
         self.publishes.all_open().map(|publish| &publish.request)
     }
 
     /// Ends it; the channel must be given up where it is not idle.
-    pub(super) fn end(self) -> Left {
+    pub(super) fn end(self) -> UnconfirmedPublishes {
         let mut in_doubt: Vec<_> = self.publishes.end(tell).map(|publish| publish.request).collect();
         let sole = in_doubt.len() == 1;
         in_doubt.retain(|request| !request.is_over());
         in_doubt.iter_mut().for_each(|request| request.in_doubt = true);
-        Left { in_doubt, error: self.error, sole }
+        UnconfirmedPublishes { in_doubt, error: self.error, sole }
     }
 }
 
-fn tell(publish: &mut Publish, verdict: Verdict) {
+fn tell(publish: &mut Publish, verdict: PublishOutcome) {
     let request = &publish.request;
     match verdict {
-        Verdict::Arrived => request.answer(Ok(())),
-        Verdict::Returned => request.answer(Err(request.message.unroutable())),
-        Verdict::Refused => request.fail(Error::Refused { queue: request.message.queue().to_string() }),
-        Verdict::Unknown => {}
+        PublishOutcome::Arrived => request.answer(Ok(())),
+        PublishOutcome::Returned => request.answer(Err(request.message.unroutable())),
+        PublishOutcome::Refused => {
+            request.fail(Error::Refused { queue: request.message.queue().to_string() })
+        }
+        PublishOutcome::Unknown => {}
     }
 }
 
@@ -205,35 +221,35 @@ async fn publish(channel: Channel, message: Arc<Message>) -> lapin::Result<Confi
 
 /// The places of a window whose publishes were woken, in the order of that.
 #[derive(Clone)]
-struct Awake(Arc<Shared>);
+struct WakeSet(Arc<WokenList>);
 
-struct Shared {
+struct WokenList {
     woken: Mutex<Vec<usize>>,
     /// The task that looks.
     task: Arc<AtomicWaker>,
 }
 
 /// Wakes the task for one place, which is listed once however often that happens.
-struct Alarm {
-    bell: Arc<Bell>,
+struct WakeHandle {
+    bell: Arc<WakeState>,
     waker: Waker,
 }
 
-struct Bell {
+struct WakeState {
     place: usize,
     is_listed: AtomicBool,
-    shared: Arc<Shared>,
+    shared: Arc<WokenList>,
 }
 
-impl Awake {
+impl WakeSet {
     fn new(task: &Arc<AtomicWaker>) -> Self {
-        Awake(Arc::new(Shared { woken: Mutex::default(), task: task.clone() }))
+        WakeSet(Arc::new(WokenList { woken: Mutex::default(), task: task.clone() }))
     }
 
     /// The alarm of a place, for as many publishes as there are in it, one after the other.
-    fn alarm(&self, place: usize) -> Alarm {
-        let bell = Arc::new(Bell { place, is_listed: AtomicBool::new(false), shared: self.0.clone() });
-        Alarm { waker: bell.clone().into(), bell }
+    fn alarm(&self, place: usize) -> WakeHandle {
+        let bell = Arc::new(WakeState { place, is_listed: AtomicBool::new(false), shared: self.0.clone() });
+        WakeHandle { waker: bell.clone().into(), bell }
     }
 
     /// Moves the places that were woken into `into`, which is empty.
@@ -242,7 +258,7 @@ impl Awake {
     }
 }
 
-impl Alarm {
+impl WakeHandle {
     /// Lists the place, as if it was woken.
     fn ring(&self) {
         self.bell.ring();
@@ -254,7 +270,7 @@ impl Alarm {
     }
 }
 
-impl Bell {
+impl WakeState {
     fn ring(&self) {
         if !self.is_listed.swap(true, SeqCst) {
             self.shared.woken.lock().unwrap_or_else(PoisonError::into_inner).push(self.place);
@@ -263,7 +279,7 @@ impl Bell {
     }
 }
 
-impl Wake for Bell {
+impl Wake for WakeState {
     fn wake(self: Arc<Self>) {
         self.ring();
     }
@@ -279,7 +295,7 @@ mod tests {
 
     #[test]
     fn a_place_is_listed_once_until_it_is_looked_at() {
-        let awake = Awake::new(&Arc::default());
+        let awake = WakeSet::new(&Arc::default());
         let (first, second) = (awake.alarm(0), awake.alarm(1));
         let mut woken = Vec::new();
         second.waker.wake_by_ref();

@@ -16,64 +16,64 @@ use tracing::debug;
 mod recovery;
 
 use super::{
-    channel_scheduler::{Row, Schedule, Shipment, Standing, Step},
-    request::{Patience, Request},
-    request_queue::Intake,
-    window::Window,
+    channel_scheduler::{Batch, ChannelScheduler, ChannelStatus, Publishable, Step},
+    request::{PublishRequest, PublishTimeout},
+    request_queue::RequestQueue,
+    window::PublishWindow,
 };
 use crate::{
     amqp::{
         channels::Channel,
-        connection::{Link, Live},
+        connection::{ConnectionHandle, LiveConnection},
     },
     error::{Refusal, once_more, said},
 };
 
 /// How often it is looked at who has waited for too long.
-const TICK: Duration = Duration::from_millis(100);
+const TIMEOUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a channel is replaced on which the broker refuses messages. Some versions go on with that for ever, once a queue has
 /// lost its leader while the channel published there first (seen on 3.10).
-const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+const MIN_REPLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often in a row the task looks for more before others of the runtime have their turn.
-const ROUNDS: usize = 32;
+const MAX_ROUNDS_PER_POLL: usize = 32;
 
 /// A channel with confirms, and the connection it is on.
 #[derive(Clone)]
-struct Open {
+struct ConfirmChannel {
     channel: Channel,
-    live: Arc<Live>,
+    live: Arc<LiveConnection>,
     /// Another channel may do better.
     is_worn: bool,
 }
 
-impl Open {
+impl ConfirmChannel {
     fn is_good(&self) -> bool {
-        let Live { lost, replaced, .. } = &*self.live;
+        let LiveConnection { lost, replaced, .. } = &*self.live;
         !self.is_worn && self.channel.status().connected() && !lost.is_cancelled() && !replaced.is_cancelled()
     }
 }
 
-type Opening = Pin<Box<dyn Future<Output = Result<Open>> + Send>>;
+type OpenChannelFuture = Pin<Box<dyn Future<Output = Result<ConfirmChannel>> + Send>>;
 
 /// A place for a channel, over all the channels that it has.
-struct Line {
-    open: Option<Open>,
-    opening: Option<Opening>,
-    window: Window,
+struct ChannelSlot {
+    open: Option<ConfirmChannel>,
+    opening: Option<OpenChannelFuture>,
+    window: PublishWindow,
     /// When its channel was replaced for refusing messages.
     renewed: Option<Instant>,
 }
 
-impl Line {
-    fn new(intake: &Intake) -> Self {
-        Line { open: None, opening: None, window: Window::new(&intake.task), renewed: None }
+impl ChannelSlot {
+    fn new(intake: &RequestQueue) -> Self {
+        ChannelSlot { open: None, opening: None, window: PublishWindow::new(&intake.task), renewed: None }
     }
 
     /// Has another channel take the place of one on which messages are refused, now and then.
     fn renew(&mut self, now: Instant) {
-        let is_time = |before: Instant| now.saturating_duration_since(before) >= REFUSED_PAUSE;
+        let is_time = |before: Instant| now.saturating_duration_since(before) >= MIN_REPLACEMENT_INTERVAL;
         if let Some(open) = &mut self.open
             && self.renewed.is_none_or(is_time)
         {
@@ -82,25 +82,25 @@ impl Line {
     }
 
     /// How it stands while the link takes messages, or does not.
-    fn standing(&self, takes_messages: bool) -> Standing {
-        let is_good = || self.open.as_ref().is_some_and(Open::is_good);
+    fn standing(&self, takes_messages: bool) -> ChannelStatus {
+        let is_good = || self.open.as_ref().is_some_and(ConfirmChannel::is_good);
         match () {
-            () if self.opening.is_some() => Standing::Busy,
+            () if self.opening.is_some() => ChannelStatus::Busy,
             () if !self.window.is_broken() && is_good() => {
                 if takes_messages {
-                    Standing::Open
+                    ChannelStatus::Open
                 } else {
-                    Standing::Closed
+                    ChannelStatus::Closed
                 }
             }
             // What is under way has to come to its end before there can be another channel.
-            () if !self.window.is_idle() => Standing::Busy,
-            () => Standing::Closed,
+            () if !self.window.is_idle() => ChannelStatus::Busy,
+            () => ChannelStatus::Closed,
         }
     }
 
     /// Takes the channel that was opened, unless another one still has something under way.
-    fn opened(&mut self, new: Open) {
+    fn opened(&mut self, new: ConfirmChannel) {
         let is_same = self.open.as_ref().is_some_and(|old| old.channel.is(&new.channel));
         if is_same || self.window.is_idle() {
             self.open = Some(new);
@@ -109,35 +109,35 @@ impl Line {
 }
 
 /// Publishes what is asked for, as far as there is room.
-pub(super) struct Writer {
-    link: Link,
-    intake: Arc<Intake>,
-    schedule: Schedule<Request>,
+pub(super) struct PublishWriter {
+    link: ConnectionHandle,
+    intake: Arc<RequestQueue>,
+    schedule: ChannelScheduler<PublishRequest>,
     /// By their number in the schedule.
-    lines: Vec<Line>,
-    patience: Patience,
+    lines: Vec<ChannelSlot>,
+    patience: PublishTimeout,
     tick: Interval,
     /// Until when nobody tries to write, and what the broker said.
     forbidden: Option<(Instant, Refusal)>,
     /// The connection that broke last, and whether a message was alone on it.
-    broken: Option<(Weak<Live>, bool)>,
+    broken: Option<(Weak<LiveConnection>, bool)>,
     /// Kept for their allocations.
-    rows: Vec<Row<Request>>,
-    standings: Vec<Standing>,
+    rows: Vec<Batch<PublishRequest>>,
+    standings: Vec<ChannelStatus>,
 }
 
-impl Writer {
-    pub(super) fn new(link: Link, intake: Arc<Intake>, channels: u16) -> Self {
-        let mut tick = tokio::time::interval(TICK);
+impl PublishWriter {
+    pub(super) fn new(link: ConnectionHandle, intake: Arc<RequestQueue>, channels: u16) -> Self {
+        let mut tick = tokio::time::interval(TIMEOUT_POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let now = Instant::now();
         let (publish_timeout, blocked_timeout) = link.timeouts();
-        Writer {
+        PublishWriter {
             link,
             intake,
-            schedule: Schedule::new(channels.into(), now),
+            schedule: ChannelScheduler::new(channels.into(), now),
             lines: Vec::new(),
-            patience: Patience::new(publish_timeout, blocked_timeout, now),
+            patience: PublishTimeout::new(publish_timeout, blocked_timeout, now),
             tick,
             forbidden: None,
             broken: None,
@@ -153,7 +153,7 @@ impl Writer {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.intake.task.register(cx.waker());
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS_PER_POLL {
             let now = Instant::now();
             self.take_in(now);
             let looked = self.look(now);
@@ -247,7 +247,7 @@ impl Writer {
         if !self.schedule.has_waiting() {
             return false;
         }
-        self.lines.resize_with(self.schedule.channels(), || Line::new(&self.intake));
+        self.lines.resize_with(self.schedule.channels(), || ChannelSlot::new(&self.intake));
         let takes_messages = self.link.is_open();
         self.standings.clear();
         self.standings.extend(self.lines.iter().map(|line| line.standing(takes_messages)));
@@ -260,15 +260,15 @@ impl Writer {
                 Step::Open(at) => {
                     self.lines[at].opening =
                         Some(Box::pin(open(self.link.clone(), self.lines[at].open.clone())));
-                    self.standings[at] = Standing::Busy;
+                    self.standings[at] = ChannelStatus::Busy;
                 }
             }
         }
         any
     }
 
-    fn publish(&mut self, at: usize, request: Request, now: Instant) {
-        let Line { open, window, .. } = &mut self.lines[at];
+    fn publish(&mut self, at: usize, request: PublishRequest, now: Instant) {
+        let ChannelSlot { open, window, .. } = &mut self.lines[at];
         match open {
             Some(on) if request.hand_over() => window.publish(&on.live, &on.channel, request, now),
             // Nobody waits for it any more.
@@ -277,7 +277,7 @@ impl Writer {
     }
 }
 
-impl Drop for Writer {
+impl Drop for PublishWriter {
     /// Without its task nobody would answer.
     fn drop(&mut self) {
         self.intake.end();
@@ -285,14 +285,14 @@ impl Drop for Writer {
 }
 
 /// The channel at hand where it is good, else a new one; waits for a connection that takes messages.
-async fn open(link: Link, at_hand: Option<Open>) -> Result<Open> {
+async fn open(link: ConnectionHandle, at_hand: Option<ConfirmChannel>) -> Result<ConfirmChannel> {
     loop {
         let live = link.ready().await?;
         if let Some(open) = at_hand.as_ref().filter(|open| open.is_good()) {
             return Ok(open.clone());
         }
         match with_confirms(&live).await {
-            Ok(channel) => return Ok(Open { channel, live, is_worn: false }),
+            Ok(channel) => return Ok(ConfirmChannel { channel, live, is_worn: false }),
             // The connection broke under it; wait for the next one.
             Err(error) => {
                 debug!(error = said(&error), "no channel to publish on");
@@ -302,7 +302,7 @@ async fn open(link: Link, at_hand: Option<Open>) -> Result<Open> {
     }
 }
 
-async fn with_confirms(live: &Live) -> lapin::Result<Channel> {
+async fn with_confirms(live: &LiveConnection) -> lapin::Result<Channel> {
     let channel = live.channel().await?;
     channel.confirm_select(ConfirmSelectOptions::default()).await?;
     Ok(channel)

@@ -10,7 +10,7 @@ use lapin::{
 use queuey_core::{Error, Result};
 
 use crate::{
-    amqp::connection::{Dialler, Live},
+    amqp::connection::{Dialler, LiveConnection},
     browse::{level, refused},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
     topology::is_delay_level,
@@ -21,7 +21,7 @@ use crate::{
 pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> {
     let mut options = QueueDeleteOptions { if_empty: true, if_unused: true, nowait: false };
     loop {
-        let live = Live::new(dialler.dial().await?);
+        let live = LiveConnection::new(dialler.dial().await?);
         let is_free = match level(&live, &queue).await {
             Ok(level) => Ok(level.ready == 0 && level.consumers == 0),
             Err(Error::NoQueue(_)) => Ok(true),
@@ -47,7 +47,7 @@ pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> 
 }
 
 async fn try_to(
-    live: &Arc<Live>,
+    live: &Arc<LiveConnection>,
     queue: &ShortString,
     options: QueueDeleteOptions,
 ) -> Result<(), lapin::Error> {

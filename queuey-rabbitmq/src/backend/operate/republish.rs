@@ -10,29 +10,29 @@ use tracing::{info, warn};
 
 use crate::{
     backend::RabbitMqBackend,
-    browse::{Pass, WINDOW_BYTES, message::put},
+    browse::{MAX_WINDOW_BYTES, QueueBrowser, message::put},
     error::failure,
 };
 
 /// How often a dead letter comes back before it is put anew: half of what the broker grants.
-const MOST_RETURNS: u32 = 10;
+const REPUBLISH_AT_DELIVERY_COUNT: u32 = 10;
 
 /// From then on nobody looks at letters that can't be put anew: some looks before the broker drops them.
-const LAST_RETURNS: u32 = 16;
+const MAX_DELIVERY_COUNT: u32 = 16;
 
 /// How many are put at once. As many may be there twice when the program is killed.
-const AT_ONCE: usize = 256;
+const REPUBLISH_BATCH_SIZE: usize = 256;
 
 /// How long the broker may take for as many.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl RabbitMqBackend {
     /// Begins a pass over a queue, from which nothing is dropped for it.
-    pub(super) async fn pass(&self, queue: &str) -> Result<Pass> {
+    pub(super) async fn pass(&self, queue: &str) -> Result<QueueBrowser> {
         let dialler = self.dialler("scan");
-        let mut pass = Pass::begin(&dialler, queue).await?;
+        let mut pass = QueueBrowser::begin(&dialler, queue).await?;
         let returns = pass.returns().await?;
-        if returns < MOST_RETURNS || !queue.ends_with(&self.options().dead_suffix) {
+        if returns < REPUBLISH_AT_DELIVERY_COUNT || !queue.ends_with(&self.options().dead_suffix) {
             return Ok(pass);
         }
         let renewed = self.put_anew(&mut pass, queue).await;
@@ -41,7 +41,7 @@ impl RabbitMqBackend {
             Ok(count) => {
                 info!(queue, count, "dead letters put anew, for each look counts towards a delivery limit");
             }
-            Err(error) if returns < LAST_RETURNS => {
+            Err(error) if returns < MAX_DELIVERY_COUNT => {
                 warn!(queue, returns, %error, "dead letters could not be put anew, and the broker may drop what came back 20 times");
             }
             Err(error) => {
@@ -52,18 +52,18 @@ impl RabbitMqBackend {
                 return Err(Error::AccessRefused { what });
             }
         }
-        Pass::begin(&dialler, queue).await
+        QueueBrowser::begin(&dialler, queue).await
     }
 
     /// Puts all messages of a pass on their queue again, in their order, and gives how many there were. The first goes alone: where the
     /// broker takes none at present, no more than that is there twice later.
-    async fn put_anew(&self, pass: &mut Pass, queue: &str) -> Result<usize> {
+    async fn put_anew(&self, pass: &mut QueueBrowser, queue: &str) -> Result<usize> {
         let mut count = 0;
         loop {
-            let most = if count == 0 { 1 } else { AT_ONCE };
+            let most = if count == 0 { 1 } else { REPUBLISH_BATCH_SIZE };
             let (mut some, mut bytes) = (Vec::new(), 0);
             while some.len() < most
-                && bytes < WINDOW_BYTES
+                && bytes < MAX_WINDOW_BYTES
                 && let Some(read) = pass.read().await?
             {
                 bytes += read.message.body.len() as u64;
@@ -73,8 +73,8 @@ impl RabbitMqBackend {
                 return Ok(count);
             }
             let putting = self.publish_made(some.iter().map(|read| put(queue, &read.message)));
-            let late = |_| failure(format!("the broker did not take messages within {PATIENCE:?}"));
-            let results = timeout(PATIENCE, putting).await.map_err(late)?;
+            let late = |_| failure(format!("the broker did not take messages within {REPUBLISH_TIMEOUT:?}"));
+            let results = timeout(REPUBLISH_TIMEOUT, putting).await.map_err(late)?;
             let there = some.iter().zip(&results).filter(|(_, put)| put.is_ok()).map(|(read, _)| read.number);
             let there: Vec<u64> = there.collect();
             pass.remove(&there).await?;

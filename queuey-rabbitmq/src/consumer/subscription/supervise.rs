@@ -11,25 +11,25 @@ use tracing::{debug, error};
 
 use super::{Item, Subscription};
 use crate::{
-    amqp::connection::{HEALTHY, Link, Live},
+    amqp::connection::{ConnectionHandle, LiveConnection, MIN_HEALTHY_UPTIME},
     consumer::{
-        channel::{Attached, CANCEL_TIMEOUT},
-        end_reason::{Ending, Refused},
+        channel::{CANCEL_TIMEOUT, ConsumerChannel},
+        end_reason::{EndReason, ResubscribeError},
     },
-    error::{Lasting, said, with_sources},
+    error::{RefusalDuration, said, with_sources},
     event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
-    topology::{DeclareError, Forbidden},
+    topology::{DeclareError, Suspension},
 };
 
 /// How long a subscription is watched that may break its connection.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_DURATION: Duration = Duration::from_secs(1);
 
 impl Subscription {
     /// Forwards deliveries until the subscription ends, and resubscribes whenever its consumer is lost.
     pub(super) async fn run(
         self: Arc<Self>,
-        first: Attached,
+        first: ConsumerChannel,
         items: mpsc::Sender<Item>,
         mut stop: BoxFuture<'static, ()>,
     ) {
@@ -40,37 +40,37 @@ impl Subscription {
             let since = Instant::now();
             let ending = self.pump(&mut attached, &items, &mut stop).await;
             self.attached.store(false, SeqCst);
-            if since.elapsed() >= HEALTHY {
+            if since.elapsed() >= MIN_HEALTHY_UPTIME {
                 failures = 0;
             }
             let reason = match ending {
-                Ending::Stopped => return self.pass_on_rest(attached, &items).await,
-                Ending::StreamDropped => return attached.cancel().await,
-                Ending::BackendClosed => {
+                EndReason::Stopped => return self.pass_on_rest(attached, &items).await,
+                EndReason::StreamDropped => return attached.cancel().await,
+                EndReason::BackendClosed => {
                     attached.source.lost.cancel();
                     // The client library cancels a consumer that is dropped, over a connection that is about to go.
                     return self.link.closed().await;
                 }
-                Ending::PublishingOver => {
+                EndReason::PublisherClosed => {
                     attached.cancel().await;
                     if let Some(given_up) = self.ended_with(&self.desk.link).await {
                         let _ = items.send(Err(given_up.into())).await;
                     }
                     return;
                 }
-                Ending::ConnectionLost => {
+                EndReason::ConnectionLost => {
                     attached.source.lost.cancel();
                     None
                 }
-                Ending::Cancelled => {
+                EndReason::Cancelled => {
                     attached.release().await;
                     Some("cancelled by the broker".to_owned())
                 }
-                Ending::ChannelDied(reason) => {
+                EndReason::ChannelClosed(reason) => {
                     attached.lose();
                     Some(reason)
                 }
-                Ending::HeldUp => {
+                EndReason::SlowSettlements => {
                     debug!(
                         queue = self.target.queue(),
                         "settling takes its time: subscribed anew beside that"
@@ -118,7 +118,7 @@ impl Subscription {
         reason: Option<String>,
         failures: &mut u32,
         stop: &mut BoxFuture<'static, ()>,
-    ) -> Result<Attached, Option<GivenUp>> {
+    ) -> Result<ConsumerChannel, Option<GivenUp>> {
         let queue = &self.target.config.name;
         if let Some(reason) = &reason {
             self.tell(ConnectionEvent::ConsumerCancelled { queue: queue.clone() }, reason);
@@ -142,7 +142,7 @@ impl Subscription {
         &self,
         reason: Option<String>,
         failures: &mut u32,
-    ) -> Result<Attached, Option<GivenUp>> {
+    ) -> Result<ConsumerChannel, Option<GivenUp>> {
         if reason.is_none() && self.desk.context.options.reconnect.is_none() {
             return Err(self.ended_with(&self.link).await);
         }
@@ -153,22 +153,22 @@ impl Subscription {
             *failures = failures.saturating_add(1);
             match tried {
                 Ok(attached) => return Ok(attached),
-                Err(Refused::ForGood(error)) => {
+                Err(ResubscribeError::Permanent(error)) => {
                     self.suspend(Some(error));
                     // Not asked again; the stream stays, and stays silent.
                     std::future::pending::<()>().await;
                 }
-                Err(Refused::WhileConnected(error, live)) => {
+                Err(ResubscribeError::WhileConnected(error, live)) => {
                     self.suspend(Some(error.clone()));
                     live.lost.cancelled().await;
                     why = error;
                 }
-                Err(Refused::ForNow(error)) => {
+                Err(ResubscribeError::Transient(error)) => {
                     self.suspend(Some(error.clone()));
                     why = error;
                 }
-                Err(Refused::ConnectionEnded) => return Err(self.ended_with(&self.link).await),
-                Err(Refused::Lost(error)) => why = error,
+                Err(ResubscribeError::ConnectionEnded) => return Err(self.ended_with(&self.link).await),
+                Err(ResubscribeError::Lost(error)) => why = error,
             }
         }
     }
@@ -199,7 +199,7 @@ impl Subscription {
     }
 
     /// Why there will be no connection any more; nothing where the backend was closed.
-    async fn ended_with(&self, link: &Link) -> Option<GivenUp> {
+    async fn ended_with(&self, link: &ConnectionHandle) -> Option<GivenUp> {
         link.closed().await;
         let connection = link.state().given_up?;
         Some(GivenUp { what: self.what(), why: connection.to_string() })
@@ -210,38 +210,38 @@ impl Subscription {
         format!("the consumer of queue `{}`", self.target.config.name)
     }
 
-    async fn try_again(&self) -> Result<Attached, Refused> {
-        let mut live = self.link.live().await.map_err(|_| Refused::ConnectionEnded)?;
+    async fn try_again(&self) -> Result<ConsumerChannel, ResubscribeError> {
+        let mut live = self.link.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         let probing = self.link.state().unreadable;
         let _alone = if probing { Some(self.desk.probing.lock().await) } else { None };
         if probing {
             // The one before may have cost the connection.
-            live = self.link.live().await.map_err(|_| Refused::ConnectionEnded)?;
+            live = self.link.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         }
         // Whatever holds for a connection only is asked on every one.
-        if let Some(Forbidden { why, lasts: Lasting::ForEver }) =
+        if let Some(Suspension { why, lasts: RefusalDuration::ForEver }) =
             self.desk.context.topology.forbidden(&self.target.config.name)
         {
-            return Err(Refused::ForGood(why));
+            return Err(ResubscribeError::Permanent(why));
         }
         let trying = self.declare_and_attach(live.clone());
         match tokio::time::timeout(self.desk.context.options.publish_timeout, trying).await {
             Ok(Ok(attached)) if probing => self.probe(attached).await,
             Ok(Ok(attached)) => Ok(attached),
-            Ok(Err(DeclareError::Lost(error))) => Err(Refused::Lost(said(&error))),
+            Ok(Err(DeclareError::Lost(error))) => Err(ResubscribeError::Lost(said(&error))),
             Ok(Err(refused)) => Err(self.refused(&refused, live)),
-            Err(_) => Err(Refused::Lost("no answer in time".to_owned())),
+            Err(_) => Err(ResubscribeError::Lost("no answer in time".to_owned())),
         }
     }
 
     /// Watches whether this subscription, alone on its connection, breaks it.
-    async fn probe(&self, attached: Attached) -> Result<Attached, Refused> {
-        if tokio::time::timeout(PROBE, attached.live.lost.cancelled()).await.is_err() {
+    async fn probe(&self, attached: ConsumerChannel) -> Result<ConsumerChannel, ResubscribeError> {
+        if tokio::time::timeout(PROBE_DURATION, attached.live.lost.cancelled()).await.is_err() {
             return Ok(attached);
         }
-        self.link.live().await.map_err(|_| Refused::ConnectionEnded)?;
+        self.link.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         if !self.link.state().unreadable {
-            return Err(Refused::Lost("the connection broke".to_owned()));
+            return Err(ResubscribeError::Lost("the connection broke".to_owned()));
         }
         let why = "a message on it can't be read, and breaks the connection: remove it, then start again"
             .to_owned();
@@ -249,31 +249,31 @@ impl Subscription {
             queue = self.target.config.name,
             why, "queue is not consumed any more: the others go on without it"
         );
-        Err(Refused::ForGood(why))
+        Err(ResubscribeError::Permanent(why))
     }
 
     /// Subscribes to a queue that is there.
-    async fn attach_beside(&self) -> Result<Attached, String> {
+    async fn attach_beside(&self) -> Result<ConsumerChannel, String> {
         let attaching = async {
             let live = self.link.live().await.map_err(|error| with_sources(&error))?;
-            let attached = Attached::open(&self.desk, &self.target, live, &self.dropped).await;
+            let attached = ConsumerChannel::open(&self.desk, &self.target, live, &self.dropped).await;
             attached.map_err(|refused| refused.why())
         };
         let in_time = tokio::time::timeout(self.desk.context.options.publish_timeout, attaching).await;
         in_time.unwrap_or_else(|_| Err("no answer in time".to_owned()))
     }
 
-    async fn declare_and_attach(&self, live: Arc<Live>) -> Result<Attached, DeclareError> {
+    async fn declare_and_attach(&self, live: Arc<LiveConnection>) -> Result<ConsumerChannel, DeclareError> {
         self.desk.context.topology.declare_again(&mut None, &live.channels, &self.target.config).await?;
-        Attached::open(&self.desk, &self.target, live, &self.dropped).await
+        ConsumerChannel::open(&self.desk, &self.target, live, &self.dropped).await
     }
 
-    fn refused(&self, refused: &DeclareError, live: Arc<Live>) -> Refused {
-        let DeclareError::Refused { lasts, .. } = refused else { return Refused::ConnectionEnded };
+    fn refused(&self, refused: &DeclareError, live: Arc<LiveConnection>) -> ResubscribeError {
+        let DeclareError::Refused { lasts, .. } = refused else { return ResubscribeError::ConnectionEnded };
         let why = refused.why();
         if self.lock_suspended().as_ref() != Some(&why) {
             self.desk.context.topology.note_refusal(&self.target.config.name, refused);
         }
-        Refused::of(why, *lasts, live)
+        ResubscribeError::of(why, *lasts, live)
     }
 }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-use End::{Ack, GiveUp, HandBack, Reject};
+use AckMethod::{Ack, NackRequeue, Reject, RejectRequeue};
 
 fn run(tag: u64) -> Frame {
     Frame { tag, end: Ack, multiple: true }
@@ -15,7 +15,7 @@ fn one(tag: u64) -> Frame {
 }
 
 /// A flush: what has ended, and the frames it comes to.
-type Flush<'a> = (&'a [(u64, End)], &'a [Frame]);
+type Flush<'a> = (&'a [(u64, AckMethod)], &'a [Frame]);
 
 #[test]
 fn a_run_is_one_frame_and_all_else_is_one_by_one() {
@@ -41,18 +41,21 @@ fn a_run_is_one_frame_and_all_else_is_one_by_one() {
         ),
         (
             "a hand-back is not run over in its own flush",
-            &[(&[(1, Ack), (2, Ack), (3, HandBack), (4, Ack)], &[Frame::one(3, HandBack), one(4), run(2)])],
+            &[(
+                &[(1, Ack), (2, Ack), (3, NackRequeue), (4, Ack)],
+                &[Frame::one(3, NackRequeue), one(4), run(2)],
+            )],
         ),
         (
             "once it is written it is passed",
-            &[(&[(1, HandBack)], &[Frame::one(1, HandBack)]), (&[(2, Ack), (3, Ack)], &[run(3)])],
+            &[(&[(1, NackRequeue)], &[Frame::one(1, NackRequeue)]), (&[(2, Ack), (3, Ack)], &[run(3)])],
         ),
         (
             "what is not handed back yet is never run over",
             &[
                 (&[(1, Ack), (3, Ack)], &[one(3), one(1)]),
                 (&[(4, Ack), (5, Ack)], &[one(4), one(5)]),
-                (&[(2, GiveUp)], &[Frame::one(2, GiveUp)]),
+                (&[(2, RejectRequeue)], &[Frame::one(2, RejectRequeue)]),
                 (&[(6, Ack), (7, Ack)], &[run(7)]),
             ],
         ),
@@ -82,7 +85,7 @@ fn a_run_is_one_frame_and_all_else_is_one_by_one() {
 #[derive(Default)]
 struct Broker {
     out: BTreeSet<u64>,
-    settled: BTreeMap<u64, End>,
+    settled: BTreeMap<u64, AckMethod>,
 }
 
 impl Broker {
@@ -104,18 +107,18 @@ impl Broker {
 }
 
 /// What becomes of a delivery: its end, `None` where it is never seen.
-fn fate() -> impl Strategy<Value = Option<End>> {
+fn fate() -> impl Strategy<Value = Option<AckMethod>> {
     prop_oneof![
         16 => Just(Some(Ack)),
-        2 => Just(Some(HandBack)),
-        1 => Just(Some(GiveUp)),
+        2 => Just(Some(NackRequeue)),
+        1 => Just(Some(RejectRequeue)),
         1 => Just(Some(Reject)),
         1 => Just(None),
     ]
 }
 
 /// Deliveries in the order of their ends: each tag with its fate, moved by no more than a prefetch.
-fn endings() -> impl Strategy<Value = Vec<(u64, Option<End>)>> {
+fn endings() -> impl Strategy<Value = Vec<(u64, Option<AckMethod>)>> {
     prop::collection::vec((fate(), 0..20_u64), 0..300).prop_map(|fates| {
         let mut endings: Vec<_> =
             (1..).zip(fates).map(|(tag, (fate, late))| (tag + late, tag, fate)).collect();

@@ -7,12 +7,12 @@ use std::{
 
 use lapin::types::ShortString;
 
-use super::{Channel, Role, Row, Schedule, Shipment};
+use super::{Batch, ChannelScheduler, ChannelState, Publishable, Role};
 
 /// How many channels may be lanes. Where there are more queues that are late, they stay with the others.
 const MAX_LANES: usize = 16;
 
-impl<T: Shipment> Schedule<T> {
+impl<T: Publishable> ChannelScheduler<T> {
     /// Confirms of these queues are late on a channel. True where it became their lane.
     pub(crate) fn late(&mut self, at: usize, queues: &HashSet<ShortString>, now: Instant) -> bool {
         let channel = &mut self.channels[at];
@@ -33,14 +33,14 @@ impl<T: Shipment> Schedule<T> {
         let taken = std::mem::take(&mut self.channels[at].taken);
         let waiting = std::mem::take(&mut self.waiting);
         let others = self.sort_into_lanes(taken);
-        self.waiting.extend((!others.is_empty()).then_some(Row::Many(others)));
+        self.waiting.extend((!others.is_empty()).then_some(Batch::Many(others)));
         waiting.into_iter().for_each(|row| self.ask(row));
         true
     }
 
     fn add(&mut self, role: Role, now: Instant) {
-        let channel = Channel::new(role, now);
-        match self.channels.iter().position(|channel| channel.role == Role::None) {
+        let channel = ChannelState::new(role, now);
+        match self.channels.iter().position(|channel| channel.role == Role::Unused) {
             Some(place) => self.channels[place] = channel,
             None => self.channels.push(channel),
         }
@@ -72,7 +72,7 @@ impl<T: Shipment> Schedule<T> {
     pub(super) fn close_lane(&mut self, at: usize) {
         self.lanes.retain(|_, lane| *lane != at);
         if self.channels[at].is_idle() {
-            self.channels[at].role = Role::None;
+            self.channels[at].role = Role::Unused;
         }
     }
 }

@@ -15,18 +15,18 @@ struct Sent {
     /// Which call it belongs to.
     call: usize,
     queue: ShortString,
-    cargo: Cargo,
-    suspicion: Suspicion,
+    cargo: Footprint,
+    suspicion: Isolation,
 }
 
-impl Shipment for Sent {
+impl Publishable for Sent {
     fn queue(&self) -> &ShortString {
         &self.queue
     }
-    fn cargo(&self) -> Cargo {
+    fn cargo(&self) -> Footprint {
         self.cargo
     }
-    fn suspicion(&self) -> Suspicion {
+    fn suspicion(&self) -> Isolation {
         self.suspicion
     }
 }
@@ -42,13 +42,13 @@ enum Event {
         which: usize,
     },
     /// Nothing is heard of a channel for a second.
-    IsLate {
+    SlowGuard {
         which: usize,
     },
     /// A channel dies; what was under way on it is under suspicion.
     Dies {
         which: usize,
-        suspicion: Suspicion,
+        suspicion: Isolation,
     },
     IsGivenUp {
         which: usize,
@@ -59,7 +59,7 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    use Suspicion::{Channel, Connection, None};
+    use Isolation::{Channel, Connection, None};
     let bytes = prop_oneof![9 => 0..2_000_usize, 1 => 60_000..90_000_usize];
     let suspicion = prop_oneof![3 => Just(None), 1 => Just(Channel), 1 => Just(Connection)];
     prop_oneof![
@@ -68,7 +68,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (0..4_usize, 150..500_usize)
             .prop_map(|(queue, many)| Event::Asks { queue, bytes: vec![100; many] }),
         8 => any::<usize>().prop_map(|which| Event::Confirms { which }),
-        1 => any::<usize>().prop_map(|which| Event::IsLate { which }),
+        1 => any::<usize>().prop_map(|which| Event::SlowGuard { which }),
         1 => (any::<usize>(), suspicion).prop_map(|(which, suspicion)| Event::Dies { which, suspicion }),
         1 => any::<usize>().prop_map(|which| Event::IsGivenUp { which }),
         1 => (0..3_000_u64).prop_map(|ms| Event::Passes { ms }),
@@ -79,7 +79,7 @@ fn event() -> impl Strategy<Value = Event> {
 type UnderWay = (usize, Sent, Instant);
 
 struct Model {
-    schedule: Schedule<Sent>,
+    schedule: ChannelScheduler<Sent>,
     now: Instant,
     open: HashSet<usize>,
     /// Asked for and not written.
@@ -98,7 +98,7 @@ impl Model {
     fn new(channels: usize) -> Self {
         let now = Instant::now();
         Model {
-            schedule: Schedule::new(channels, now),
+            schedule: ChannelScheduler::new(channels, now),
             now,
             open: HashSet::new(),
             waiting: Vec::new(),
@@ -115,7 +115,7 @@ impl Model {
         match event {
             Event::Asks { queue, bytes } => self.ask(*queue, bytes),
             Event::Confirms { which } => self.confirm(*which),
-            Event::IsLate { which } => self.be_late(*which),
+            Event::SlowGuard { which } => self.be_late(*which),
             Event::Dies { which, suspicion } => self.die(*which, *suspicion),
             Event::IsGivenUp { which } => {
                 if let Some(number) = pick(&self.waiting, *which).map(|sent| sent.number) {
@@ -138,17 +138,17 @@ impl Model {
         let queue = ShortString::from(format!("q{queue}"));
         let mut all = VecDeque::new();
         for bytes in bytes {
-            let cargo = Cargo { job_id: Uuid::now_v7(), bytes: *bytes, is_foreign: false };
+            let cargo = Footprint { job_id: Uuid::now_v7(), bytes: *bytes, is_foreign: false };
             let (number, call) = (self.asked, self.calls);
-            all.push_back(Sent { number, call, queue: queue.clone(), cargo, suspicion: Suspicion::None });
+            all.push_back(Sent { number, call, queue: queue.clone(), cargo, suspicion: Isolation::None });
             self.asked += 1;
         }
         self.calls += 1;
         self.waiting.extend(all.iter().cloned());
         self.schedule.ask(if all.len() == 1 {
-            Row::One(all.remove(0).expect("one"))
+            Batch::One(all.remove(0).expect("one"))
         } else {
-            Row::Many(all)
+            Batch::Many(all)
         });
     }
 
@@ -173,7 +173,7 @@ impl Model {
         }
     }
 
-    fn die(&mut self, which: usize, suspicion: Suspicion) {
+    fn die(&mut self, which: usize, suspicion: Isolation) {
         let Some((at, ..)) = pick(&self.under_way, which).cloned() else { return };
         let (mut in_doubt, others) = std::mem::take(&mut self.under_way)
             .into_iter()
@@ -193,8 +193,9 @@ impl Model {
     fn write(&mut self) {
         self.lanes.retain(|queue, _| self.schedule.lanes.contains_key(queue));
         self.schedule.begin();
-        let standing =
-            |open: &HashSet<usize>, at| if open.contains(&at) { Standing::Open } else { Standing::Closed };
+        let standing = |open: &HashSet<usize>, at| {
+            if open.contains(&at) { ChannelStatus::Open } else { ChannelStatus::Closed }
+        };
         while let Some(step) = self.schedule.next(self.now, |at| standing(&self.open, at)) {
             match step {
                 Step::Open(at) => assert!(self.open.insert(at), "it is open"),
@@ -207,17 +208,17 @@ impl Model {
         let place = self.waiting.iter().position(|waiting| *waiting == sent);
         self.waiting.remove(place.unwrap_or_else(|| panic!("{sent:?} was written twice, or given up")));
         let beside: Vec<_> = self.under_way.iter().filter(|(on, ..)| *on == at).collect();
-        assert!(beside.len() < super::super::load::MAX_MESSAGES);
-        let is_young = |(_, _, since): &&UnderWay| self.now - *since < BLAMELESS;
+        assert!(beside.len() < super::super::load::MAX_IN_FLIGHT_MESSAGES);
+        let is_young = |(_, _, since): &&UnderWay| self.now - *since < ATTRIBUTION_PERIOD;
         match sent.suspicion {
-            Suspicion::None => {
-                let suspect = |one: &&UnderWay| one.1.suspicion != Suspicion::None && is_young(one);
+            Isolation::None => {
+                let suspect = |one: &&UnderWay| one.1.suspicion != Isolation::None && is_young(one);
                 assert!(!beside.iter().any(suspect), "beside a suspect");
                 // Those of one call for one queue keep their order.
                 let before = |other: &Sent| {
                     other.call == sent.call
                         && other.number < sent.number
-                        && other.suspicion == Suspicion::None
+                        && other.suspicion == Isolation::None
                 };
                 let keeps_order = !self.in_doubt.contains(&sent.call);
                 assert!(!keeps_order || !self.waiting.iter().any(before), "out of order: {sent:?}");
@@ -231,10 +232,10 @@ impl Model {
                     None => assert!(!lanes.values().any(|lane| *lane == at), "in the lane of another"),
                 }
             }
-            Suspicion::Channel => assert!(beside.is_empty(), "a suspect beside others"),
-            Suspicion::Connection => assert!(!self.under_way.iter().any(|one| is_young(&one)), "not alone"),
+            Isolation::Channel => assert!(beside.is_empty(), "a suspect beside others"),
+            Isolation::Connection => assert!(!self.under_way.iter().any(|one| is_young(&one)), "not alone"),
         }
-        let alone = |(_, other, _): &&UnderWay| other.suspicion == Suspicion::Connection;
+        let alone = |(_, other, _): &&UnderWay| other.suspicion == Isolation::Connection;
         assert!(!self.under_way.iter().filter(is_young).any(|one| alone(&one)), "beside one that is alone");
         self.under_way.push((at, sent, self.now));
     }
@@ -300,7 +301,7 @@ fn what_is_left_of_a_call_goes_before_all_that_comes_after_a_lane_is_closed() {
     // B04
     let mut model = Model::new(1);
     model.happen(&Event::Asks { queue: 0, bytes: vec![10; 500] });
-    model.happen(&Event::IsLate { which: 0 });
+    model.happen(&Event::SlowGuard { which: 0 });
     assert!(model.schedule.has_lanes());
     model.pass(30 * SECOND);
     assert!(model.schedule.lanes.is_empty());

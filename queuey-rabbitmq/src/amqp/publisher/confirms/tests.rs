@@ -13,7 +13,7 @@ enum Event {
     Return,
     /// The confirm of one that is there resolves, after the returns that must come before. Who waits for it is woken a
     /// moment later, and before the next one resolves.
-    Confirm(prop::sample::Index),
+    ConfirmState(prop::sample::Index),
     Wake,
 }
 
@@ -29,7 +29,7 @@ struct Round {
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let event = prop_oneof![
         1 => Just(Event::Return),
-        3 => any::<prop::sample::Index>().prop_map(Event::Confirm),
+        3 => any::<prop::sample::Index>().prop_map(Event::ConfirmState),
         1 => Just(Event::Wake),
     ];
     prop::collection::vec(event, 0..3)
@@ -71,10 +71,10 @@ impl World {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Return => self.send_return(),
-            Event::Confirm(which) if !self.unconfirmed.is_empty() => {
+            Event::ConfirmState(which) if !self.unconfirmed.is_empty() => {
                 self.confirm_at(which.index(self.unconfirmed.len()));
             }
-            Event::Confirm(_) => {}
+            Event::ConfirmState(_) => {}
             Event::Wake => self.awake.extend(self.to_wake.take()),
         }
     }
@@ -93,26 +93,26 @@ impl World {
         self.to_wake = Some(number);
     }
 
-    fn see(&mut self, number: usize) -> Seen<usize> {
+    fn see(&mut self, number: usize) -> ConfirmPoll<usize> {
         match self.resolved.remove(&number) {
-            Some(returned) => Seen::Confirmed { acked: true, returned },
-            None => Seen::Open,
+            Some(returned) => ConfirmPoll::Confirmed { acked: true, returned },
+            None => ConfirmPoll::Pending,
         }
     }
 }
 
 /// What everybody was told.
 #[derive(Default)]
-struct Told(HashMap<usize, Verdict>);
+struct Told(HashMap<usize, PublishOutcome>);
 
 impl Told {
-    fn tell(&mut self, number: usize, verdict: Verdict) {
+    fn tell(&mut self, number: usize, verdict: PublishOutcome) {
         assert_eq!(self.0.insert(number, verdict), None, "{number} was told twice");
     }
 }
 
 /// Looks at all that are awake, until nobody is.
-fn look(world: &mut World, matching: &mut Matching<usize>, told: &mut Told, during: Vec<Vec<Event>>) {
+fn look(world: &mut World, matching: &mut ConfirmTracker<usize>, told: &mut Told, during: Vec<Vec<Event>>) {
     let mut during = during.into_iter();
     loop {
         let awake = std::mem::take(&mut world.awake);
@@ -139,7 +139,7 @@ proptest! {
         rounds in prop::collection::vec(round(), 1..8),
         dies in any::<bool>(),
     ) {
-        let (mut world, mut matching, mut told) = (World::default(), Matching::new(), Told::default());
+        let (mut world, mut matching, mut told) = (World::default(), ConfirmTracker::new(), Told::default());
         for Round { missing, before, during } in rounds {
             for missing in missing {
                 matching.push(world.publish(missing));
@@ -158,17 +158,20 @@ proptest! {
         prop_assert!(dies || left.is_empty(), "kept for ever: {:?}", left);
         for (number, missing) in world.missing.iter().enumerate() {
             match told.0[&number] {
-                Verdict::Arrived => prop_assert!(!missing, "{number} was returned"),
-                Verdict::Returned => prop_assert!(missing, "{number} was not returned"),
-                Verdict::Unknown => prop_assert!(dies, "{number} is known"),
-                Verdict::Refused => prop_assert!(false, "{number} was not refused"),
+                PublishOutcome::Arrived => prop_assert!(!missing, "{number} was returned"),
+                PublishOutcome::Returned => prop_assert!(missing, "{number} was not returned"),
+                PublishOutcome::Unknown => prop_assert!(dies, "{number} is known"),
+                PublishOutcome::Refused => prop_assert!(false, "{number} was not refused"),
             }
         }
     }
 }
 
 /// Notes what looks at places show, and gives what is told then.
-fn told(matching: &mut Matching<usize>, shows: Vec<(usize, Seen<usize>)>) -> Vec<(usize, Verdict)> {
+fn told(
+    matching: &mut ConfirmTracker<usize>,
+    shows: Vec<(usize, ConfirmPoll<usize>)>,
+) -> Vec<(usize, PublishOutcome)> {
     for (place, seen) in shows {
         matching.see(place, seen, |number, returned| number == returned);
     }
@@ -177,35 +180,35 @@ fn told(matching: &mut Matching<usize>, shows: Vec<(usize, Seen<usize>)>) -> Vec
     told
 }
 
-fn three() -> Matching<usize> {
-    let mut matching = Matching::new();
+fn three() -> ConfirmTracker<usize> {
+    let mut matching = ConfirmTracker::new();
     (0..3).for_each(|number| assert_eq!(matching.push(number), number));
     matching
 }
 
-const ACKED: Seen<usize> = Seen::Confirmed { acked: true, returned: None };
-const NACKED: Seen<usize> = Seen::Confirmed { acked: false, returned: None };
+const ACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: true, returned: None };
+const NACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: false, returned: None };
 
 #[test]
 fn a_slow_confirm_holds_nobody() {
     let mut matching = three();
     let all = told(&mut matching, vec![(0, ACKED), (2, NACKED)]);
-    assert_eq!(all, [(0, Verdict::Arrived), (2, Verdict::Refused)]);
-    assert_eq!(told(&mut matching, vec![(1, ACKED)]), [(1, Verdict::Arrived)]);
+    assert_eq!(all, [(0, PublishOutcome::Arrived), (2, PublishOutcome::Refused)]);
+    assert_eq!(told(&mut matching, vec![(1, ACKED)]), [(1, PublishOutcome::Arrived)]);
     assert_eq!(matching.end(|_, _| ()).count(), 0);
 }
 
 #[test]
 fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
     let mut matching = three();
-    let carrying = Seen::Confirmed { acked: true, returned: Some(1) };
-    assert_eq!(told(&mut matching, vec![(0, carrying)]), [(1, Verdict::Returned)]);
+    let carrying = ConfirmPoll::Confirmed { acked: true, returned: Some(1) };
+    assert_eq!(told(&mut matching, vec![(0, carrying)]), [(1, PublishOutcome::Returned)]);
     assert_eq!(told(&mut matching, vec![]), []);
-    assert_eq!(told(&mut matching, vec![(1, ACKED)]), [(0, Verdict::Arrived)]);
-    assert_eq!(told(&mut matching, vec![(2, Seen::Lost)]), []);
+    assert_eq!(told(&mut matching, vec![(1, ACKED)]), [(0, PublishOutcome::Arrived)]);
+    assert_eq!(told(&mut matching, vec![(2, ConfirmPoll::Lost)]), []);
     let mut told = Vec::new();
     assert_eq!(matching.end(|number, verdict| told.push((*number, verdict))).collect::<Vec<_>>(), [2]);
-    assert_eq!(told, [(2, Verdict::Unknown)]);
+    assert_eq!(told, [(2, PublishOutcome::Unknown)]);
 }
 
 #[test]

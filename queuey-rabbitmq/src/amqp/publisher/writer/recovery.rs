@@ -8,27 +8,27 @@ use std::{
 use queuey_core::Error;
 use tracing::warn;
 
-use super::{Line, Open, Writer};
+use super::{ChannelSlot, ConfirmChannel, PublishWriter};
 use crate::{
     amqp::publisher::{
-        channel_failure::{Verdict, blame},
-        request::Request,
-        window::Window,
+        channel_failure::{Attribution, blame},
+        request::PublishRequest,
+        window::PublishWindow,
     },
     error::once_more,
 };
 
 /// A confirm that takes longer than this is late.
-const LATE: Duration = Duration::from_secs(1);
+const LATE_CONFIRM_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// How long nobody tries to write after the broker has said that nobody may.
-const FORBIDDEN: Duration = Duration::from_millis(500);
+const ACCESS_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
-impl Writer {
+impl PublishWriter {
     /// A channel died, and nothing more will be heard of what was under way.
     pub(super) fn bury(&mut self, at: usize, now: Instant) {
         let alone = self.was_alone(at, now);
-        let Verdict { again, forbidden } = blame(self.take_window(at).end(), alone);
+        let Attribution { again, forbidden } = blame(self.take_window(at).end(), alone);
         self.schedule.died(at, again);
         if let Some(refusal) = forbidden {
             warn!(said = refusal.text, "the broker lets this user publish nothing");
@@ -36,20 +36,21 @@ impl Writer {
                 request.fail(refusal.access_refused());
                 true
             });
-            self.forbidden = Some((now + FORBIDDEN, refusal));
+            self.forbidden = Some((now + ACCESS_REFUSED_PAUSE, refusal));
         }
     }
 
     /// Whether a message was alone on the connection of this line when that broke. All of its lines die at once, and are
     /// buried one after the other: what the first of them saw holds.
     fn was_alone(&mut self, at: usize, now: Instant) -> bool {
-        let Some(Open { live, .. }) = self.lines[at].open.clone() else { return false };
+        let Some(ConfirmChannel { live, .. }) = self.lines[at].open.clone() else { return false };
         if let Some((_, alone)) =
             self.broken.as_ref().filter(|(broken, _)| broken.as_ptr() == Arc::as_ptr(&live))
         {
             return *alone;
         }
-        let on_it = |line: &&mut Line| line.open.as_ref().is_some_and(|open| Arc::ptr_eq(&open.live, &live));
+        let on_it =
+            |line: &&mut ChannelSlot| line.open.as_ref().is_some_and(|open| Arc::ptr_eq(&open.live, &live));
         let young: usize = self.lines.iter_mut().filter(on_it).map(|line| line.window.young(now)).sum();
         if !live.is_connected() {
             self.broken = Some((Arc::downgrade(&live), young == 1));
@@ -58,8 +59,8 @@ impl Writer {
     }
 
     /// Takes what is under way, and gives its channel up: no other window may be on it.
-    fn take_window(&mut self, at: usize) -> Window {
-        let line = std::mem::replace(&mut self.lines[at], Line::new(&self.intake));
+    fn take_window(&mut self, at: usize) -> PublishWindow {
+        let line = std::mem::replace(&mut self.lines[at], ChannelSlot::new(&self.intake));
         line.window
     }
 
@@ -68,7 +69,7 @@ impl Writer {
         self.give_up();
         let (takes_messages, timeout) = (self.link.is_open(), self.link.timeouts().0);
         for at in 0..self.lines.len() {
-            let Line { open, window, .. } = &mut self.lines[at];
+            let ChannelSlot { open, window, .. } = &mut self.lines[at];
             // A connection that was replaced ends once nobody holds it.
             open.take_if(|open| window.is_idle() && !open.is_good());
             if !takes_messages {
@@ -76,7 +77,7 @@ impl Writer {
                 window.wait_anew(now);
                 continue;
             }
-            let (waited, late) = (window.longest_wait(now), LATE.min(timeout));
+            let (waited, late) = (window.longest_wait(now), LATE_CONFIRM_THRESHOLD.min(timeout));
             if waited < late {
                 continue;
             }
@@ -99,7 +100,7 @@ impl Writer {
     /// Answers those who have waited for long enough, and forgets those who wait no more.
     fn give_up(&mut self) {
         let (patience, reason) = (&self.patience, self.link.reason());
-        let is_over = |request: &Request| request.began.is_some_and(|began| patience.is_over(began));
+        let is_over = |request: &PublishRequest| request.began.is_some_and(|began| patience.is_over(began));
         self.schedule.forget(|request| {
             if is_over(request) {
                 request.fail(once_more(&reason));
