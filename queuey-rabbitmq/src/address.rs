@@ -21,7 +21,7 @@ pub(crate) struct Address {
 
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.shown())
+        f.write_str(&self.display_host())
     }
 }
 
@@ -34,7 +34,7 @@ impl Address {
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let address = bare_address(text)
             .and_then(Parts::split)
-            .and_then(|parts| parts.read())
+            .and_then(|parts| parts.parse())
             .map_err(|why| Error::InvalidAddress { why: format!("{why}; {FORMAT_HINT}") })?;
         if address.tls && !cfg!(any(feature = "rustls", feature = "native-tls")) {
             let why =
@@ -45,7 +45,7 @@ impl Address {
     }
 
     /// Host and port, for messages.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn display_host(&self) -> String {
         let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
         format!("{host}:{}", self.port)
     }
@@ -113,7 +113,7 @@ impl<'a> Parts<'a> {
         Ok(Parts { tls, login, host, path })
     }
 
-    fn read(&self) -> Result<Address, &'static str> {
+    fn parse(&self) -> Result<Address, &'static str> {
         let (user, password) = match self.login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
             Some((user, password)) => (decode(user)?, decode(password)?),
             None => ("guest".to_owned(), "guest".to_owned()),
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn read(text: &str) -> (String, String, String, u16, String) {
+    fn parse(text: &str) -> (String, String, String, u16, String) {
         let Address { user, password, host, port, vhost, .. } = Address::parse(text).expect(text);
         (user, password, host, port, vhost)
     }
@@ -202,7 +202,7 @@ mod tests {
             ("amqp://a%40b:p%40ss%23%2F%3A%25%24%3F%C3%A9@h", own("a@b", "p@ss#/:%$?é", "h", 5672, "/")),
         ];
         for (text, expected) in table {
-            assert_eq!(read(text), expected, "{text}");
+            assert_eq!(parse(text), expected, "{text}");
         }
     }
 
@@ -246,7 +246,7 @@ mod tests {
         }
         let error = Address::parse("amqp://[::1]5672").expect_err("taken").to_string();
         assert!(error.contains("what follows its `]` is no port"), "{error}");
-        assert_eq!(read("amqp://h:05672").3, 5672);
+        assert_eq!(parse("amqp://h:05672").3, 5672);
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
     fn an_encrypted_address_has_its_own_port_or_is_refused() {
         let address = Address::parse("amqps://h");
         if cfg!(any(feature = "rustls", feature = "native-tls")) {
-            assert_eq!(address.expect("there is TLS").shown(), "h:5671");
+            assert_eq!(address.expect("there is TLS").display_host(), "h:5671");
         } else {
             let error = address.expect_err("there is no TLS").to_string();
             assert!(error.contains("never downgraded"), "{error}");

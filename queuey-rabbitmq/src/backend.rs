@@ -23,7 +23,7 @@ mod operate;
 use crate::{
     amqp::{
         connection::{ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress},
-        message::{Message, short},
+        message::{Message, short_name},
     },
     consumer::Consumers,
     context::BackendContext,
@@ -57,15 +57,15 @@ pub struct RabbitMqBackend(Arc<Shared>);
 struct Shared {
     context: BackendContext,
     dialler: Dialler,
-    desk: Arc<SettleServices>,
+    services: Arc<SettleServices>,
     /// The connection for consuming, made when it is first needed: a broker that throttles those who publish stops
     /// reading from them, and acknowledgements must not be stuck behind that.
     consuming: OnceCell<ConnectionHandle>,
     /// Why it can't be had, where it was asked for in vain.
-    not_consuming: Mutex<Option<Reconnecting>>,
+    consume_connect_failure: Mutex<Option<Reconnecting>>,
     consumers: Consumers,
     /// Ends all tasks when the last clone is gone.
-    _closes: DropGuard,
+    _close_guard: DropGuard,
 }
 
 impl RabbitMqBackend {
@@ -103,109 +103,123 @@ impl RabbitMqBackend {
             closed: closed.clone(),
             options,
         };
-        let closes = closed.drop_guard();
-        let link =
+        let close_guard = closed.drop_guard();
+        let connection =
             ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish")).await?;
-        let desk = Arc::new(SettleServices::new(context.clone(), link));
+        let services = Arc::new(SettleServices::new(context.clone(), connection));
         let (consuming, consumers) = (OnceCell::new(), Consumers::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             context,
             dialler,
-            desk,
+            services,
             consuming,
-            not_consuming: Mutex::default(),
+            consume_connect_failure: Mutex::default(),
             consumers,
-            _closes: closes,
+            _close_guard: close_guard,
         })))
     }
 
     /// Gives up where the broker does not answer for as long as a publish may take.
-    async fn in_time<T>(&self, asking: impl Future<Output = Result<T>>) -> Result<T> {
+    async fn with_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
-            answered = asking => answered,
-            late = self.0.desk.link.patience() => Err(late),
+            answered = request => answered,
+            late = self.0.services.connection.caller_timeout() => Err(late),
         }
     }
 }
 
 impl Shared {
-    fn open(&self) -> Result<()> {
+    fn ensure_open(&self) -> Result<()> {
         if self.context.closed.is_cancelled() { Err(Error::ShutDown) } else { Ok(()) }
     }
 
-    async fn consuming(&self) -> Result<&ConnectionHandle> {
+    async fn consume_connection(&self) -> Result<&ConnectionHandle> {
         let open = || {
             ConnectionHandle::open("consume", self.context.for_connection(), self.dialler.named("consume"))
         };
-        let link = self.consuming.get_or_try_init(open).await;
-        let mut why = self.not_consuming.lock().unwrap_or_else(PoisonError::into_inner);
-        *why = link.as_ref().err().map(|error| {
+        let connection = self.consuming.get_or_try_init(open).await;
+        let mut why = self.consume_connect_failure.lock().unwrap_or_else(PoisonError::into_inner);
+        *why = connection.as_ref().err().map(|error| {
             let (since, attempts) =
                 why.as_ref().map_or((SystemTime::now(), 0), |why| (why.since, why.attempts));
             Reconnecting::new(since, attempts.saturating_add(1), with_sources(error))
         });
-        link
+        connection
     }
 
     async fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
+        self.ensure_open()?;
         self.context.topology.check(configs)?;
         match self.consuming.get() {
-            Some(link) => self.starting(link, configs).declare(link.live()).await,
+            Some(connection) => self.startup_declare(connection, configs).declare(connection.live()).await,
             // A declare on a connection that the broker does not read from would wait for as long as that lasts.
-            None => self.starting(&self.desk.link, configs).declare(self.desk.link.ready()).await,
+            None => {
+                self.startup_declare(&self.services.connection, configs)
+                    .declare(self.services.connection.ready())
+                    .await
+            }
         }?;
         configs.iter().for_each(|config| self.context.topology.remember(config));
         Ok(())
     }
 
     async fn prepare_holds(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
+        self.ensure_open()?;
         for config in configs {
-            self.known(&config.name)?;
+            self.declared_config(&config.name)?;
         }
-        self.starting(&self.desk.link, configs).try_holds().await
+        self.startup_declare(&self.services.connection, configs).check_delay_permissions().await
     }
 
     async fn prepare_schedules(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
-        self.starting(&self.desk.link, configs).declare_schedules().await
+        self.ensure_open()?;
+        self.startup_declare(&self.services.connection, configs).declare_schedules().await
     }
 
     async fn take_seat(&self, config: &QueueConfig) -> Result<Seated> {
-        self.open()?;
-        self.known(&config.name)?;
-        take_seat(&self.desk.link, &self.context, config).await
+        self.ensure_open()?;
+        self.declared_config(&config.name)?;
+        take_seat(&self.services.connection, &self.context, config).await
     }
 
-    fn starting<'a>(&'a self, link: &'a ConnectionHandle, configs: &'a [QueueConfig]) -> StartupDeclare<'a> {
-        StartupDeclare { link, topology: &self.context.topology, configs }
+    fn startup_declare<'a>(
+        &'a self,
+        connection: &'a ConnectionHandle,
+        configs: &'a [QueueConfig],
+    ) -> StartupDeclare<'a> {
+        StartupDeclare { connection, topology: &self.context.topology, configs }
     }
 
     /// A message that can't be made is an error when it is polled.
     fn publish(&self, envelope: &Envelope) -> impl Future<Output = Result<()>> + Send + use<'_> {
-        let publishing = self.message(envelope).map(|message| self.desk.publisher.publish(message));
+        let publishing = self.encode(envelope).map(|message| self.services.publisher.publish(message));
         async move { publishing?.await }
     }
 
-    fn message(&self, envelope: &Envelope) -> Result<Message> {
-        self.open()?;
+    fn encode(&self, envelope: &Envelope) -> Result<Message> {
+        self.ensure_open()?;
         envelope.check()?;
-        let durable = self.context.topology.known(&envelope.queue).is_none_or(|config| config.durable);
+        let durable =
+            self.context.topology.declared_config(&envelope.queue).is_none_or(|config| config.durable);
         Message::job(envelope, &envelope.queue, durable)
     }
 
-    async fn hold(&self, envelope: &Envelope, delay: Duration, granularity: Duration) -> Result<()> {
-        self.open()?;
+    async fn publish_delayed(
+        &self,
+        envelope: &Envelope,
+        delay: Duration,
+        granularity: Duration,
+    ) -> Result<()> {
+        self.ensure_open()?;
         envelope.check()?;
-        let config = self.known(&envelope.queue)?;
+        let config = self.declared_config(&envelope.queue)?;
         let message = Message::job(envelope, &config.name, config.durable)?;
         let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
-        self.desk.holds.hold(&message, &wait, self.desk.link.patience()).await
+        self.services.delay_queues.publish(&message, &wait, self.services.connection.caller_timeout()).await
     }
 
-    fn known(&self, queue: &str) -> Result<Arc<QueueConfig>> {
-        self.context.topology.known(queue).ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
+    fn declared_config(&self, queue: &str) -> Result<Arc<QueueConfig>> {
+        self.context.topology.declared_config(queue).ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
     }
 
     async fn consume(
@@ -214,11 +228,12 @@ impl Shared {
         old: Option<&str>,
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
-        self.open()?;
-        self.known(&config.name)?;
-        let link = self.consuming().await?;
-        let target = ConsumeTarget { config: Arc::new(config.clone()), old: old.map(short).transpose()? };
-        self.consumers.open(&self.desk, link, target, stop).await
+        self.ensure_open()?;
+        self.declared_config(&config.name)?;
+        let connection = self.consume_connection().await?;
+        let target =
+            ConsumeTarget { config: Arc::new(config.clone()), old_queue: old.map(short_name).transpose()? };
+        self.consumers.open(&self.services, connection, target, stop).await
     }
 }
 
@@ -236,12 +251,14 @@ impl Backend for RabbitMqBackend {
         match delay {
             None => Box::pin(self.0.publish(envelope)),
             Some(delay) if delay.is_zero() => Box::pin(async move {
-                self.0.open()?;
+                self.0.ensure_open()?;
                 envelope.check()?;
-                self.0.known(&envelope.queue)?;
+                self.0.declared_config(&envelope.queue)?;
                 self.0.publish(envelope).await
             }),
-            Some(delay) => Box::pin(self.0.hold(envelope, delay, self.0.context.options.retry_granularity)),
+            Some(delay) => {
+                Box::pin(self.0.publish_delayed(envelope, delay, self.0.context.options.retry_granularity))
+            }
         }
     }
 
@@ -250,7 +267,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.0.hold(envelope, delay, self.0.context.options.deferred_granularity))
+        Box::pin(self.0.publish_delayed(envelope, delay, self.0.context.options.deferred_granularity))
     }
 
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
@@ -297,30 +314,36 @@ impl Backend for RabbitMqBackend {
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            schedules(&self.0.desk.link, queue).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            schedules(&self.0.services.connection, queue).await
         }))
     }
 
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            prepare_control(&*self.0.desk.link.ready().await?, &self.0.context, log).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            prepare_control(&*self.0.services.connection.ready().await?, &self.0.context, log).await
         }))
     }
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            join_control(self.0.consuming().await?, &self.0.desk.link, &self.0.context, log).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            join_control(
+                self.0.consume_connection().await?,
+                &self.0.services.connection,
+                &self.0.context,
+                log,
+            )
+            .await
         }))
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            is_marked(&self.0.desk.link, queue).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            is_marked(&self.0.services.connection, queue).await
         }))
     }
 
@@ -337,9 +360,9 @@ impl Backend for RabbitMqBackend {
             // What was acknowledged a moment ago may not be written yet.
             let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, self.0.consumers.flush_all()).await;
             self.0.context.closed.cancel();
-            self.0.desk.link.closed().await;
-            if let Some(link) = self.0.consuming.get() {
-                link.closed().await;
+            self.0.services.connection.closed().await;
+            if let Some(connection) = self.0.consuming.get() {
+                connection.closed().await;
             }
             Ok(())
         })
@@ -349,7 +372,7 @@ impl Backend for RabbitMqBackend {
 impl fmt::Debug for RabbitMqBackend {
     /// Shows host and port of each address, for the rest may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let broker = format_args!("{}", self.0.dialler.shown());
+        let broker = format_args!("{}", self.0.dialler.display_host());
         f.debug_struct("RabbitMqBackend")
             .field("broker", &broker)
             .field("options", &self.0.context.options)

@@ -22,7 +22,7 @@ struct BlockedQueue {
 /// One delivery that waits. Dropped, it waits no more.
 pub(crate) struct BlockedGuard {
     queue: String,
-    held_up: BlockedSettlements,
+    blocked_settlements: BlockedSettlements,
 }
 
 impl BlockedSettlements {
@@ -31,26 +31,26 @@ impl BlockedSettlements {
     }
 
     /// A delivery of a queue begins to wait, for this reason.
-    pub(crate) fn wait(&self, queue: &str, why: &str) -> BlockedGuard {
+    pub(crate) fn enter(&self, queue: &str, why: &str) -> BlockedGuard {
         let is_first = {
             let mut queues = self.lock();
-            let trouble = queues
+            let blocked = queues
                 .entry(queue.to_owned())
                 .or_insert_with(|| BlockedQueue { why: String::new(), deliveries: 0 });
-            why.clone_into(&mut trouble.why);
-            trouble.deliveries += 1;
-            trouble.deliveries == 1
+            why.clone_into(&mut blocked.why);
+            blocked.deliveries += 1;
+            blocked.deliveries == 1
         };
         if is_first {
             let event = ConnectionEvent::SettlingHeldUp { queue: queue.to_owned(), reason: why.to_owned() };
-            self.reporter.tell("settling", event, why);
+            self.reporter.report("settling", event, why);
         }
-        BlockedGuard { queue: queue.to_owned(), held_up: self.clone() }
+        BlockedGuard { queue: queue.to_owned(), blocked_settlements: self.clone() }
     }
 
     /// The queues, and why.
     pub(crate) fn all(&self) -> Vec<(String, String)> {
-        self.lock().iter().map(|(queue, trouble)| (queue.clone(), trouble.why.clone())).collect()
+        self.lock().iter().map(|(queue, blocked)| (queue.clone(), blocked.why.clone())).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BlockedQueue>> {
@@ -61,10 +61,10 @@ impl BlockedSettlements {
 impl Drop for BlockedGuard {
     fn drop(&mut self) {
         let is_last = {
-            let mut queues = self.held_up.lock();
-            let left = queues.get_mut(&self.queue).map(|trouble| {
-                trouble.deliveries -= 1;
-                trouble.deliveries
+            let mut queues = self.blocked_settlements.lock();
+            let left = queues.get_mut(&self.queue).map(|blocked| {
+                blocked.deliveries -= 1;
+                blocked.deliveries
             });
             if left == Some(0) {
                 queues.remove(&self.queue);
@@ -73,7 +73,7 @@ impl Drop for BlockedGuard {
         };
         if is_last {
             let event = ConnectionEvent::SettlingResumed { queue: self.queue.clone() };
-            self.held_up.reporter.tell("settling", event, "");
+            self.blocked_settlements.reporter.report("settling", event, "");
         }
     }
 }

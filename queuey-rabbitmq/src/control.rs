@@ -25,10 +25,10 @@ use crate::{
     amqp::{
         channels::Channel,
         connection::{ConnectionHandle, LiveConnection},
-        message::short,
+        message::short_name,
     },
     context::BackendContext,
-    error::{Refusal, failure, said},
+    error::{Refusal, describe, failure},
     topology::{DeclareError, pause_marker_name},
 };
 
@@ -50,9 +50,9 @@ const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 /// What is told goes over another connection than what is heard: in an alarm the broker reads nothing from those who publish, and they
 /// could not even acknowledge.
 struct ControlPublisher {
-    link: ConnectionHandle,
+    connection: ConnectionHandle,
     /// Where it was told last. A connection that is replaced does not stay for that.
-    told: Mutex<Option<(Weak<LiveConnection>, Channel)>>,
+    cached: Mutex<Option<(Weak<LiveConnection>, Channel)>>,
     log: ShortString,
 }
 
@@ -76,27 +76,29 @@ pub(crate) async fn prepare_control(
         Ok(()) => Ok(()),
         Err(DeclareError::Refused { error, .. }) => Err(error),
         Err(DeclareError::Lost(error)) => {
-            Err(Error::Unavailable { queue: log.to_owned(), why: said(&error) })
+            Err(Error::Unavailable { queue: log.to_owned(), why: describe(&error) })
         }
     }
 }
 
-/// Joins those who hear a control log, and tells over `link`. Somebody may have deleted it, so it is made anew.
+/// Joins those who hear a control log, and tells over `connection`. Somebody may have deleted it, so it is made anew.
 ///
 /// # Errors
 ///
 /// As [`prepare_control`].
 pub(crate) async fn join_control(
-    hearing: &ConnectionHandle,
-    link: &ConnectionHandle,
+    consume_connection: &ConnectionHandle,
+    connection: &ConnectionHandle,
     context: &BackendContext,
     log: &str,
 ) -> Result<Joined> {
-    let live = hearing.live().await?;
+    let live = consume_connection.live().await?;
     prepare_control(&live, context, log).await?;
-    let line = ControlPublisher { link: link.clone(), told: Mutex::default(), log: short(log)? };
-    let channel = live.channel().await.map_err(|error| lost(log, &error))?;
-    let consumer = consume(&channel, line.log.clone()).await.map_err(|error| lost(log, &error))?;
+    let publisher =
+        ControlPublisher { connection: connection.clone(), cached: Mutex::default(), log: short_name(log)? };
+    let channel = live.channel().await.map_err(|error| control_log_error(log, &error))?;
+    let consumer =
+        consume(&channel, publisher.log.clone()).await.map_err(|error| control_log_error(log, &error))?;
     let ends = async move {
         tokio::select! {
             () = live.lost.cancelled() => {}
@@ -104,26 +106,29 @@ pub(crate) async fn join_control(
         }
     };
     let log = log.to_owned();
-    let heard = consumer
+    let entries = consumer
         .then(move |received| {
             let (channel, log) = (channel.clone(), log.clone());
             async move {
-                let told = async {
+                let entry = async {
                     let received = received?;
                     // It stays where it is; the broker counts how many are on their way.
                     channel.basic_ack(received.delivery_tag, BasicAckOptions::default()).await?;
                     let reply_to = received.properties.reply_to().as_ref().map(ToString::to_string);
                     Ok::<_, lapin::Error>(Entry::new(Message::from_bytes(&received.data), reply_to))
                 };
-                told.await
-                    .inspect_err(|error| debug!(log, error = said(error), "place at the control log lost"))
+                entry
+                    .await
+                    .inspect_err(|error| {
+                        debug!(log, error = describe(error), "place at the control log lost");
+                    })
                     .ok()
             }
         })
-        .take_while(|told| std::future::ready(told.is_some()))
+        .take_while(|entry| std::future::ready(entry.is_some()))
         .filter_map(std::future::ready)
         .take_until(ends.boxed());
-    Ok((Box::new(line), Box::pin(heard)))
+    Ok((Box::new(publisher), Box::pin(entries)))
 }
 
 /// Whether there is a marker that says that a queue is paused.
@@ -131,11 +136,11 @@ pub(crate) async fn join_control(
 /// # Errors
 ///
 /// How the connection was lost.
-pub(crate) async fn is_marked(link: &ConnectionHandle, queue: &str) -> Result<bool> {
-    let failed = |error| failure(format!("the pause marker of queue `{queue}`: {}", said(&error)));
-    let channel = link.live().await?.channel().await.map_err(failed)?;
+pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Result<bool> {
+    let failed = |error| failure(format!("the pause marker of queue `{queue}`: {}", describe(&error)));
+    let channel = connection.live().await?.channel().await.map_err(failed)?;
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-    let marker = short(&pause_marker_name(queue))?;
+    let marker = short_name(&pause_marker_name(queue))?;
     match channel.queue_declare(marker, passive, FieldTable::default()).await {
         Ok(_) => {
             channel.close().await;
@@ -149,8 +154,8 @@ pub(crate) async fn is_marked(link: &ConnectionHandle, queue: &str) -> Result<bo
     }
 }
 
-fn lost(log: &str, error: &lapin::Error) -> Error {
-    failure(format!("the control log `{log}`: {}", said(error)))
+fn control_log_error(log: &str, error: &lapin::Error) -> Error {
+    failure(format!("the control log `{log}`: {}", describe(error)))
 }
 
 async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Consumer> {
@@ -163,31 +168,31 @@ async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Co
 impl ControlPublisher {
     /// A new channel on which it can be told, once the broker takes messages.
     async fn open(&self) -> Result<PublishChannel> {
-        let ready = tokio::time::timeout(PUBLISH_TIMEOUT, self.link.ready()).await;
-        let live = ready.map_err(|_| self.link.reason())??;
+        let ready = tokio::time::timeout(PUBLISH_TIMEOUT, self.connection.ready()).await;
+        let live = ready.map_err(|_| self.connection.timeout_reason())??;
         let opening = async {
             let channel = live.channel().await?;
             channel.confirm_select(ConfirmSelectOptions::default()).await?;
             Ok(channel)
         };
-        let channel = opening.await.map_err(|error| lost(self.log.as_str(), &error))?;
+        let channel = opening.await.map_err(|error| control_log_error(self.log.as_str(), &error))?;
         Ok(PublishChannel { live, channel })
     }
 
     /// The channel on which it was told before, while it is good.
-    async fn telling(&self) -> Result<PublishChannel> {
-        let mut told = self.told.lock().await;
+    async fn publish_channel(&self) -> Result<PublishChannel> {
+        let mut cached = self.cached.lock().await;
         let before =
-            told.take().and_then(|(live, channel)| Some(PublishChannel { live: live.upgrade()?, channel }));
+            cached.take().and_then(|(live, channel)| Some(PublishChannel { live: live.upgrade()?, channel }));
         let is_good = |before: &PublishChannel| {
             before.channel.status().connected() && !before.live.replaced.is_cancelled()
         };
-        let telling = match before.filter(is_good) {
+        let publish_channel = match before.filter(is_good) {
             Some(good) => good,
             None => self.open().await?,
         };
-        *told = Some((Arc::downgrade(&telling.live), telling.channel.clone()));
-        Ok(telling)
+        *cached = Some((Arc::downgrade(&publish_channel.live), publish_channel.channel.clone()));
+        Ok(publish_channel)
     }
 
     async fn publish(
@@ -209,7 +214,7 @@ impl ControlPublisher {
             Ok(Ok(Confirmation::Ack(None))) => Ok(()),
             Ok(Ok(Confirmation::Ack(Some(_)))) => Err(Error::NoQueue(self.log.to_string())),
             Ok(Ok(_)) => Err(Error::Refused { queue: self.log.to_string() }),
-            Ok(Err(error)) => Err(lost(self.log.as_str(), &error)),
+            Ok(Err(error)) => Err(control_log_error(self.log.as_str(), &error)),
             Err(_) => {
                 Err(failure(format!("the broker did not confirm in time what was told in `{}`", self.log)))
             }
@@ -219,26 +224,30 @@ impl ControlPublisher {
 
 impl Line for ControlPublisher {
     fn tell<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<()>> {
-        Box::pin(
-            async move { self.publish(&self.telling().await?, message, BasicProperties::default()).await },
-        )
+        Box::pin(async move {
+            self.publish(&self.publish_channel().await?, message, BasicProperties::default()).await
+        })
     }
 
     fn ask<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<Answers>> {
         Box::pin(async move {
             // Answers come to the channel that has asked, and it has one consumer for them.
-            let telling = self.open().await?;
+            let publish_channel = self.open().await?;
             let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
-            let answers = telling
+            let answers = publish_channel
                 .channel
                 .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
                 .await
-                .map_err(|error| lost(self.log.as_str(), &error))?;
-            self.publish(&telling, message, BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into()))
-                .await?;
+                .map_err(|error| control_log_error(self.log.as_str(), &error))?;
+            self.publish(
+                &publish_channel,
+                message,
+                BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into()),
+            )
+            .await?;
             let answers = answers.filter_map(move |answer| {
                 // The channel lives as long as somebody listens.
-                let _ = &telling;
+                let _ = &publish_channel;
                 std::future::ready(answer.ok().map(|answer| answer.data))
             });
             Ok(Box::pin(answers) as Answers)
@@ -247,11 +256,11 @@ impl Line for ControlPublisher {
 
     fn answer<'a>(&'a self, reply_to: &'a str, answer: &'a [u8]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let Ok(to) = short(reply_to) else { return };
+            let Ok(to) = short_name(reply_to) else { return };
             let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
             // Whoever has asked may be gone. The client library keeps each confirm that nobody awaits.
             let answering = async {
-                let Ok(PublishChannel { channel, .. }) = self.telling().await else { return };
+                let Ok(PublishChannel { channel, .. }) = self.publish_channel().await else { return };
                 if let Ok(confirm) = channel.basic_publish("".into(), to, options, answer, properties).await {
                     let _ = confirm.await;
                 }

@@ -46,11 +46,11 @@ type CredentialsFn = dyn Fn() -> BoxFuture<'static, Result<Credentials, AnyError
 pub(crate) struct CredentialsSource(Arc<CredentialsFn>);
 
 impl CredentialsSource {
-    pub(crate) fn new<F>(ask: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub(crate) fn new<F>(fetch: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Credentials, AnyError>> + Send + 'static,
     {
-        CredentialsSource(Arc::new(move || Box::pin(ask())))
+        CredentialsSource(Arc::new(move || Box::pin(fetch())))
     }
 
     /// Gets the current credentials from the application.

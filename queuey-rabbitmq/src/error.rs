@@ -21,7 +21,7 @@ pub(crate) fn failure(what: impl Into<String>) -> Error {
 }
 
 /// What the client library reports, in words.
-pub(crate) fn said(error: &lapin::Error) -> String {
+pub(crate) fn describe(error: &lapin::Error) -> String {
     match error.kind() {
         ErrorKind::IOError(error) => with_sources(&**error),
         ErrorKind::ProtocolError(error) => error.get_message().to_string(),
@@ -60,7 +60,7 @@ impl Refusal {
     }
 
     /// The error of a declare of `queue` that was refused.
-    pub(crate) fn of_declare(&self, queue: &str) -> Error {
+    pub(crate) fn declare_error(&self, queue: &str) -> Error {
         match self.code {
             ACCESS_REFUSED => self.access_refused(),
             PRECONDITION_FAILED | RESOURCE_LOCKED => {
@@ -101,13 +101,13 @@ impl Refusal {
         Some(Error::QueueMismatch {
             queue: queue.to_owned(),
             argument: argument.to_owned(),
-            found: whole(found),
-            wanted: whole(wanted).unwrap_or_else(|| "another value".to_owned()),
+            found: parse_argument_value(found),
+            wanted: parse_argument_value(wanted).unwrap_or_else(|| "another value".to_owned()),
         })
     }
 
     /// How long it makes no sense to ask again.
-    pub(crate) fn lasts(&self) -> RefusalDuration {
+    pub(crate) fn duration(&self) -> RefusalDuration {
         match self.code {
             ACCESS_REFUSED => RefusalDuration::WhileConnected,
             _ => RefusalDuration::ForNow,
@@ -134,7 +134,7 @@ pub(crate) enum RefusalDuration {
 }
 
 /// `the value '10' of type 'signedint'` and `'10'` are both 10; `none` is none. Nothing where the end is missing.
-fn whole(value: &str) -> Option<String> {
+fn parse_argument_value(value: &str) -> Option<String> {
     if value.trim() == "none" {
         return Some("none".to_owned());
     }
@@ -147,7 +147,7 @@ fn leading_number(text: &str) -> Option<usize> {
 }
 
 /// The error of a dial that failed. It never shows the address, for that may hold a password.
-pub(crate) fn of_dial(host: &str, error: &lapin::Error) -> Error {
+pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
     match Refusal::of(error) {
         // A user, a virtual host and a node may each have one.
         Some(Refusal { text, .. }) if text.contains("connection limit") => failure(format!(
@@ -164,7 +164,7 @@ pub(crate) fn of_dial(host: &str, error: &lapin::Error) -> Error {
         None if matches!(error.kind(), ErrorKind::ParsingError(_)) => failure(format!(
             "could not connect to the broker at {host}: what answers there is not AMQP; if its port takes TLS, the address begins with `amqps://`"
         )),
-        _ => match said(error) {
+        _ => match describe(error) {
             text if is_plain_answer(&text) => failure(format!(
                 "could not connect to the broker at {host}: its port does not take TLS; begin the address with `amqp://`, or use the port for TLS, which is usually 5671"
             )),
@@ -176,19 +176,19 @@ pub(crate) fn of_dial(host: &str, error: &lapin::Error) -> Error {
 /// Returns whether a TLS handshake failed because the broker answered without TLS. rustls and OpenSSL each have their
 /// own text for it.
 fn is_plain_answer(text: &str) -> bool {
-    ["InvalidContentType", "wrong version number"].iter().any(|said| text.contains(said))
+    ["InvalidContentType", "wrong version number"].iter().any(|marker| text.contains(marker))
 }
 
 /// The error of dials that failed one after the other. It is a refused login where one of them is, for that broker was there.
-pub(crate) fn of_all(mut errors: Vec<Error>) -> Error {
+pub(crate) fn combine_dial_errors(mut errors: Vec<Error>) -> Error {
     if errors.len() == 1 {
         return errors.remove(0);
     }
-    let told = |error: &Error| match error {
+    let text_of = |error: &Error| match error {
         Error::AccessRefused { what } => what.clone(),
         other => with_sources(other),
     };
-    let what = errors.iter().map(told).collect::<Vec<_>>().join("; ");
+    let what = errors.iter().map(text_of).collect::<Vec<_>>().join("; ");
     match errors.iter().any(|error| matches!(error, Error::AccessRefused { .. })) {
         true => Error::AccessRefused { what },
         false => failure(what),
@@ -196,7 +196,7 @@ pub(crate) fn of_all(mut errors: Vec<Error>) -> Error {
 }
 
 /// The reason why nothing can be published, for one more caller.
-pub(crate) fn once_more(reason: &Error) -> Error {
+pub(crate) fn clone_reason(reason: &Error) -> Error {
     match reason {
         Error::ShutDown => Error::ShutDown,
         Error::Blocked { reason } => Error::Blocked { reason: reason.clone() },
@@ -246,7 +246,7 @@ mod tests {
             ),
         ];
         for (text, (argument, found, wanted)) in table {
-            match refusal(406, text).of_declare("q") {
+            match refusal(406, text).declare_error("q") {
                 Error::QueueMismatch { argument: a, found: f, wanted: w, .. } => {
                     assert_eq!((&*a, f.as_deref(), &*w), (argument, found, wanted), "{text}");
                 }
@@ -258,13 +258,13 @@ mod tests {
     #[test]
     fn other_refusals_of_a_declare_keep_the_words_of_the_broker() {
         let denied = refusal(541, "INTERNAL_ERROR - Feature `transient_nonexcl_queues` is deprecated.");
-        assert!(denied.of_declare("q").to_string().contains("transient_nonexcl_queues"));
+        assert!(denied.declare_error("q").to_string().contains("transient_nonexcl_queues"));
         assert!(denied.is_denied() && !refusal(541, "INTERNAL_ERROR").is_denied());
         let access = refusal(403, "ACCESS_REFUSED - configure access to queue 'q' refused");
         assert!(
-            matches!(access.of_declare("q"), Error::AccessRefused { what } if what.contains("configure"))
+            matches!(access.declare_error("q"), Error::AccessRefused { what } if what.contains("configure"))
         );
-        assert!(matches!(refusal(406, "invalid arg").of_declare("q"), Error::InvalidQueue { .. }));
+        assert!(matches!(refusal(406, "invalid arg").declare_error("q"), Error::InvalidQueue { .. }));
     }
 
     #[test]
@@ -280,7 +280,7 @@ mod tests {
         ] {
             let refusal = refusal(404, text);
             assert!(!refusal.is_missing(), "{text}");
-            assert!(matches!(refusal.of_declare("q"), Error::Unavailable { .. }), "{text}");
+            assert!(matches!(refusal.declare_error("q"), Error::Unavailable { .. }), "{text}");
         }
     }
 
@@ -292,7 +292,7 @@ mod tests {
             ("invalid peer certificate: UnknownIssuer", false),
         ];
         for (text, is_plain) in table {
-            let error = of_dial("h:5672", &std::io::Error::other(text).into()).to_string();
+            let error = dial_error("h:5672", &std::io::Error::other(text).into()).to_string();
             assert_eq!(error.contains("begin the address with `amqp://`"), is_plain, "{error}");
             assert_eq!(error.contains(text), !is_plain, "{error}");
         }

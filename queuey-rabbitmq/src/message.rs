@@ -13,7 +13,7 @@ use uuid::Uuid;
 mod foreign;
 
 use crate::{
-    amqp::message::{Message, short},
+    amqp::message::{Message, short_name},
     topology::headers::{
         HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
         HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_NONCE,
@@ -21,7 +21,7 @@ use crate::{
         HEADER_TRACESTATE,
     },
 };
-use foreign::kept;
+use foreign::kept_properties;
 
 /// The longest header that is written.
 const MAX_HEADER_BYTES: usize = 8 * 1024;
@@ -64,18 +64,18 @@ impl Message {
             .with_content_type("application/json".into())
             .with_delivery_mode(if durable { PERSISTENT } else { TRANSIENT })
             .with_message_id(id)
-            .with_type(cut_short(&envelope.job_type))
+            .with_type(truncate_short(&envelope.job_type))
             .with_priority(envelope.priority)
             .with_timestamp(envelope.enqueued_at_ms / 1_000)
             .with_headers(headers);
         if let Some(correlation_id) = &envelope.correlation_id {
-            properties = properties.with_correlation_id(cut_short(correlation_id));
+            properties = properties.with_correlation_id(truncate_short(correlation_id));
         }
         let body = envelope.to_bytes().into();
         Ok(Message {
             exchange: ShortString::default(),
-            key: short(queue)?,
-            job_id: envelope.job_id,
+            key: short_name(queue)?,
+            id: envelope.job_id,
             attempt: envelope.attempt,
             properties,
             body,
@@ -83,7 +83,7 @@ impl Message {
     }
 
     /// The same, as what follows this attempt.
-    pub(crate) fn after(mut self, attempt: u32) -> Self {
+    pub(crate) fn with_attempt(mut self, attempt: u32) -> Self {
         self.attempt = attempt;
         self
     }
@@ -94,12 +94,12 @@ impl Message {
     }
 
     /// The same, held: it goes to a hold queue, and says when it is to come back.
-    pub(crate) fn held(&self, hold_queue: &ShortString, available_at_ms: u64) -> Self {
-        self.clone().to(hold_queue).available_at(available_at_ms)
+    pub(crate) fn for_hold_queue(&self, hold_queue: &ShortString, available_at_ms: u64) -> Self {
+        self.clone().routed_to(hold_queue).available_at(available_at_ms)
     }
 
     /// The same, held in levels: it begins at the exchange of one, and goes on by the key.
-    pub(crate) fn held_in_levels(
+    pub(crate) fn for_delay_levels(
         &self,
         exchange: ShortString,
         key: ShortString,
@@ -115,23 +115,26 @@ impl Message {
 
     /// A dead letter: the job as its last attempt saw it, and why it is one. It has no nonce, because an operator may put it back on its
     /// queue as it is.
-    pub(crate) fn dead(envelope: &Envelope, death: &Death<'_>) -> Result<Self> {
-        let message = Message::new(envelope, death.queue, true, None)?.at_priority(DEAD_LETTER_PRIORITY);
+    pub(crate) fn dead_letter(envelope: &Envelope, death: &Death<'_>) -> Result<Self> {
+        let message = Message::new(envelope, death.queue, true, None)?.with_priority(DEAD_LETTER_PRIORITY);
         let attempts = AMQPValue::LongUInt(envelope.attempt);
-        Ok(message.to(&short(death.dead_queue)?).with_death(death).with_header(HEADER_ATTEMPTS, attempts))
+        Ok(message
+            .routed_to(&short_name(death.dead_queue)?)
+            .with_death(death)
+            .with_header(HEADER_ATTEMPTS, attempts))
     }
 
     /// A message that is no envelope, byte for byte, and why it was put aside.
     pub(crate) fn malformed(foreign: ForeignMessage, death: &Death<'_>) -> Result<Self> {
-        let (id, dead_queue) = (ShortString::from(Uuid::now_v7().to_string()), short(death.dead_queue)?);
-        let properties = kept(&foreign.properties)
+        let (id, dead_queue) = (ShortString::from(Uuid::now_v7().to_string()), short_name(death.dead_queue)?);
+        let properties = kept_properties(&foreign.properties)
             .with_message_id(id)
             .with_delivery_mode(PERSISTENT)
             .with_priority(DEAD_LETTER_PRIORITY);
         let message = Message {
             exchange: ShortString::default(),
             key: dead_queue,
-            job_id: Uuid::nil(),
+            id: Uuid::nil(),
             attempt: 0,
             properties,
             body: foreign.body.into(),
@@ -146,7 +149,7 @@ impl Message {
     }
 
     /// The same as a dead letter that has died elsewhere.
-    pub(crate) fn dead_as(self, death: &queuey_core::operate::Death) -> Self {
+    pub(crate) fn with_imported_death(self, death: &queuey_core::operate::Death) -> Self {
         let seconds = |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let headers = [
             Some((HEADER_DEATH_REASON, text(&death.reason))),
@@ -158,7 +161,7 @@ impl Message {
         headers.into_iter().flatten().fold(self, |message, (name, value)| message.with_header(name, value))
     }
 
-    fn to(mut self, queue: &ShortString) -> Self {
+    fn routed_to(mut self, queue: &ShortString) -> Self {
         self.key = queue.clone();
         self
     }
@@ -178,19 +181,19 @@ impl Message {
 
 /// Writes a warning about a message. Where it carries a job, the line says itself which one: the span of a run is not there
 /// in a log of warnings.
-macro_rules! warn_of {
+macro_rules! warn_about_message {
     ($message:expr, $queue:expr, $($rest:tt)+) => {{
         let (message, queue): (&$crate::amqp::message::Message, &str) = ($message, $queue);
         if message.is_foreign() {
             tracing::warn!(queue, $($rest)+);
         } else {
             let job_type = message.properties.kind().as_ref().map(|kind| kind.as_str());
-            tracing::warn!(job_id = %message.job_id, job_type, queue, attempt = message.attempt, $($rest)+);
+            tracing::warn!(job_id = %message.id, job_type, queue, attempt = message.attempt, $($rest)+);
         }
     }};
 }
 
-pub(crate) use warn_of;
+pub(crate) use warn_about_message;
 
 /// Why a message goes to a dead-letter queue.
 #[derive(Debug, Clone, Copy)]
@@ -243,19 +246,19 @@ pub(crate) fn delivery_count(properties: &BasicProperties) -> Option<u32> {
 }
 
 fn text(value: &str) -> AMQPValue {
-    AMQPValue::LongString(LongString::from(cut(value, MAX_HEADER_BYTES)))
+    AMQPValue::LongString(LongString::from(truncate(value, MAX_HEADER_BYTES)))
 }
 
-fn cut_short(value: &str) -> ShortString {
-    ShortString::from(cut(value, MAX_SHORT_STRING_BYTES))
+fn truncate_short(value: &str) -> ShortString {
+    ShortString::from(truncate(value, MAX_SHORT_STRING_BYTES))
 }
 
 /// The longest beginning of a text that fits and ends with a whole character.
-fn cut(value: &str, most: usize) -> &str {
-    if value.len() <= most {
+fn truncate(value: &str, max: usize) -> &str {
+    if value.len() <= max {
         return value;
     }
-    let end = (0..=most).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
+    let end = (0..=max).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
     &value[..end]
 }
 

@@ -307,7 +307,7 @@ impl fmt::Debug for RabbitMqOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RabbitMqOptions")
             .field("connection_name", &self.connection_name)
-            .field("addresses", &self.addresses.iter().map(|url| shown(url)).collect::<Vec<_>>())
+            .field("addresses", &self.addresses.iter().map(|url| display_host(url)).collect::<Vec<_>>())
             .field("credentials", &self.credentials)
             .field("dead_suffix", &self.dead_suffix)
             .field("dead_letters", &self.dead_letters)
@@ -328,8 +328,9 @@ impl fmt::Debug for RabbitMqOptions {
     }
 }
 
-fn shown(url: &str) -> String {
-    Address::parse(url).map_or_else(|_| "an address that can't be used".to_owned(), |address| address.shown())
+fn display_host(url: &str) -> String {
+    Address::parse(url)
+        .map_or_else(|_| "an address that can't be used".to_owned(), |address| address.display_host())
 }
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ impl BackoffPolicy {
     /// The rule, with chance from 0 to 1 given: a wait is spread over its upper half, so that a fleet that lost its
     /// broker together does not come back together.
     fn decide(&self, failures: u32, chance: f64) -> Option<Duration> {
-        if self.max_attempts.is_some_and(|most| failures >= most) {
+        if self.max_attempts.is_some_and(|max| failures >= max) {
             return None;
         }
         let policy = RetryPolicy::new(u32::MAX, self.backoff.clone()).jitter(Jitter::None);

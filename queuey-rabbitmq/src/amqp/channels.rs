@@ -29,7 +29,7 @@ pub(crate) struct Channels {
     /// How many were opened so far.
     opened: AtomicU16,
     /// Fires when the connection should be replaced. There are still some then, for the time that this takes.
-    pub(crate) few_left: CancellationToken,
+    pub(crate) running_low: CancellationToken,
     /// Those that are not closed.
     open: Mutex<Vec<Arc<OpenChannel>>>,
     /// Channels that the next declares reuse.
@@ -54,7 +54,7 @@ impl Channels {
         Channels {
             connection,
             opened: AtomicU16::new(0),
-            few_left: CancellationToken::new(),
+            running_low: CancellationToken::new(),
             open: Mutex::default(),
             spare: Mutex::default(),
         }
@@ -80,25 +80,25 @@ impl Channels {
 
     /// Returns how many declares may run at the same time, each on a channel of its own: at most `limit`, and at most a
     /// quarter of the channels that are left. The other channels are needed afterwards.
-    pub(crate) fn for_declares(&self, limit: usize) -> usize {
-        let left = self.most().saturating_sub(self.opened.load(SeqCst));
+    pub(crate) fn declare_concurrency(&self, limit: usize) -> usize {
+        let left = self.channel_max().saturating_sub(self.opened.load(SeqCst));
         usize::from(left / 4).clamp(1, limit)
     }
 
     /// Returns the maximum number of channels on the connection.
-    pub(crate) fn most(&self) -> u16 {
+    pub(crate) fn channel_max(&self) -> u16 {
         self.connection.configuration().channel_max()
     }
 
     /// Whether so few are left that whoever needs one waits for the next connection.
-    pub(crate) fn are_spent(&self) -> bool {
-        let most = self.most();
-        self.opened.load(SeqCst) >= most - reserve(most) / 4
+    pub(crate) fn are_exhausted(&self) -> bool {
+        let max = self.channel_max();
+        self.opened.load(SeqCst) >= max - reserve(max) / 4
     }
 
     /// Whether the broker allows hardly any.
-    pub(crate) fn are_scarce(&self) -> bool {
-        self.most() < RESERVED_CHANNELS
+    pub(crate) fn has_low_limit(&self) -> bool {
+        self.channel_max() < RESERVED_CHANNELS
     }
 
     /// Opens a channel whose number was never used before.
@@ -107,21 +107,21 @@ impl Channels {
     ///
     /// When the connection broke, or has none left.
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
-        let most = self.most();
-        let opened = self.opened.fetch_update(SeqCst, SeqCst, |opened| (opened < most).then_some(opened + 1));
-        if is_late(opened.map_or(most, |before| before + 1), most) {
-            self.few_left.cancel();
+        let max = self.channel_max();
+        let opened = self.opened.fetch_update(SeqCst, SeqCst, |opened| (opened < max).then_some(opened + 1));
+        if is_running_low(opened.map_or(max, |before| before + 1), max) {
+            self.running_low.cancel();
         }
         match opened {
-            Ok(_) => Ok(self.hold(self.connection.create_channel().await?)),
+            Ok(_) => Ok(self.track(self.connection.create_channel().await?)),
             Err(_) => Err(ErrorKind::ChannelsLimitReached.into()),
         }
     }
 
-    fn hold(&self, channel: lapin::Channel) -> Channel {
+    fn track(&self, channel: lapin::Channel) -> Channel {
         let new = Arc::new(OpenChannel { channel, closed: OnceCell::new() });
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        open.retain(|open| open.is_there());
+        open.retain(|open| open.is_alive());
         open.push(new.clone());
         Channel(Arc::new(CloseOnDrop(new)))
     }
@@ -139,18 +139,18 @@ impl Channels {
 }
 
 /// Whether a connection is to be replaced once so many of its channels were opened.
-fn is_late(opened: u16, most: u16) -> bool {
-    opened >= most - reserve(most)
+fn is_running_low(opened: u16, max: u16) -> bool {
+    opened >= max - reserve(max)
 }
 
 /// How many channels are kept for the time in which a connection is replaced.
-fn reserve(most: u16) -> u16 {
-    (most / 8).max(RESERVED_CHANNELS).min(most / 2)
+fn reserve(max: u16) -> u16 {
+    (max / 8).max(RESERVED_CHANNELS).min(max / 2)
 }
 
 impl Channel {
     /// Whether both are the same.
-    pub(crate) fn is(&self, other: &Channel) -> bool {
+    pub(crate) fn ptr_eq(&self, other: &Channel) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
@@ -169,7 +169,7 @@ impl Deref for Channel {
 }
 
 impl OpenChannel {
-    fn is_there(&self) -> bool {
+    fn is_alive(&self) -> bool {
         let status = self.channel.status();
         status.connected() || status.closing()
     }
@@ -186,7 +186,7 @@ impl OpenChannel {
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        if self.0.is_there()
+        if self.0.is_alive()
             && let Ok(runtime) = Handle::try_current()
         {
             let open = self.0.clone();
@@ -207,8 +207,13 @@ mod tests {
 
     #[test]
     fn some_are_left_when_a_connection_is_to_be_replaced() {
-        assert!(!is_late(1791, 2047) && is_late(1792, 2047));
-        assert!(!is_late(63, 128) && is_late(64, 128) && !is_late(3, 8) && is_late(4, 8));
-        assert!(is_late(u16::MAX, u16::MAX) && is_late(1, 1));
+        assert!(!is_running_low(1791, 2047) && is_running_low(1792, 2047));
+        assert!(
+            !is_running_low(63, 128)
+                && is_running_low(64, 128)
+                && !is_running_low(3, 8)
+                && is_running_low(4, 8)
+        );
+        assert!(is_running_low(u16::MAX, u16::MAX) && is_running_low(1, 1));
     }
 }

@@ -17,8 +17,8 @@ pub(crate) struct Message {
     pub(crate) exchange: ShortString,
     /// The queue it goes to, or its way through the levels.
     pub(crate) key: ShortString,
-    /// The job it carries, for errors; nil for a message that is none.
-    pub(crate) job_id: Uuid,
+    /// The id that errors name. Nil for a message that another program wrote.
+    pub(crate) id: Uuid,
     /// The attempt that the log tells of: that of the delivery whose place this takes, else the one to come.
     pub(crate) attempt: u32,
     pub(crate) properties: BasicProperties,
@@ -36,8 +36,8 @@ impl Message {
         let id = properties.message_id().as_ref().and_then(|id| Uuid::parse_str(id.as_str()).ok());
         Ok(Message {
             exchange: ShortString::default(),
-            key: short(queue)?,
-            job_id: id.unwrap_or_default(),
+            key: short_name(queue)?,
+            id: id.unwrap_or_default(),
             attempt: 0,
             properties,
             body: body.into(),
@@ -45,7 +45,7 @@ impl Message {
     }
 
     /// The same at another place in its queue than its envelope says.
-    pub(crate) fn at_priority(mut self, priority: u8) -> Self {
+    pub(crate) fn with_priority(mut self, priority: u8) -> Self {
         self.properties = self.properties.with_priority(priority);
         self
     }
@@ -64,18 +64,18 @@ impl Message {
     }
 
     /// Whether this is what the broker returned.
-    pub(crate) fn is(&self, returned: &BasicReturnMessage) -> bool {
+    pub(crate) fn matches_return(&self, returned: &BasicReturnMessage) -> bool {
         returned.properties.message_id() == self.properties.message_id() && returned.routing_key == self.key
     }
 
     /// Whether it is no job, so that all of it but the id may be anybody's.
     pub(crate) fn is_foreign(&self) -> bool {
-        self.job_id.is_nil()
+        self.id.is_nil()
     }
 
     /// The error for a queue that is not there.
     pub(crate) fn unroutable(&self) -> Error {
-        Error::Unroutable { job_id: self.job_id, queue: self.queue().to_string() }
+        Error::Unroutable { job_id: self.id, queue: self.queue().to_string() }
     }
 }
 
@@ -84,7 +84,7 @@ impl Message {
 /// # Errors
 ///
 /// [`Error::InvalidQueue`] for more than 255 bytes.
-pub(crate) fn short(name: &str) -> Result<ShortString> {
+pub(crate) fn short_name(name: &str) -> Result<ShortString> {
     ShortString::try_new(name).map_err(|_| Error::InvalidQueue {
         name: name.to_owned(),
         why: "a name has at most 255 bytes".to_owned(),

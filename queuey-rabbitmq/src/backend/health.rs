@@ -14,18 +14,19 @@ impl Shared {
         if self.context.closed.is_cancelled() {
             return health;
         }
-        let mut states = vec![self.desk.link.state()];
+        let mut states = vec![self.services.connection.state()];
         states.extend(self.consuming.get().map(ConnectionHandle::state));
-        let not_consuming = self.not_consuming.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let answers = |state: &ConnectionStatus| state.live.is_some() && state.silent.is_none();
-        health.connected = states.iter().all(answers) && not_consuming.is_none();
+        let consume_connect_failure =
+            self.consume_connect_failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let answers = |state: &ConnectionStatus| state.live.is_some() && state.unresponsive.is_none();
+        health.connected = states.iter().all(answers) && consume_connect_failure.is_none();
         health.blocked = states.iter().find_map(|state| state.blocked.clone());
-        health.reconnecting = states.iter().find_map(ConnectionStatus::trouble).or(not_consuming);
+        health.reconnecting = states.iter().find_map(ConnectionStatus::outage).or(consume_connect_failure);
         health.given_up = states.iter().find_map(|state| state.given_up.as_ref().map(ToString::to_string));
         health.consuming = self.consumers.consuming();
         health.suspended = self.consumers.suspended();
-        health.suspended.extend(self.context.topology.all_forbidden());
-        health.held_up = self.desk.held_up.all();
+        health.suspended.extend(self.context.topology.suspended_queues());
+        health.held_up = self.services.blocked_settlements.all();
         health.suspended.sort_unstable();
         health.suspended.dedup_by(|one, other| one.0 == other.0);
         health

@@ -15,10 +15,10 @@ use super::RabbitMqBackend;
 use crate::{
     amqp::{
         connection::{ConnectionHandle, Dialler},
-        message::{Message as Outgoing, short},
+        message::{Message as Outgoing, short_name},
         publisher::Publisher,
     },
-    browse::{level, message, refused},
+    browse::{level, message, operator_error},
     delay::{DelayQueues, DelayRequest},
     error::failure,
     options::RabbitMqOptions,
@@ -31,17 +31,17 @@ impl RabbitMqBackend {
         self.0.dialler.named(purpose)
     }
 
-    fn link(&self) -> &ConnectionHandle {
-        &self.0.desk.link
+    fn connection(&self) -> &ConnectionHandle {
+        &self.0.services.connection
     }
 
     /// The connection over which can be asked whatever becomes of the one that publishes.
-    async fn asking(&self) -> Result<&ConnectionHandle> {
-        self.0.consuming().await
+    async fn query_connection(&self) -> Result<&ConnectionHandle> {
+        self.0.consume_connection().await
     }
 
     fn publisher(&self) -> &Publisher {
-        &self.0.desk.publisher
+        &self.0.services.publisher
     }
 
     fn options(&self) -> &RabbitMqOptions {
@@ -52,22 +52,24 @@ impl RabbitMqBackend {
         &self.0.context.topology
     }
 
-    fn holds(&self) -> &DelayQueues {
-        &self.0.desk.holds
+    fn delay_queues(&self) -> &DelayQueues {
+        &self.0.services.delay_queues
     }
 
     /// Whether what goes to a queue is to outlive a restart, as far as is known here.
     fn is_durable(&self, queue: &str) -> bool {
-        self.0.context.topology.known(queue).is_none_or(|config| config.durable)
+        self.0.context.topology.declared_config(queue).is_none_or(|config| config.durable)
     }
 
     /// Publishes what could be made, and answers for each.
-    async fn publish_made(&self, made: impl Iterator<Item = Result<Outgoing>>) -> Vec<Result<()>> {
+    async fn publish_encoded(&self, encoded: impl Iterator<Item = Result<Outgoing>>) -> Vec<Result<()>> {
         let mut messages = Vec::new();
-        let made: Vec<Result<()>> = made.map(|made| made.map(|message| messages.push(message))).collect();
+        let encoded: Vec<Result<()>> =
+            encoded.map(|encoded| encoded.map(|message| messages.push(message))).collect();
         let mut published = self.publisher().publish_many(messages).await.into_iter();
-        let answer = |made: Result<()>| made.and_then(|()| published.next().unwrap_or(Err(Error::ShutDown)));
-        made.into_iter().map(answer).collect()
+        let answer =
+            |encoded: Result<()>| encoded.and_then(|()| published.next().unwrap_or(Err(Error::ShutDown)));
+        encoded.into_iter().map(answer).collect()
     }
 }
 
@@ -78,57 +80,57 @@ impl Operate for RabbitMqBackend {
 
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
         // In an alarm nothing is written to the connection that publishes, not even a question.
-        Box::pin(
-            self.in_time(async move { level(&self.asking().await?.live().await?, &short(queue)?).await }),
-        )
+        Box::pin(self.with_timeout(async move {
+            level(&self.query_connection().await?.live().await?, &short_name(queue)?).await
+        }))
     }
 
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
-        Box::pin(async move { Ok(Box::new(self.pass(queue).await?) as Box<dyn Reading>) })
+        Box::pin(async move { Ok(Box::new(self.open_browser(queue).await?) as Box<dyn Reading>) })
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
         let message = |job| message::replayed(job, self.is_durable(&job.envelope.queue));
-        Box::pin(async move { self.publish_made(jobs.iter().map(message)).await })
+        Box::pin(async move { self.publish_encoded(jobs.iter().map(message)).await })
     }
 
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {
         let message = |message| message::put(queue, message);
-        Box::pin(async move { self.publish_made(messages.iter().map(message)).await })
+        Box::pin(async move { self.publish_encoded(messages.iter().map(message)).await })
     }
 
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(self.in_time(async move {
-            let (live, queue) = (self.link().live().await?, short(queue)?);
+        Box::pin(self.with_timeout(async move {
+            let (live, queue) = (self.connection().live().await?, short_name(queue)?);
             let purge = async {
                 let channel = live.channel().await?;
                 let purged = channel.queue_purge(queue.clone(), QueuePurgeOptions::default()).await?;
                 channel.close().await;
                 Ok(purged.into())
             };
-            purge.await.map_err(|error| refused(&error, &queue))
+            purge.await.map_err(|error| operator_error(&error, &queue))
         }))
     }
 
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>> {
-        Box::pin(self.in_time(async move {
+        Box::pin(self.with_timeout(async move {
             self.topology().check(std::slice::from_ref(queue))?;
-            let live = self.link().live().await?;
+            let live = self.connection().live().await?;
             let mut inspected = Vec::new();
-            for shape in self.topology().both_shapes(queue)? {
-                let level = match level(&live, &shape.name).await {
+            for spec in self.topology().work_and_dead_specs(queue)? {
+                let level = match level(&live, &spec.name).await {
                     Ok(level) => Some(level),
                     Err(Error::NoQueue(_)) => None,
                     Err(error) => return Err(error),
                 };
-                let asked = self.topology().differences(&live.channels, &shape);
-                let compared = if level.is_some() { asked.await } else { Ok((shape.wanted(), None)) };
+                let asked = self.topology().differences(&live.channels, &spec);
+                let compared = if level.is_some() { asked.await } else { Ok((spec.wanted(), None)) };
                 let (differences, drawback) = compared.map_err(|error| match error {
                     DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. } => error,
                     error => failure(error.why()),
                 })?;
                 inspected
-                    .push(Inspected::new(shape.name.as_str(), level, differences).with_drawback(drawback));
+                    .push(Inspected::new(spec.name.as_str(), level, differences).with_drawback(drawback));
             }
             Ok(inspected)
         }))
@@ -140,7 +142,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { delete(&self.dialler("delete"), short(queue)?).await })
+        Box::pin(async move { delete(&self.dialler("delete"), short_name(queue)?).await })
     }
 
     fn put_after<'a>(
@@ -153,7 +155,9 @@ impl Operate for RabbitMqBackend {
             let granularity = self.options().retry_granularity;
             let wait =
                 DelayRequest { config: Arc::new(queue.clone()), delay, granularity, may_be_longer: true };
-            self.holds().hold(&message::put(&queue.name, message)?, &wait, self.link().patience()).await
+            self.delay_queues()
+                .publish(&message::put(&queue.name, message)?, &wait, self.connection().caller_timeout())
+                .await
         })
     }
 }

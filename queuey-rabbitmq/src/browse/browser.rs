@@ -28,14 +28,14 @@ use queuey_core::{
 use tokio::time::Instant;
 
 use super::{
-    message::received,
-    queue_level::{level, refused},
+    message::from_amqp,
+    queue_level::{level, operator_error},
 };
 use crate::{
     amqp::{
         channels::Channel,
         connection::{Dialler, LiveConnection},
-        message::short,
+        message::short_name,
     },
     error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure},
     message::delivery_count,
@@ -66,7 +66,7 @@ pub(crate) struct QueueBrowser {
     channel: Channel,
     queue: ShortString,
     ready: u64,
-    handed_out: u64,
+    delivered: u64,
     bytes: u64,
     windows: usize,
     window: Window,
@@ -75,7 +75,7 @@ pub(crate) struct QueueBrowser {
     /// A message that was looked at before it was wanted.
     first: Option<Read>,
     /// Whether the broker tells what was returned from what a crash has left, as one does that says how often a message was acquired.
-    knows_returns: bool,
+    nack_is_uncounted: bool,
 }
 
 struct Window {
@@ -83,7 +83,7 @@ struct Window {
     /// How many messages it can hold.
     size: u16,
     /// How many it holds.
-    held: u16,
+    unacked: u16,
     /// The number of its first message at least.
     first: u64,
 }
@@ -94,25 +94,25 @@ impl QueueBrowser {
     /// # Errors
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or why there is no connection.
-    pub(crate) async fn begin(dialler: &Dialler, queue: &str) -> Result<Self> {
-        let (queue, live) = (short(queue)?, LiveConnection::new(dialler.dial().await?));
+    pub(crate) async fn open(dialler: &Dialler, queue: &str) -> Result<Self> {
+        let (queue, live) = (short_name(queue)?, LiveConnection::new(dialler.dial().await?));
         let until = Instant::now() + LOCK_TIMEOUT;
-        let pass = loop {
-            match Self::on(live.clone(), queue.clone()).await {
+        let browser = loop {
+            match Self::open_on(live.clone(), queue.clone()).await {
                 Err(Error::InUse { .. }) if Instant::now() < until => {
-                    tokio::time::sleep(LOCK_TIMEOUT / 20).await
+                    tokio::time::sleep(LOCK_TIMEOUT / 20).await;
                 }
-                pass => break pass,
+                browser => break browser,
             }
         };
-        if pass.is_err() {
+        if browser.is_err() {
             live.close().await;
         }
-        pass
+        browser
     }
 
-    async fn on(live: Arc<LiveConnection>, queue: ShortString) -> Result<Self> {
-        lock(&live, &queue).await?;
+    async fn open_on(live: Arc<LiveConnection>, queue: ShortString) -> Result<Self> {
+        lock_queue(&live, &queue).await?;
         let ready = level(&live, &queue).await?.ready;
         let mut arguments = FieldTable::default();
         arguments.insert(ARG_CONSUMER_TIMEOUT.into(), AMQPValue::LongLongInt(CONSUMER_TIMEOUT_MS));
@@ -129,24 +129,24 @@ impl QueueBrowser {
             arguments = FieldTable::default();
             opened = open(&arguments).await;
         }
-        let (channel, window) = opened.map_err(|error| unread(&error, &queue))?;
+        let (channel, window) = opened.map_err(|error| consume_error(&error, &queue))?;
         Ok(QueueBrowser {
             live,
             channel,
             queue,
             ready,
-            handed_out: 0,
+            delivered: 0,
             bytes: 0,
             windows: 1,
             window,
             arguments,
             first: None,
-            knows_returns: false,
+            nack_is_uncounted: false,
         })
     }
 
     /// How often the broker has counted that the first message came back.
-    pub(crate) async fn returns(&mut self) -> Result<u32> {
+    pub(crate) async fn first_delivery_count(&mut self) -> Result<u32> {
         let (first, count) = self.receive().await?.unzip();
         self.first = first;
         Ok(count.unwrap_or(0))
@@ -161,23 +161,23 @@ impl QueueBrowser {
 
     /// The next message, and how often it came back.
     async fn receive(&mut self) -> Result<Option<(Read, u32)>> {
-        while self.handed_out < self.ready {
-            if self.window.held == self.window.size && !self.go_on().await? {
+        while self.delivered < self.ready {
+            if self.window.unacked == self.window.size && !self.open_next_window().await? {
                 return Ok(None);
             }
             match tokio::time::timeout(IDLE_TIMEOUT, self.window.consumer.next()).await {
                 Ok(Some(Ok(delivery))) => {
-                    self.window.held += 1;
-                    self.handed_out += 1;
+                    self.window.unacked += 1;
+                    self.delivered += 1;
                     self.bytes += delivery.data.len() as u64;
                     let headers = delivery.properties.headers().as_ref();
-                    self.knows_returns |=
+                    self.nack_is_uncounted |=
                         headers.is_some_and(|headers| headers.contains_key(HEADER_ACQUIRED_COUNT));
                     let count = delivery_count(&delivery.properties).unwrap_or(0);
-                    let message = received(&delivery.properties, delivery.data);
+                    let message = from_amqp(&delivery.properties, delivery.data);
                     return Ok(Some((Read::new(delivery.delivery_tag, message), count)));
                 }
-                Ok(Some(Err(error))) => return Err(refused(&error, &self.queue)),
+                Ok(Some(Err(error))) => return Err(operator_error(&error, &self.queue)),
                 Ok(None) => return Err(failure(format!("the broker has ended the scan of {}", self.queue))),
                 Err(_) if level(&self.live, &self.queue).await?.ready == 0 => return Ok(None),
                 Err(_) => {}
@@ -187,19 +187,19 @@ impl QueueBrowser {
     }
 
     /// Opens the next window, unless there were as many as a pass can have.
-    async fn go_on(&mut self) -> Result<bool> {
+    async fn open_next_window(&mut self) -> Result<bool> {
         if self.windows == MAX_WINDOWS {
             return Ok(false);
         }
         let tag = self.window.consumer.tag();
         let cancelled = self.channel.basic_cancel(tag, BasicCancelOptions::default()).await;
-        cancelled.map_err(|error| refused(&error, &self.queue))?;
-        let average = (self.bytes / self.handed_out.max(1)).max(1);
+        cancelled.map_err(|error| operator_error(&error, &self.queue))?;
+        let average = (self.bytes / self.delivered.max(1)).max(1);
         let size = (MAX_WINDOW_BYTES / average).clamp(FIRST_WINDOW_SIZE.into(), u16::MAX.into());
         let size = u16::try_from(size).unwrap_or(u16::MAX);
         let opening = Window::open(&self.channel, &self.queue, self.windows, size, &self.arguments);
-        self.window = opening.await.map_err(|error| unread(&error, &self.queue))?;
-        self.window.first = self.handed_out + 1;
+        self.window = opening.await.map_err(|error| consume_error(&error, &self.queue))?;
+        self.window.first = self.delivered + 1;
         self.windows += 1;
         Ok(true)
     }
@@ -207,20 +207,22 @@ impl QueueBrowser {
     pub(crate) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
         for number in numbers {
             let removed = self.channel.basic_ack(*number, BasicAckOptions::default()).await;
-            removed.map_err(|error| refused(&error, &self.queue))?;
+            removed.map_err(|error| operator_error(&error, &self.queue))?;
             if *number >= self.window.first {
-                self.window.held -= 1;
+                self.window.unacked -= 1;
             }
         }
         // The broker does one thing after the other on a channel: once this is answered, they are removed.
         let sync = self.channel.basic_qos(self.window.size, BasicQosOptions { global: false }).await;
-        sync.map_err(|error| refused(&error, &self.queue))
+        sync.map_err(|error| operator_error(&error, &self.queue))
     }
 
     /// Returns what is left, and resolves once it is back.
     pub(crate) async fn end(self) {
         let tag = self.window.consumer.tag();
-        if self.knows_returns && self.channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok() {
+        if self.nack_is_uncounted
+            && self.channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok()
+        {
             let all = BasicNackOptions { multiple: true, requeue: true };
             // Where this fails, closing does the same.
             let _ = self.channel.basic_nack(0, all).await;
@@ -236,11 +238,11 @@ impl QueueBrowser {
 /// # Errors
 ///
 /// [`Error::InUse`] where somebody does, or the state of the connection.
-async fn lock(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<()> {
+async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<()> {
     let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
     let declare = async {
         let channel = live.channel().await?;
-        channel.queue_declare(short_lock(queue), options, FieldTable::default()).await?;
+        channel.queue_declare(lock_queue_name(queue), options, FieldTable::default()).await?;
         channel.close().await;
         Ok(())
     };
@@ -249,12 +251,12 @@ async fn lock(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<()> {
         Some(Refusal { code: RESOURCE_LOCKED, .. }) => Err(Error::InUse { queue: queue.to_string() }),
         // Whoever may only read goes without it.
         Some(Refusal { code: ACCESS_REFUSED, .. }) => Ok(()),
-        _ => Err(refused(&error, queue)),
+        _ => Err(operator_error(&error, queue)),
     }
 }
 
 /// The name of the lock; that of a queue may be as long as names can be.
-fn short_lock(queue: &ShortString) -> ShortString {
+fn lock_queue_name(queue: &ShortString) -> ShortString {
     let (name, suffix) = (queue.as_str(), ".scan");
     let end = (0..=name.len().min(255 - suffix.len())).rev().find(|end| name.is_char_boundary(*end));
     ShortString::from(format!("{}{suffix}", &name[..end.unwrap_or(0)]))
@@ -272,17 +274,17 @@ impl Window {
         let exclusive = BasicConsumeOptions { exclusive: true, ..BasicConsumeOptions::default() };
         let tag = ShortString::from(format!("scan-{index:02}"));
         let consumer = channel.basic_consume(queue.clone(), tag, exclusive, arguments.clone()).await?;
-        Ok(Window { consumer, size, held: 0, first: 0 })
+        Ok(Window { consumer, size, unacked: 0, first: 0 })
     }
 }
 
 /// Why a window could not be opened.
-fn unread(error: &lapin::Error, queue: &ShortString) -> Error {
+fn consume_error(error: &lapin::Error, queue: &ShortString) -> Error {
     match Refusal::of(error) {
         Some(Refusal { code: ACCESS_REFUSED, text }) if text.contains("exclusive") => {
             Error::InUse { queue: queue.to_string() }
         }
-        _ => refused(error, queue),
+        _ => operator_error(error, queue),
     }
 }
 
@@ -307,6 +309,6 @@ impl Reading for QueueBrowser {
 impl Drop for QueueBrowser {
     /// A connection without an owner is a crash to the broker, which returns what it held.
     fn drop(&mut self) {
-        self.live.end();
+        self.live.abort();
     }
 }

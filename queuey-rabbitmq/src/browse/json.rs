@@ -68,13 +68,15 @@ fn from_json(value: &Value) -> Option<AMQPValue> {
             AMQPValue::FieldArray(values.iter().map(from_json).collect::<Option<Vec<_>>>()?.into())
         }
         Value::Object(object) => match object.iter().next() {
-            Some((kind, value)) if object.len() == 1 && kind.starts_with('$') => tagged(kind, value)?,
+            Some((kind, value)) if object.len() == 1 && kind.starts_with('$') => {
+                from_tagged_json(kind, value)?
+            }
             _ => AMQPValue::FieldTable(table(object)),
         },
     })
 }
 
-fn tagged(kind: &str, value: &Value) -> Option<AMQPValue> {
+fn from_tagged_json(kind: &str, value: &Value) -> Option<AMQPValue> {
     let signed = || value.as_i64();
     let unsigned = || value.as_u64();
     let bytes = || {

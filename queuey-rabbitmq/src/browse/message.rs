@@ -31,19 +31,19 @@ const UNCOPIED_HEADERS: [&str; 3] = [HEADER_DELIVERY_COUNT, HEADER_ACQUIRED_COUN
 const ROUTING_HEADERS: [&str; 2] = ["CC", "BCC"];
 
 /// A message that was received.
-pub(super) fn received(properties: &BasicProperties, body: Vec<u8>) -> Message {
+pub(super) fn from_amqp(properties: &BasicProperties, body: Vec<u8>) -> Message {
     let mut message = Message::new(body);
     if let Some(headers) = properties.headers() {
-        message.death = own_death(headers).or_else(|| brokers_death(headers));
+        message.death = death_by_worker(headers).or_else(|| death_by_broker(headers));
         message.headers = object(headers);
         UNCOPIED_HEADERS.iter().for_each(|name| drop(message.headers.remove(*name)));
     }
-    message.properties = written(properties);
+    message.properties = properties_to_json(properties);
     message
 }
 
 /// Why a worker has given up on it.
-fn own_death(headers: &FieldTable) -> Option<Death> {
+fn death_by_worker(headers: &FieldTable) -> Option<Death> {
     let (cause, queue) =
         (text(headers, HEADER_DEATH_CAUSE)?, text(headers, HEADER_ORIGINAL_QUEUE).unwrap_or_default());
     let mut reason = text(headers, HEADER_DEATH_REASON).unwrap_or_default();
@@ -59,7 +59,7 @@ fn own_death(headers: &FieldTable) -> Option<Death> {
 }
 
 /// Why the broker has dropped it, and no worker has seen that: its time on the queue was over, or it was handed out too often.
-fn brokers_death(headers: &FieldTable) -> Option<Death> {
+fn death_by_broker(headers: &FieldTable) -> Option<Death> {
     let AMQPValue::FieldArray(deaths) = headers.inner().get("x-death")? else { return None };
     // The latest is the first. Those before it are waits that were over, and each has named the queue that it waited in.
     let AMQPValue::FieldTable(death) = deaths.as_slice().first()? else { return None };
@@ -97,9 +97,9 @@ pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
         // It comes from a backend that keeps nothing beside the body.
         return Ok(match Envelope::from_bytes(&message.body) {
             Ok(envelope) => Outgoing::job(&envelope, queue, true)?,
-            Err(_) => Outgoing::raw(queue, read(&message.properties), message.body.clone())?,
+            Err(_) => Outgoing::raw(queue, properties_from_json(&message.properties), message.body.clone())?,
         }
-        .dead_as(death));
+        .with_imported_death(death));
     }
     let mut headers = table(&message.headers);
     if headers.inner().keys().any(|name| ROUTING_HEADERS.contains(&name.as_str())) {
@@ -107,7 +107,7 @@ pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
         headers =
             others.map(|(name, value)| (name.clone(), value.clone())).collect::<BTreeMap<_, _>>().into();
     }
-    let mut properties = read(&message.properties);
+    let mut properties = properties_from_json(&message.properties);
     if !message.headers.is_empty() {
         properties = properties.with_headers(headers);
     }
@@ -131,36 +131,36 @@ macro_rules! properties {
     };
 }
 
-fn written(properties: &BasicProperties) -> Map<String, Value> {
-    let mut written = Map::new();
+fn properties_to_json(properties: &BasicProperties) -> Map<String, Value> {
+    let mut json = Map::new();
     macro_rules! write {
         (text: $name:literal $get:ident $set:ident) => {
             if let Some(value) = properties.$get() {
-                written.insert($name.to_owned(), value.as_str().into());
+                json.insert($name.to_owned(), value.as_str().into());
             }
         };
         (number: $name:literal $get:ident $set:ident) => {
             if let Some(value) = properties.$get() {
-                written.insert($name.to_owned(), (*value).into());
+                json.insert($name.to_owned(), (*value).into());
             }
         };
     }
     properties!(write);
-    written
+    json
 }
 
 /// What has no place in a property is left out. So is the user: the broker refuses whoever publishes for another.
-fn read(written: &Map<String, Value>) -> BasicProperties {
+fn properties_from_json(json: &Map<String, Value>) -> BasicProperties {
     let mut properties = BasicProperties::default();
     macro_rules! read {
         (text: $name:literal $get:ident $set:ident) => {
-            let value = written.get($name).and_then(Value::as_str);
+            let value = json.get($name).and_then(Value::as_str);
             if let Some(value) = value.and_then(|value| ShortString::try_new(value).ok()) {
                 properties = properties.$set(value);
             }
         };
         (number: $name:literal $get:ident $set:ident) => {
-            let value = written.get($name).and_then(Value::as_u64);
+            let value = json.get($name).and_then(Value::as_u64);
             if let Some(value) = value.and_then(|value| value.try_into().ok()) {
                 properties = properties.$set(value);
             }
@@ -185,11 +185,11 @@ mod tests {
             .with_timestamp(1_700_000_000)
             .with_message_id("an id".into())
             .with_headers(headers);
-        let seen = received(&properties, b"\xff body".to_vec());
+        let seen = from_amqp(&properties, b"\xff body".to_vec());
         assert_eq!(seen.properties["type"], "mails.send");
         let again = put("q", &seen).unwrap();
         assert_eq!((again.properties, &*again.body), (properties, &b"\xff body"[..]));
-        assert_eq!(received(&BasicProperties::default(), Vec::new()), Message::default());
+        assert_eq!(from_amqp(&BasicProperties::default(), Vec::new()), Message::default());
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
         let deaths = vec![death("delivery_limit", "mails", 7), death("expired", "mails.deferred.1000", 3)];
         let mut headers = FieldTable::default();
         headers.insert("x-death".into(), AMQPValue::FieldArray(deaths.into()));
-        let seen = received(&BasicProperties::default().with_headers(headers), Vec::new()).death.unwrap();
+        let seen = from_amqp(&BasicProperties::default().with_headers(headers), Vec::new()).death.unwrap();
         assert_eq!((&*seen.queue, &*seen.cause), ("mails", "redelivered"));
         assert_eq!(seen.at, Some(UNIX_EPOCH + Duration::from_secs(7)));
     }

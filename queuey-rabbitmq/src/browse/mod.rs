@@ -6,4 +6,4 @@ mod queue_level;
 mod browser;
 
 pub(crate) use browser::{MAX_WINDOW_BYTES, QueueBrowser};
-pub(crate) use queue_level::{level, refused};
+pub(crate) use queue_level::{level, operator_error};

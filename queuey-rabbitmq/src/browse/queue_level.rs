@@ -13,7 +13,7 @@ use queuey_core::{Error, Result, operate::Level};
 
 use crate::{
     amqp::connection::LiveConnection,
-    error::{ACCESS_REFUSED, Refusal, failure, said},
+    error::{ACCESS_REFUSED, Refusal, describe, failure},
 };
 
 /// How soon a broker answers that a queue is empty where that is true, beside the way to it. A quorum queue that is busy is told as empty as well, but
@@ -25,30 +25,30 @@ const MAX_POLLS: u32 = 100;
 
 pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<Level> {
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-    let look = async {
+    let poll = async {
         let begun = Instant::now();
         let channel = live.channel().await?;
-        let soon = MAX_TRUSTED_LATENCY + begun.elapsed();
-        let mut looks = 0;
+        let trusted_latency = MAX_TRUSTED_LATENCY + begun.elapsed();
+        let mut polls = 0;
         let found = loop {
             let asked = Instant::now();
             let found = channel.queue_declare(queue.clone(), passive, FieldTable::default()).await?;
-            looks += 1;
-            if found.message_count() > 0 || asked.elapsed() < soon || looks == MAX_POLLS {
+            polls += 1;
+            if found.message_count() > 0 || asked.elapsed() < trusted_latency || polls == MAX_POLLS {
                 break found;
             }
         };
         channel.close().await;
         Ok(Level::new(found.message_count().into(), found.consumer_count().into()))
     };
-    look.await.map_err(|error| refused(&error, queue))
+    poll.await.map_err(|error| operator_error(&error, queue))
 }
 
 /// What the broker answers to an operator.
-pub(crate) fn refused(error: &lapin::Error, queue: &ShortString) -> Error {
+pub(crate) fn operator_error(error: &lapin::Error, queue: &ShortString) -> Error {
     match Refusal::of(error) {
         Some(refusal) if refusal.is_missing() => Error::NoQueue(queue.to_string()),
         Some(refusal) if refusal.code == ACCESS_REFUSED => refusal.access_refused(),
-        _ => failure(format!("queue `{queue}` could not be read: {}", said(error))),
+        _ => failure(format!("queue `{queue}` could not be read: {}", describe(error))),
     }
 }

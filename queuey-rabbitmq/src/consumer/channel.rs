@@ -25,7 +25,7 @@ use crate::{
     },
     delivery::{AckHandle, ConsumeTarget, DeliverySource, SettleServices},
     error::{PRECONDITION_FAILED, Refusal},
-    topology::{DeclareError, jobs_consumer},
+    topology::{DeclareError, job_consumer_arguments},
 };
 
 /// How long the broker may take to end a subscription where somebody waits for that.
@@ -43,20 +43,20 @@ pub(super) struct ConsumerChannel {
     /// Fires when all of its deliveries are gone and their ends have reached the broker, or the channel is gone.
     pub(super) ended: CancellationToken,
     /// Fires when the broker delivers nothing more.
-    quiet: CancellationToken,
+    consumer_stopped: CancellationToken,
     tag: ShortString,
 }
 
 impl ConsumerChannel {
     /// Subscribes on a channel of its own, under a tag that was never used before.
     pub(super) async fn open(
-        desk: &Arc<SettleServices>,
+        services: &Arc<SettleServices>,
         target: &ConsumeTarget,
         live: Arc<LiveConnection>,
         dropped: &CancellationToken,
     ) -> Result<Self, DeclareError> {
-        let tag = fresh_tag(&desk.context.options.connection_name, target.queue());
-        let arguments = jobs_consumer(&target.config);
+        let tag = unique_tag(&services.context.options.connection_name, target.queue());
+        let arguments = job_consumer_arguments(&target.config);
         let is_plain = arguments.inner().is_empty();
         let subscribed = match subscribe(&live, target, &tag, arguments).await {
             // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ 4.3 refuses
@@ -68,16 +68,24 @@ impl ConsumerChannel {
         };
         let (channel, consumer) = subscribed.map_err(|error| DeclareError::of(error, target.queue()))?;
         let lost = live.lost.child_token();
-        let quiet = CancellationToken::new();
+        let consumer_stopped = CancellationToken::new();
         let signals = ChannelSignals {
             lost: lost.clone(),
             dropped: dropped.clone(),
-            quiet: quiet.clone(),
+            consumer_stopped: consumer_stopped.clone(),
             _live: live.clone(),
         };
         let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
-        let source = DeliverySource::new(desk.clone(), target, acks, &live, lost);
-        Ok(ConsumerChannel { live, channel, consumer, source: Arc::new(source), ended, quiet, tag })
+        let source = DeliverySource::new(services.clone(), target, acks, &live, lost);
+        Ok(ConsumerChannel {
+            live,
+            channel,
+            consumer,
+            source: Arc::new(source),
+            ended,
+            consumer_stopped,
+            tag,
+        })
     }
 
     /// Ends the subscription and hands back what was not passed on. The deliveries that were stay good.
@@ -85,11 +93,11 @@ impl ConsumerChannel {
         self.cancel_before(tokio::time::sleep(CANCEL_TIMEOUT)).await;
     }
 
-    /// The same. Where the broker has not answered by `late`, all deliveries are lost.
-    pub(super) async fn cancel_before(mut self, late: impl Future<Output = ()>) {
-        let Some(rest) = self.stop_before(late).await else { return self.lose() };
+    /// The same. Where the broker has not answered by `deadline`, all deliveries are lost.
+    pub(super) async fn cancel_before(mut self, deadline: impl Future<Output = ()>) {
+        let Some(rest) = self.stop_before(deadline).await else { return self.abandon() };
         for received in rest {
-            AckHandle::new(self.source.clone(), received.delivery_tag, None).hand_back_now();
+            AckHandle::new(self.source.clone(), received.delivery_tag, None).requeue_now();
         }
     }
 
@@ -98,11 +106,11 @@ impl ConsumerChannel {
         self.stop_before(tokio::time::sleep(CANCEL_TIMEOUT)).await
     }
 
-    async fn stop_before(&mut self, late: impl Future<Output = ()>) -> Option<Vec<Received>> {
+    async fn stop_before(&mut self, deadline: impl Future<Output = ()>) -> Option<Vec<Received>> {
         let cancelling = self.channel.basic_cancel(self.tag.clone(), BasicCancelOptions::default());
         let drained = async {
             cancelling.await?;
-            self.quiet.cancel();
+            self.consumer_stopped.cancel();
             let mut rest = Vec::new();
             while let Some(received) = self.consumer.next().await {
                 rest.push(received?);
@@ -111,21 +119,21 @@ impl ConsumerChannel {
         };
         tokio::select! {
             drained = drained => drained.ok(),
-            () = late => None,
+            () = deadline => None,
         }
     }
 
     /// Tells the broker that the tag is not used any more, although the broker has ended it itself: one of the 4.x series
     /// may go on to deliver to it.
-    pub(super) async fn release(self) {
+    pub(super) async fn confirm_broker_cancel(self) {
         self.source.cancelled.cancel();
-        self.quiet.cancel();
+        self.consumer_stopped.cancel();
         let cancelling = self.channel.basic_cancel(self.tag.clone(), BasicCancelOptions::default());
         let _ = tokio::time::timeout(CANCEL_TIMEOUT, cancelling).await;
     }
 
     /// The channel is gone, and with it the claim on all that was not settled.
-    pub(super) fn lose(self) {
+    pub(super) fn abandon(self) {
         self.source.lost.cancel();
         // Where it is not gone, it must be, or what was received over it stays out for ever.
         tokio::spawn(async move {
@@ -153,7 +161,7 @@ fn has_failed_precondition(error: &lapin::Error) -> bool {
 }
 
 /// A tag by which an operator knows the program and the queue; its number makes it unique on every connection.
-fn fresh_tag(program: &str, queue: &str) -> ShortString {
+fn unique_tag(program: &str, queue: &str) -> ShortString {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = format!(".{}", NEXT.fetch_add(1, Relaxed));
     let mut tag = format!("{program}.{queue}");
@@ -168,9 +176,9 @@ mod tests {
 
     #[test]
     fn a_tag_names_program_and_queue_fits_and_is_never_used_twice() {
-        let (first, second) = (fresh_tag("mailer 17", "emails"), fresh_tag("mailer 17", "emails"));
+        let (first, second) = (unique_tag("mailer 17", "emails"), unique_tag("mailer 17", "emails"));
         assert!(first.as_str().starts_with("mailer 17.emails."));
         assert_ne!(first, second);
-        assert!(fresh_tag(&"é".repeat(200), "q").as_str().len() <= MAX_TAG_BYTES);
+        assert!(unique_tag(&"é".repeat(200), "q").as_str().len() <= MAX_TAG_BYTES);
     }
 }

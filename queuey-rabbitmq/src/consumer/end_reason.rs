@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use super::channel::ConsumerChannel;
 use crate::{
     amqp::connection::LiveConnection,
-    error::{RefusalDuration, said},
+    error::{RefusalDuration, describe},
 };
 
 /// How long a consumer may take to tell that its channel is gone.
@@ -30,19 +30,19 @@ pub(super) enum EndReason {
 }
 
 /// Why no more comes.
-pub(super) fn ending(attached: &ConsumerChannel, error: Option<&lapin::Error>) -> EndReason {
+pub(super) fn end_reason(active: &ConsumerChannel, error: Option<&lapin::Error>) -> EndReason {
     match error {
-        _ if !attached.live.is_connected() => EndReason::ConnectionLost,
-        Some(error) => EndReason::ChannelClosed(said(error)),
-        None if attached.channel.status().connected() => EndReason::Cancelled,
+        _ if !active.live.is_connected() => EndReason::ConnectionLost,
+        Some(error) => EndReason::ChannelClosed(describe(error)),
+        None if active.channel.status().connected() => EndReason::Cancelled,
         None => EndReason::ChannelClosed("the channel was closed".into()),
     }
 }
 
 /// Why an acknowledgement failed. A write fails before anybody knows of the loss, so the consumer is heard, which is told.
-pub(super) async fn after_failure(attached: &mut ConsumerChannel) -> EndReason {
-    let told = async {
-        while let Some(received) = attached.consumer.next().await {
+pub(super) async fn end_reason_after_failed_ack(active: &mut ConsumerChannel) -> EndReason {
+    let consumer_error = async {
+        while let Some(received) = active.consumer.next().await {
             // What comes is lost with the channel.
             if let Err(error) = received {
                 return Some(error);
@@ -50,8 +50,8 @@ pub(super) async fn after_failure(attached: &mut ConsumerChannel) -> EndReason {
         }
         None
     };
-    match tokio::time::timeout(CONSUMER_ERROR_TIMEOUT, told).await {
-        Ok(error) => ending(attached, error.as_ref()),
+    match tokio::time::timeout(CONSUMER_ERROR_TIMEOUT, consumer_error).await {
+        Ok(error) => end_reason(active, error.as_ref()),
         Err(_) => EndReason::ChannelClosed("an acknowledgement failed".into()),
     }
 }

@@ -23,14 +23,14 @@ impl Consumers {
     /// Subscribes to a queue, until `stop` resolves.
     pub(crate) async fn open(
         &self,
-        desk: &Arc<SettleServices>,
-        link: &ConnectionHandle,
+        services: &Arc<SettleServices>,
+        connection: &ConnectionHandle,
         target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
-        let deliveries = Subscription::open(desk, link, target, stop).await?;
+        let deliveries = Subscription::open(services, connection, target, stop).await?;
         let mut all = self.lock();
-        all.retain(|subscription| !subscription.is_over());
+        all.retain(|subscription| !subscription.is_finished());
         all.push(deliveries.subscription.clone());
         Ok(Box::pin(deliveries))
     }
@@ -42,7 +42,7 @@ impl Consumers {
         for subscription in of_queue {
             subscription.flush().await;
         }
-        self.lock().retain(|subscription| !subscription.is_over());
+        self.lock().retain(|subscription| !subscription.is_finished());
     }
 
     /// The same for all queues.
@@ -54,9 +54,9 @@ impl Consumers {
     /// The queues that have a consumer attached, each once, sorted.
     pub(crate) fn consuming(&self) -> Vec<String> {
         let all = self.lock();
-        let attached = all.iter().filter(|subscription| subscription.is_attached());
+        let active = all.iter().filter(|subscription| subscription.is_consuming());
         let mut queues: Vec<String> =
-            attached.map(|subscription| subscription.target.queue().to_owned()).collect();
+            active.map(|subscription| subscription.target.queue().to_owned()).collect();
         queues.sort_unstable();
         queues.dedup();
         queues

@@ -21,14 +21,15 @@ mod supervise;
 
 use super::{
     channel::ConsumerChannel,
-    end_reason::{EndReason, after_failure, ending},
+    end_reason::{EndReason, end_reason, end_reason_after_failed_ack},
 };
 use crate::{
     amqp::connection::ConnectionHandle,
     delivery::{
-        AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices, put_aside,
+        AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices,
+        dead_letter_malformed,
     },
-    error::{failure, said},
+    error::{describe, failure},
     event::ConnectionEvent,
     topology::DeclareError,
 };
@@ -47,9 +48,9 @@ type Item = Result<RabbitMqDelivery>;
 /// A subscription to a queue. It ends when its stream is dropped.
 pub(crate) struct Subscription {
     pub(super) target: ConsumeTarget,
-    desk: Arc<SettleServices>,
-    link: ConnectionHandle,
-    attached: AtomicBool,
+    services: Arc<SettleServices>,
+    connection: ConnectionHandle,
+    active: AtomicBool,
     /// Why it is not attached, where that is not the connection's fault.
     suspended: Mutex<Option<String>>,
     /// The channels it had, as far as something of them is left.
@@ -67,44 +68,44 @@ impl Subscription {
     ///
     /// When the first subscribe fails: that is not tried again.
     pub(super) async fn open(
-        desk: &Arc<SettleServices>,
-        link: &ConnectionHandle,
+        services: &Arc<SettleServices>,
+        connection: &ConnectionHandle,
         target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
     ) -> Result<SubscriptionStream> {
         let subscription = Arc::new(Subscription {
             target,
-            desk: desk.clone(),
-            link: link.clone(),
-            attached: AtomicBool::new(false),
+            services: services.clone(),
+            connection: connection.clone(),
+            active: AtomicBool::new(false),
             suspended: Mutex::default(),
             sources: Mutex::default(),
             dropped: CancellationToken::new(),
             ended: CancellationToken::new(),
         });
         let opening = async {
-            let live = link.live().await?;
-            ConsumerChannel::open(desk, &subscription.target, live, &subscription.dropped)
+            let live = connection.live().await?;
+            ConsumerChannel::open(services, &subscription.target, live, &subscription.dropped)
                 .await
-                .map_err(|error| subscription.explain(error))
+                .map_err(|error| subscription.map_declare_error(error))
         };
-        let first = match tokio::time::timeout(desk.context.options.publish_timeout, opening).await {
-            Ok(attached) => attached?,
-            Err(_) => return Err(subscription.unsubscribed("the broker did not answer in time")),
+        let first = match tokio::time::timeout(services.context.options.publish_timeout, opening).await {
+            Ok(active) => active?,
+            Err(_) => return Err(subscription.subscribe_error("the broker did not answer in time")),
         };
         // Messages that are no jobs keep their room until they are put aside. What is subscribed beside them needs some as well.
         let (items, received) =
             mpsc::channel(usize::from(subscription.target.config.prefetch) * MAX_CHANNELS);
         // At once, so that health says so when the caller looks.
-        subscription.attached.store(true, SeqCst);
+        subscription.active.store(true, SeqCst);
         tokio::spawn(subscription.clone().run(first, items, stop));
         Ok(SubscriptionStream { subscription, received })
     }
 
-    fn explain(&self, error: DeclareError) -> Error {
+    fn map_declare_error(&self, error: DeclareError) -> Error {
         match error {
-            DeclareError::Lost(error) => self.unsubscribed(&said(&error)),
-            DeclareError::Refused { missing: true, .. } if self.target.old.is_some() => {
+            DeclareError::Lost(error) => self.subscribe_error(&describe(&error)),
+            DeclareError::Refused { missing: true, .. } if self.target.old_queue.is_some() => {
                 Error::NoQueue(self.target.queue().to_owned())
             }
             DeclareError::Refused { missing: true, .. } => {
@@ -114,126 +115,126 @@ impl Subscription {
         }
     }
 
-    fn unsubscribed(&self, why: &str) -> Error {
+    fn subscribe_error(&self, why: &str) -> Error {
         failure(format!("could not subscribe to queue `{}`: {why}", self.target.queue()))
     }
 
     /// Passes on what comes until there is a reason to stop.
-    async fn pump(
+    async fn forward_until_end(
         &self,
-        attached: &mut ConsumerChannel,
+        active: &mut ConsumerChannel,
         items: &mpsc::Sender<Item>,
         stop: &mut BoxFuture<'static, ()>,
     ) -> EndReason {
-        let mut publishing_over = pin!(self.desk.link.closed());
+        let mut publisher_closed = pin!(self.services.connection.closed());
         loop {
             let received = tokio::select! {
                 biased;
                 () = self.dropped.cancelled() => return EndReason::StreamDropped,
                 () = &mut *stop => return EndReason::Stopped,
-                () = self.desk.context.closed.cancelled() => return EndReason::BackendClosed,
-                () = publishing_over.as_mut() => return EndReason::PublisherClosed,
-                () = attached.live.lost.cancelled() => return EndReason::ConnectionLost,
-                () = attached.source.lost.cancelled() => return after_failure(attached).await,
-                () = self.held_up(&attached.source) => return EndReason::SlowSettlements,
-                received = attached.consumer.next() => received,
+                () = self.services.context.closed.cancelled() => return EndReason::BackendClosed,
+                () = publisher_closed.as_mut() => return EndReason::PublisherClosed,
+                () = active.live.lost.cancelled() => return EndReason::ConnectionLost,
+                () = active.source.lost.cancelled() => return end_reason_after_failed_ack(active).await,
+                () = self.needs_extra_channel(&active.source) => return EndReason::SlowSettlements,
+                received = active.consumer.next() => received,
             };
             // What came with it follows at once: to look at all that may end this takes longer than to pass one on.
             let (mut next, mut left) = (Some(received), MAX_FORWARD_BATCH);
             while let Some(received) = next {
                 match received {
-                    Some(Ok(received)) => self.pass_on(&attached.source, received, items).await,
-                    ended => return ending(attached, ended.and_then(Result::err).as_ref()),
+                    Some(Ok(received)) => self.forward(&active.source, received, items).await,
+                    ended => return end_reason(active, ended.and_then(Result::err).as_ref()),
                 }
                 left -= 1;
-                next = if left > 0 { attached.consumer.next().now_or_never() } else { None };
+                next = if left > 0 { active.consumer.next().now_or_never() } else { None };
             }
         }
     }
 
     /// Ends the subscription, and passes on all that came before the end.
-    async fn pass_on_rest(&self, mut attached: ConsumerChannel, items: &mpsc::Sender<Item>) {
-        match attached.stop().await {
+    async fn stop_and_forward_rest(&self, mut active: ConsumerChannel, items: &mpsc::Sender<Item>) {
+        match active.stop().await {
             Some(rest) => {
                 for received in rest {
-                    self.pass_on(&attached.source, received, items).await;
+                    self.forward(&active.source, received, items).await;
                 }
             }
-            None => attached.lose(),
+            None => active.abandon(),
         }
     }
 
     /// Resolves when what can't be settled takes up the prefetch, and there may be another subscription beside it.
-    async fn held_up(&self, source: &DeliverySource) {
+    async fn needs_extra_channel(&self, source: &DeliverySource) {
         loop {
-            source.late.many().await;
-            let old = self.lock_sources().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
-            if old < MAX_CHANNELS {
+            source.slow_settlements.congested().await;
+            let channels = self.lock_sources().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
+            if channels < MAX_CHANNELS {
                 return;
             }
             tokio::time::sleep(CHANNEL_LIMIT_POLL_INTERVAL).await;
         }
     }
 
-    async fn pass_on(&self, source: &Arc<DeliverySource>, received: Received, items: &mpsc::Sender<Item>) {
+    async fn forward(&self, source: &Arc<DeliverySource>, received: Received, items: &mpsc::Sender<Item>) {
         let envelope = Envelope::from_bytes(&received.data);
         let key = envelope.as_ref().ok().and_then(|envelope| MessageKey::of(&received.properties, envelope));
-        let custody = AckHandle::new(source.clone(), received.delivery_tag, key);
+        let ack_handle = AckHandle::new(source.clone(), received.delivery_tag, key);
         let envelope = match envelope {
             Ok(envelope) => envelope,
             Err(why) => {
                 // Not more of these than the prefetch: each keeps its delivery until there is room for its report.
                 let items = items.clone();
                 tokio::spawn(async move {
-                    let room = tokio::select! {
-                        room = items.reserve_owned() => room,
-                        () = custody.lost() => return,
+                    let permit = tokio::select! {
+                        permit = items.reserve_owned() => permit,
+                        () = ack_handle.lost() => return,
                     };
-                    let Ok(room) = room else { return custody.hand_back_now() };
-                    if let Some(error) = put_aside(custody, received, why).await {
-                        room.send(Err(error));
+                    let Ok(permit) = permit else { return ack_handle.requeue_now() };
+                    if let Some(error) = dead_letter_malformed(ack_handle, received, why).await {
+                        permit.send(Err(error));
                     }
                 });
                 return;
             }
         };
-        if key.is_some_and(|key| source.settled.contains(key, received.redelivered)) {
+        if key.is_some_and(|key| source.recently_settled.contains(key, received.redelivered)) {
             debug!(job_id = %envelope.job_id, queue = self.target.queue(), "a settled job came again: acknowledged");
             // If this acknowledgement is lost as well, the message comes once more.
-            let _ = custody.acknowledge();
+            let _ = ack_handle.ack();
             return;
         }
-        let delivery = RabbitMqDelivery::new(custody, envelope, &received);
-        if let Ok(room) = items.try_reserve() {
-            return room.send(Ok(delivery));
+        let delivery = RabbitMqDelivery::new(ack_handle, envelope, &received);
+        if let Ok(permit) = items.try_reserve() {
+            return permit.send(Ok(delivery));
         }
         tokio::select! {
             biased;
-            room = items.reserve() => match room {
-                Ok(room) => room.send(Ok(delivery)),
-                Err(_) => delivery.hand_back_now(),
+            permit = items.reserve() => match permit {
+                Ok(permit) => permit.send(Ok(delivery)),
+                Err(_) => delivery.requeue_now(),
             },
-            () = self.dropped.cancelled() => delivery.hand_back_now(),
-            () = source.lost.cancelled() => delivery.hand_back_now(),
+            () = self.dropped.cancelled() => delivery.requeue_now(),
+            () = source.lost.cancelled() => delivery.requeue_now(),
         }
     }
 
-    fn note(&self, attached: &ConsumerChannel) {
+    fn track_channel(&self, active: &ConsumerChannel) {
         let mut sources = self.lock_sources();
         sources.retain(|(_, ended)| !ended.is_cancelled());
-        sources.push((Arc::downgrade(&attached.source), attached.ended.clone()));
+        sources.push((Arc::downgrade(&active.source), active.ended.clone()));
     }
 
-    fn suspend(&self, why: Option<String>) {
+    fn set_suspended(&self, why: Option<String>) {
         *self.lock_suspended() = why;
     }
 
-    fn tell(&self, event: ConnectionEvent, reason: &str) {
-        self.desk.context.reporter.tell("consumer", event, reason);
+    fn report(&self, event: ConnectionEvent, reason: &str) {
+        self.services.context.reporter.report("consumer", event, reason);
     }
 
-    pub(super) fn is_attached(&self) -> bool {
-        self.attached.load(SeqCst)
+    pub(super) fn is_consuming(&self) -> bool {
+        self.active.load(SeqCst)
     }
 
     pub(super) fn suspended(&self) -> Option<String> {
@@ -241,7 +242,7 @@ impl Subscription {
     }
 
     /// Whether nothing of it is left.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_finished(&self) -> bool {
         self.ended.is_cancelled() && self.lock_sources().iter().all(|(_, ended)| ended.is_cancelled())
     }
 
@@ -282,7 +283,7 @@ impl Stream for SubscriptionStream {
         loop {
             match ready!(self.received.poll_recv(cx)) {
                 // The broker hands it out again.
-                Some(Ok(delivery)) if delivery.is_lost() => delivery.hand_back_now(),
+                Some(Ok(delivery)) if delivery.is_lost() => delivery.requeue_now(),
                 Some(Ok(delivery)) => return Poll::Ready(Some(Ok(Box::new(delivery)))),
                 Some(Err(error)) => return Poll::Ready(Some(Err(error))),
                 None => return Poll::Ready(None),
@@ -296,7 +297,7 @@ impl Drop for SubscriptionStream {
         self.received.close();
         while let Ok(item) = self.received.try_recv() {
             if let Ok(delivery) = item {
-                delivery.hand_back_now();
+                delivery.requeue_now();
             }
         }
         self.subscription.dropped.cancel();

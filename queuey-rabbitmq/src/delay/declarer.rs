@@ -41,11 +41,11 @@ pub(super) const MAX_UNROUTABLE_RETRIES: u32 = 5;
 pub(super) const DECLARE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Declarer {
-    pub(super) link: ConnectionHandle,
-    held_up: BlockedSettlements,
+    pub(super) connection: ConnectionHandle,
+    blocked_settlements: BlockedSettlements,
     timeout: Duration,
     spare: Mutex<Vec<SpareChannel>>,
-    turns: Mutex<HashMap<ShortString, Weak<tokio::sync::Mutex<()>>>>,
+    name_locks: Mutex<HashMap<ShortString, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 /// A channel on which nobody declares now.
@@ -57,25 +57,35 @@ struct SpareChannel {
 }
 
 impl Declarer {
-    pub(super) fn new(link: ConnectionHandle, held_up: BlockedSettlements, timeout: Duration) -> Self {
-        Declarer { link, held_up, timeout, spare: Mutex::default(), turns: Mutex::default() }
+    pub(super) fn new(
+        connection: ConnectionHandle,
+        blocked_settlements: BlockedSettlements,
+        timeout: Duration,
+    ) -> Self {
+        Declarer {
+            connection,
+            blocked_settlements,
+            timeout,
+            spare: Mutex::default(),
+            name_locks: Mutex::default(),
+        }
     }
 
     /// Resolves when nobody else declares the same.
-    pub(super) async fn turn(&self, name: &ShortString) -> OwnedMutexGuard<()> {
-        let turn = {
-            let mut turns = lock(&self.turns);
-            if turns.len() > LOCK_PRUNE_THRESHOLD {
-                turns.retain(|_, turn| turn.strong_count() > 0);
+    pub(super) async fn lock_name(&self, name: &ShortString) -> OwnedMutexGuard<()> {
+        let name_lock = {
+            let mut name_locks = lock(&self.name_locks);
+            if name_locks.len() > LOCK_PRUNE_THRESHOLD {
+                name_locks.retain(|_, name_lock| name_lock.strong_count() > 0);
             }
-            let known = turns.get(name).and_then(Weak::upgrade);
+            let known = name_locks.get(name).and_then(Weak::upgrade);
             known.unwrap_or_else(|| {
                 let new = Arc::default();
-                turns.insert(name.clone(), Arc::downgrade(&new));
+                name_locks.insert(name.clone(), Arc::downgrade(&new));
                 new
             })
         };
-        turn.lock_owned().await
+        name_lock.lock_owned().await
     }
 
     /// Declares something for a queue on a channel of its own, over the connection that there is now.
@@ -88,7 +98,7 @@ impl Declarer {
         queue: &str,
         declare: impl AsyncFnOnce(&Channel, &Arc<LiveConnection>) -> T,
     ) -> Result<lapin::Result<T>> {
-        let live = self.link.ready().await?;
+        let live = self.connection.ready().await?;
         let (channel, declares) = match self.take_spare(&live) {
             Some(spare) => (spare.channel, spare.declares + 1),
             None => match live.channel().await {
@@ -96,7 +106,7 @@ impl Declarer {
                 Err(error) => return Ok(Err(error)),
             },
         };
-        let answered = self.told_if_late(queue, declare(&channel, &live));
+        let answered = self.report_if_slow(queue, declare(&channel, &live));
         let answer = tokio::select! {
             biased;
             answer = tokio::time::timeout(self.timeout, answered) => answer.ok(),
@@ -120,13 +130,13 @@ impl Declarer {
         spare.pop()
     }
 
-    async fn told_if_late<T>(&self, queue: &str, declaring: impl Future<Output = T>) -> T {
+    async fn report_if_slow<T>(&self, queue: &str, declaring: impl Future<Output = T>) -> T {
         let mut declaring = pin!(declaring);
         if let Ok(answer) = tokio::time::timeout(SLOW_DECLARE_THRESHOLD, declaring.as_mut()).await {
             return answer;
         }
         let why = "the broker does not answer the declare of what its jobs wait in; the node that keeps that may be down";
-        let _waits = self.held_up.wait(queue, why);
+        let _blocked = self.blocked_settlements.enter(queue, why);
         declaring.await
     }
 }

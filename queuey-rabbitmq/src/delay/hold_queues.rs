@@ -18,15 +18,15 @@ use tracing::debug;
 
 use super::{
     declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, lock},
-    lease::{Moment, has_lived, is_fresh, is_trusted, longer},
+    lease::{Moment, doubled_ttl, has_lived, is_fresh, is_trusted},
     request::DelayRequest,
 };
 use crate::{
     amqp::{connection::LiveConnection, message::Message, publisher::Publisher},
-    error::said,
-    message::warn_of,
+    error::describe,
+    message::warn_about_message,
     options::RabbitMqOptions,
-    topology::{DeclareError, QueueSpec, hold_shape, make},
+    topology::{DeclareError, QueueSpec, declare_queue, hold_queue_spec},
 };
 
 /// After this many publishes that were too slow, the hold is made longer.
@@ -43,14 +43,14 @@ pub(super) struct HoldQueues {
     publisher: Publisher,
     options: Arc<RabbitMqOptions>,
     leases: Mutex<Leases>,
-    declaring: Arc<Declarer>,
+    declarer: Arc<Declarer>,
 }
 
 /// The leases of all hold queues.
 struct Leases {
     by_queue: HashMap<ShortString, Lease>,
     /// Where there are more, those are forgotten that can't be renewed.
-    enough: usize,
+    prune_above: usize,
 }
 
 /// A declare of a hold queue.
@@ -80,29 +80,29 @@ impl Lease {
     }
 
     /// Whether the queue of an earlier lease is still the one of this.
-    fn continues(&self, earlier: &Lease) -> bool {
+    fn covers(&self, earlier: &Lease) -> bool {
         Weak::ptr_eq(&self.live, &earlier.live) && self.alive_since <= earlier.sent
     }
 }
 
 impl HoldQueues {
-    pub(super) fn new(publisher: Publisher, options: Arc<RabbitMqOptions>, declaring: Arc<Declarer>) -> Self {
-        let leases = Mutex::new(Leases { by_queue: HashMap::new(), enough: LEASE_PRUNE_THRESHOLD });
-        HoldQueues { publisher, options, leases, declaring }
+    pub(super) fn new(publisher: Publisher, options: Arc<RabbitMqOptions>, declarer: Arc<Declarer>) -> Self {
+        let leases = Mutex::new(Leases { by_queue: HashMap::new(), prune_above: LEASE_PRUNE_THRESHOLD });
+        HoldQueues { publisher, options, leases, declarer }
     }
 
     /// Publishes a message to the hold queue of its delay. Republishes the message if that queue may have expired.
     pub(super) async fn publish(
         &self,
         message: &Message,
-        wait: &DelayRequest,
-        mut enough: Pin<&mut impl Future<Output = Error>>,
+        request: &DelayRequest,
+        mut cancel: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
-        let mut ttl_ms = wait.ttl_ms()?;
-        let (mut slow, mut vanished, mut foreign) = (0, 0, 0);
+        let mut ttl_ms = request.ttl_ms()?;
+        let (mut slow, mut vanished, mut conflicts) = (0, 0, 0);
         loop {
-            let shape = hold_shape(&wait.config, ttl_ms, &self.options)?;
-            match self.try_hold(message, &shape, ttl_ms, enough.as_mut()).await {
+            let spec = hold_queue_spec(&request.config, ttl_ms, &self.options)?;
+            match self.try_publish(message, &spec, ttl_ms, cancel.as_mut()).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
                     slow += 1;
@@ -114,39 +114,44 @@ impl HoldQueues {
                 }
                 Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => vanished += 1,
                 Err(Error::QueueMismatch { .. })
-                    if wait.may_be_longer && slow == 0 && foreign < MAX_NAME_CONFLICTS =>
+                    if request.may_be_longer && slow == 0 && conflicts < MAX_NAME_CONFLICTS =>
                 {
-                    foreign += 1;
-                    ttl_ms = wait.longer_by(foreign)?;
+                    conflicts += 1;
+                    ttl_ms = request.extended_ttl_ms(conflicts)?;
                 }
                 // An earlier try may come back all the same.
-                Err(_) if slow > 0 => return Err(Error::Unconfirmed { job_id: message.job_id }),
+                Err(_) if slow > 0 => return Err(Error::Unconfirmed { job_id: message.id }),
                 Err(error) => return Err(error),
             }
             if slow >= MAX_SLOW_PUBLISHES {
-                ttl_ms = longer(ttl_ms);
-                let queue = &wait.config.name;
-                warn_of!(message, queue, ttl_ms, "the broker is slow: a job is held longer, to be safe");
+                ttl_ms = doubled_ttl(ttl_ms);
+                let queue = &request.config.name;
+                warn_about_message!(
+                    message,
+                    queue,
+                    ttl_ms,
+                    "the broker is slow: a job is held longer, to be safe"
+                );
             }
         }
     }
 
     /// Puts a message into its hold queue once. False where it is there, but may go down with its queue.
-    async fn try_hold(
+    async fn try_publish(
         &self,
         message: &Message,
-        shape: &QueueSpec,
+        spec: &QueueSpec,
         ttl_ms: u32,
-        mut enough: Pin<&mut impl Future<Output = Error>>,
+        mut cancel: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<bool> {
         let lease = tokio::select! {
-            lease = self.lease(message.queue().as_str(), shape, ttl_ms) => lease?,
-            reason = enough.as_mut() => return Err(reason),
+            lease = self.lease(message.queue().as_str(), spec, ttl_ms) => lease?,
+            reason = cancel.as_mut() => return Err(reason),
         };
-        let held = message.held(&shape.name, now_ms().saturating_add(ttl_ms.into()));
-        if let Err(error) = self.publisher.publish_until(held, enough.as_mut()).await {
+        let held = message.for_hold_queue(&spec.name, now_ms().saturating_add(ttl_ms.into()));
+        if let Err(error) = self.publisher.publish_until(held, cancel.as_mut()).await {
             if matches!(error, Error::Unroutable { .. }) {
-                self.forget(&shape.name, &lease);
+                self.remove_lease(&spec.name, &lease);
             }
             return Err(error);
         }
@@ -155,47 +160,47 @@ impl HoldQueues {
         }
         // The confirm came late: the queue must answer another declare, our own or one that was made in the meantime.
         tokio::select! {
-            now = self.lease(message.queue().as_str(), shape, ttl_ms) => {
-                let has_lived = now.is_ok_and(|now| now.continues(&lease));
+            now = self.lease(message.queue().as_str(), spec, ttl_ms) => {
+                let has_lived = now.is_ok_and(|now| now.covers(&lease));
                 if has_lived {
                     self.observe(HoldLease::Saved);
                 }
                 Ok(has_lived)
             }
-            _ = enough => Err(Error::Unconfirmed { job_id: message.job_id }),
+            _ = cancel => Err(Error::Unconfirmed { job_id: message.id }),
         }
     }
 
     /// The lease at hand where enough is left of it, else a new one.
-    async fn lease(&self, queue: &str, shape: &QueueSpec, ttl_ms: u32) -> Result<Lease> {
-        if let Some(lease) = self.fresh(&shape.name) {
+    async fn lease(&self, queue: &str, spec: &QueueSpec, ttl_ms: u32) -> Result<Lease> {
+        if let Some(lease) = self.fresh_lease(&spec.name) {
             self.observe(HoldLease::Shared);
             return Ok(lease);
         }
-        let _turn = self.declaring.turn(&shape.name).await;
+        let _name_guard = self.declarer.lock_name(&spec.name).await;
         loop {
             // Another caller may have declared it in the meantime.
-            if let Some(lease) = self.fresh(&shape.name) {
+            if let Some(lease) = self.fresh_lease(&spec.name) {
                 self.observe(HoldLease::Shared);
                 return Ok(lease);
             }
-            let declaring = self.declaring.declare(queue, async |channel, live| {
+            let declaring = self.declarer.declare(queue, async |channel, live| {
                 let sent = Moment::now();
-                make(channel, shape).await.map(|()| match self.spent(&shape.name, live) {
-                    Some(spent) => spent.renewed(sent),
+                declare_queue(channel, spec).await.map(|()| match self.previous_lease(&spec.name, live) {
+                    Some(previous_lease) => previous_lease.renewed(sent),
                     None => Lease { sent, alive_since: sent, ttl_ms, live: Arc::downgrade(live) },
                 })
             });
             match declaring.await? {
                 Ok(Ok(lease)) => {
-                    self.keep(&shape.name, lease.clone());
+                    self.store_lease(&spec.name, lease.clone());
                     self.observe(HoldLease::Renewed);
                     return Ok(lease);
                 }
                 Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
                 // The connection broke; wait for the next one.
                 Ok(Err(DeclareError::Lost(error))) | Err(error) => {
-                    debug!(queue = shape.name.as_str(), error = said(&error), "hold queue not declared");
+                    debug!(queue = spec.name.as_str(), error = describe(&error), "hold queue not declared");
                     tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
                 }
             }
@@ -206,27 +211,27 @@ impl HoldQueues {
         self.options.observers.tell(&Observation::HoldLease(lease));
     }
 
-    fn fresh(&self, queue: &ShortString) -> Option<Lease> {
+    fn fresh_lease(&self, queue: &ShortString) -> Option<Lease> {
         self.lock().by_queue.get(queue).filter(|lease| lease.is_fresh()).cloned()
     }
 
     /// The lease that another declare renews.
-    fn spent(&self, queue: &ShortString, live: &Arc<LiveConnection>) -> Option<Lease> {
+    fn previous_lease(&self, queue: &ShortString, live: &Arc<LiveConnection>) -> Option<Lease> {
         self.lock().by_queue.get(queue).filter(|lease| lease.live.as_ptr() == Arc::as_ptr(live)).cloned()
     }
 
-    fn keep(&self, queue: &ShortString, lease: Lease) {
+    fn store_lease(&self, queue: &ShortString, lease: Lease) {
         let mut leases = self.lock();
         leases.by_queue.insert(queue.clone(), lease);
-        if leases.by_queue.len() > leases.enough {
+        if leases.by_queue.len() > leases.prune_above {
             leases.by_queue.retain(|_, lease| has_lived(lease.age(), lease.ttl_ms));
             // Twice as many as live, so that looking at all of them is rare however many there are.
-            leases.enough = LEASE_PRUNE_THRESHOLD.max(2 * leases.by_queue.len());
+            leases.prune_above = LEASE_PRUNE_THRESHOLD.max(2 * leases.by_queue.len());
         }
     }
 
     /// The queue is gone, unless it was declared anew in the meantime.
-    fn forget(&self, queue: &ShortString, gone: &Lease) {
+    fn remove_lease(&self, queue: &ShortString, gone: &Lease) {
         let mut leases = self.lock();
         if leases.by_queue.get(queue).is_some_and(|lease| lease.sent <= gone.sent) {
             leases.by_queue.remove(queue);

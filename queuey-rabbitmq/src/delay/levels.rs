@@ -19,10 +19,10 @@ use super::{
 use crate::{
     amqp::{
         connection::LiveConnection,
-        message::{Message, short},
+        message::{Message, short_name},
         publisher::Publisher,
     },
-    error::said,
+    error::describe,
     topology::{DeclareError, LevelRoute, Levels, delay_level_name, warn_of_missing_levels},
 };
 
@@ -31,12 +31,12 @@ pub(super) struct DelayLevels {
     publisher: Publisher,
     /// The declared levels of each queue, with the connection that declared them.
     declared: Mutex<HashMap<ShortString, (Levels, Weak<LiveConnection>)>>,
-    declaring: Arc<Declarer>,
+    declarer: Arc<Declarer>,
 }
 
 impl DelayLevels {
-    pub(super) fn new(publisher: Publisher, declaring: Arc<Declarer>) -> Self {
-        DelayLevels { publisher, declared: Mutex::default(), declaring }
+    pub(super) fn new(publisher: Publisher, declarer: Arc<Declarer>) -> Self {
+        DelayLevels { publisher, declared: Mutex::default(), declarer }
     }
 
     /// Sends a message through the delay levels of its queue. They are replicated, and let go of it only when the next has it: so
@@ -44,20 +44,20 @@ impl DelayLevels {
     pub(super) async fn publish(
         &self,
         message: &Message,
-        wait: &DelayRequest,
-        mut enough: Pin<&mut impl Future<Output = Error>>,
+        request: &DelayRequest,
+        mut cancel: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
-        let (way, queue) = (wait.way()?, short(&wait.config.name)?);
-        let exchange = short(&delay_level_name(&wait.config.name, way.highest()))?;
+        let (route, queue) = (request.route()?, short_name(&request.config.name)?);
+        let exchange = short_name(&delay_level_name(&request.config.name, route.highest()))?;
         let mut vanished = 0;
         loop {
             tokio::select! {
-                made = self.ensure_declared(&queue, way, message.job_id) => made?,
-                reason = enough.as_mut() => return Err(reason),
+                made = self.ensure_declared(&queue, route, message.id) => made?,
+                reason = cancel.as_mut() => return Err(reason),
             }
-            let due = now_ms().saturating_add(u64::from(way.seconds()) * 1_000);
-            let held = message.held_in_levels(exchange.clone(), way.key().into(), due);
-            match self.publisher.publish_until(held, enough.as_mut()).await {
+            let due = now_ms().saturating_add(u64::from(route.seconds()) * 1_000);
+            let held = message.for_delay_levels(exchange.clone(), route.key().into(), due);
+            match self.publisher.publish_until(held, cancel.as_mut()).await {
                 Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => {
                     vanished += 1;
                     lock(&self.declared).remove(&queue);
@@ -68,19 +68,19 @@ impl DelayLevels {
     }
 
     /// Makes sure that the levels are there.
-    async fn ensure_declared(&self, queue: &ShortString, way: LevelRoute, job_id: Uuid) -> Result<()> {
-        if self.known_levels(queue).allow(way) {
+    async fn ensure_declared(&self, queue: &ShortString, route: LevelRoute, job_id: Uuid) -> Result<()> {
+        if self.known_levels(queue).covers(route) {
             return Ok(());
         }
-        let _turn = self.declaring.turn(queue).await;
+        let _name_guard = self.declarer.lock_name(queue).await;
         loop {
             // Another caller may have made them in the meantime.
             let mut levels = self.known_levels(queue);
-            if levels.allow(way) {
+            if levels.covers(route) {
                 return Ok(());
             }
-            let making = self.declaring.declare(queue.as_str(), async |channel, live| {
-                let made = levels.make_for(channel, queue.as_str(), way).await;
+            let making = self.declarer.declare(queue.as_str(), async |channel, live| {
+                let made = levels.declare_for(channel, queue.as_str(), route).await;
                 lock(&self.declared).insert(queue.clone(), (levels, Arc::downgrade(live)));
                 made
             });
@@ -92,7 +92,7 @@ impl DelayLevels {
                 }
                 Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
                 Ok(Err(DeclareError::Lost(error))) | Err(error) => {
-                    debug!(queue = queue.as_str(), error = said(&error), "delay levels not declared");
+                    debug!(queue = queue.as_str(), error = describe(&error), "delay levels not declared");
                     tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
                 }
             }
@@ -115,14 +115,14 @@ pub(super) struct ForbiddenLevels(Mutex<HashMap<String, Weak<LiveConnection>>>);
 
 impl ForbiddenLevels {
     /// Returns `true` if the levels of the queue were refused on the current connection.
-    pub(super) fn has(&self, queue: &str) -> bool {
+    pub(super) fn contains(&self, queue: &str) -> bool {
         let lives =
             |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(queue).is_some_and(lives)
     }
 
     /// Remembers a refusal, and logs a warning if it is the first one of the queue.
-    pub(super) fn note(&self, queue: &str, live: Option<&Arc<LiveConnection>>) {
+    pub(super) fn record(&self, queue: &str, live: Option<&Arc<LiveConnection>>) {
         let live = live.map(Arc::downgrade).unwrap_or_default();
         let before = self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(queue.to_owned(), live);
         if before.is_none() {

@@ -23,9 +23,9 @@ pub(crate) use request::DelayRequest;
 use crate::{
     amqp::{connection::ConnectionHandle, message::Message, publisher::Publisher},
     blocked_settlements::BlockedSettlements,
-    error::once_more,
+    error::clone_reason,
     options::RabbitMqOptions,
-    topology::{has_levels, may_do_without_levels},
+    topology::{can_fall_back_to_hold_queues, has_levels},
 };
 use declarer::Declarer;
 use hold_queues::HoldQueues;
@@ -37,56 +37,60 @@ pub(crate) struct DelayQueues {
     hold_queues: HoldQueues,
     levels: DelayLevels,
     forbidden_levels: ForbiddenLevels,
-    declaring: Arc<Declarer>,
+    declarer: Arc<Declarer>,
 }
 
 impl DelayQueues {
     pub(crate) fn new(
-        link: ConnectionHandle,
+        connection: ConnectionHandle,
         publisher: Publisher,
-        held_up: BlockedSettlements,
+        blocked_settlements: BlockedSettlements,
         options: Arc<RabbitMqOptions>,
     ) -> Self {
-        let declaring = Arc::new(Declarer::new(link, held_up, options.publish_timeout));
-        let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declaring.clone());
-        let levels = DelayLevels::new(publisher, declaring.clone());
-        DelayQueues { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declaring }
+        let declarer = Arc::new(Declarer::new(connection, blocked_settlements, options.publish_timeout));
+        let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declarer.clone());
+        let levels = DelayLevels::new(publisher, declarer.clone());
+        DelayQueues { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declarer }
     }
 
-    /// Holds a message; it is certain to come back when this is Ok. Gives up when `enough` resolves.
+    /// Holds a message; it is certain to come back when this is Ok. Gives up when `cancel` resolves.
     ///
     /// # Errors
     ///
     /// As a publish; once a message was put into a queue that can't be trusted, [`Error::Unconfirmed`].
-    pub(crate) async fn hold(
+    pub(crate) async fn publish(
         &self,
         message: &Message,
-        wait: &DelayRequest,
-        enough: impl Future<Output = Error>,
+        request: &DelayRequest,
+        cancel: impl Future<Output = Error>,
     ) -> Result<()> {
-        let mut enough = pin!(lasting(enough));
-        if has_levels(&wait.config, &self.options) && !self.forbidden_levels.has(&wait.config.name) {
-            match self.levels.publish(message, wait, enough.as_mut()).await {
-                Err(Error::AccessRefused { .. }) if may_do_without_levels(&wait.config, &self.options) => {
-                    self.forbidden_levels.note(&wait.config.name, self.declaring.link.state().live.as_ref());
+        let mut cancel = pin!(latch(cancel));
+        if has_levels(&request.config, &self.options) && !self.forbidden_levels.contains(&request.config.name)
+        {
+            match self.levels.publish(message, request, cancel.as_mut()).await {
+                Err(Error::AccessRefused { .. })
+                    if can_fall_back_to_hold_queues(&request.config, &self.options) =>
+                {
+                    self.forbidden_levels
+                        .record(&request.config.name, self.declarer.connection.state().live.as_ref());
                 }
                 held => return held,
             }
         }
-        self.hold_queues.publish(message, wait, enough).await
+        self.hold_queues.publish(message, request, cancel).await
     }
 }
 
 /// Once it has resolved, it does so whenever it is asked again: an answer may come at that very moment, and leave more to
 /// be done.
-fn lasting(enough: impl Future<Output = Error>) -> impl Future<Output = Error> {
-    let (mut enough, mut told) = (Box::pin(enough), None);
+fn latch(cancel: impl Future<Output = Error>) -> impl Future<Output = Error> {
+    let (mut cancel, mut latched) = (Box::pin(cancel), None);
     poll_fn(move |cx| {
-        let reason = match &told {
+        let reason = match &latched {
             Some(reason) => reason,
-            None => told.insert(ready!(enough.as_mut().poll(cx))),
+            None => latched.insert(ready!(cancel.as_mut().poll(cx))),
         };
-        Poll::Ready(once_more(reason))
+        Poll::Ready(clone_reason(reason))
     })
 }
 
@@ -96,12 +100,12 @@ mod tests {
 
     #[tokio::test]
     async fn enough_is_enough_whenever_it_is_asked_again() {
-        let mut enough = pin!(lasting(async {
+        let mut cancel = pin!(latch(async {
             tokio::task::yield_now().await;
             Error::Blocked { reason: "memory".into() }
         }));
         for _ in 0..3 {
-            assert!(matches!(enough.as_mut().await, Error::Blocked { reason } if reason == "memory"));
+            assert!(matches!(cancel.as_mut().await, Error::Blocked { reason } if reason == "memory"));
         }
     }
 }

@@ -28,13 +28,13 @@ impl DelayRequest {
     }
 
     /// The same through delay levels; of nothing it is one granularity.
-    pub(super) fn way(&self) -> Result<LevelRoute> {
+    pub(super) fn route(&self) -> Result<LevelRoute> {
         let delay = if self.delay.is_zero() { self.granularity } else { self.delay };
         LevelRoute::of(delay).ok_or(Error::DelayTooLong { delay, max: MAX_LEVEL_DELAY })
     }
 
     /// The same with so many granularities more.
-    pub(super) fn longer_by(&self, times: u32) -> Result<u32> {
+    pub(super) fn extended_ttl_ms(&self, times: u32) -> Result<u32> {
         let more = self.granularity.max(Duration::from_millis(1)).saturating_mul(times);
         DelayRequest { delay: self.delay.saturating_add(more), ..self.clone() }.ttl_ms()
     }

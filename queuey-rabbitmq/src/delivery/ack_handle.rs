@@ -37,14 +37,14 @@ struct AckState {
     /// `None` for a message without a nonce, which can't be recognized when it comes again.
     key: Option<MessageKey>,
     received: Instant,
-    ended: AtomicBool,
+    settled: AtomicBool,
 }
 
 impl AckHandle {
     pub(crate) fn new(source: Arc<DeliverySource>, tag: u64, key: Option<MessageKey>) -> Self {
-        source.in_hand.fetch_add(1, Relaxed);
-        let (received, ended) = (Instant::now(), AtomicBool::new(false));
-        AckHandle(Arc::new(AckState { source, tag, key, received, ended }))
+        source.in_flight.fetch_add(1, Relaxed);
+        let (received, settled) = (Instant::now(), AtomicBool::new(false));
+        AckHandle(Arc::new(AckState { source, tag, key, received, settled }))
     }
 
     /// Returns the key by which the message is recognized, or `None` if it has no nonce.
@@ -59,11 +59,11 @@ impl AckHandle {
     /// Resolves when the broker hands the delivery out again, whatever is done with it.
     pub(crate) fn lost(&self) -> BoxFuture<'static, ()> {
         let (lost, cancelled) = (self.0.source.lost.clone(), self.0.source.cancelled.clone());
-        let overdue = self.0.overdue();
+        let ack_deadline = self.0.ack_deadline();
         Box::pin(async move {
             let timed_out = async {
                 cancelled.cancelled().await;
-                at(overdue).await;
+                sleep_until(ack_deadline).await;
             };
             tokio::select! {
                 () = lost.cancelled() => {}
@@ -73,20 +73,20 @@ impl AckHandle {
     }
 
     /// Ends the delivery.
-    pub(crate) async fn end(&self, end: AckMethod) -> Result<(), SettleFailure> {
-        self.0.ended.store(true, SeqCst);
-        if self.0.is_lost() || !self.0.source.acks.end(self.0.tag, end).await {
-            return Err(self.0.loss());
+    pub(crate) async fn settle(&self, end: AckMethod) -> Result<(), SettleFailure> {
+        self.0.settled.store(true, SeqCst);
+        if self.0.is_lost() || !self.0.source.acks.send(self.0.tag, end).await {
+            return Err(self.0.lost_error());
         }
         Ok(())
     }
 
     /// Acknowledges the delivery with the next frame. A job that is done has nothing to wait for: if the channel dies before the
     /// frame is through, the message comes again, and this process acknowledges it. Another process runs it again.
-    pub(crate) fn acknowledge(&self) -> Result<(), SettleFailure> {
-        self.0.ended.store(true, SeqCst);
-        if self.0.is_lost() || !self.0.source.acks.end_now(self.0.tag, AckMethod::Ack) {
-            return Err(self.0.loss());
+    pub(crate) fn ack(&self) -> Result<(), SettleFailure> {
+        self.0.settled.store(true, SeqCst);
+        if self.0.is_lost() || !self.0.source.acks.send_now(self.0.tag, AckMethod::Ack) {
+            return Err(self.0.lost_error());
         }
         self.0.remember();
         Ok(())
@@ -98,13 +98,13 @@ impl AckHandle {
     }
 
     /// Hands the delivery back without waiting for it.
-    pub(crate) fn hand_back_now(&self) {
-        self.0.ended.store(true, SeqCst);
-        self.0.source.acks.end_now(self.0.tag, AckMethod::NackRequeue);
+    pub(crate) fn requeue_now(&self) {
+        self.0.settled.store(true, SeqCst);
+        self.0.source.acks.send_now(self.0.tag, AckMethod::NackRequeue);
     }
 }
 
-async fn at(time: Option<Instant>) {
+async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time.into()).await,
         None => std::future::pending().await,
@@ -114,22 +114,22 @@ async fn at(time: Option<Instant>) {
 impl AckState {
     /// Remembers that the message is settled. Returns false if it can't be recognized.
     fn remember(&self) -> bool {
-        self.key.inspect(|key| self.source.settled.remember(*key)).is_some()
+        self.key.inspect(|key| self.source.recently_settled.remember(*key)).is_some()
     }
 
     /// When the broker takes the delivery back by itself, where that is known. It says so by ending the subscription,
     /// and takes a late acknowledgement without a word.
-    fn overdue(&self) -> Option<Instant> {
+    fn ack_deadline(&self) -> Option<Instant> {
         self.received.checked_add(consumer_timeout(&self.source.config)?)
     }
 
     fn is_lost(&self) -> bool {
-        let timed_out = self.overdue().is_some_and(|overdue| overdue <= Instant::now());
+        let timed_out = self.ack_deadline().is_some_and(|ack_deadline| ack_deadline <= Instant::now());
         self.source.lost.is_cancelled() || (timed_out && self.source.cancelled.is_cancelled())
     }
 
-    fn loss(&self) -> SettleFailure {
-        SettleFailure::Lost(if self.source.desk.context.closed.is_cancelled() {
+    fn lost_error(&self) -> SettleFailure {
+        SettleFailure::Lost(if self.source.services.context.closed.is_cancelled() {
             Error::ShutDown
         } else if self.is_lost() {
             failure("the connection or the channel that it came over is gone")
@@ -141,9 +141,9 @@ impl AckState {
 
 impl Drop for AckState {
     fn drop(&mut self) {
-        self.source.in_hand.fetch_sub(1, Relaxed);
-        if !self.ended.load(SeqCst) {
-            self.source.acks.end_now(self.tag, AckMethod::RejectRequeue);
+        self.source.in_flight.fetch_sub(1, Relaxed);
+        if !self.settled.load(SeqCst) {
+            self.source.acks.send_now(self.tag, AckMethod::RejectRequeue);
         }
     }
 }

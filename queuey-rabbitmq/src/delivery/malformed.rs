@@ -26,15 +26,19 @@ const MAX_REPORTED_BYTES: usize = 64 * 1024;
 const REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
 /// Puts a message aside. Gives what is to be reported, or nothing where the broker hands the message out again.
-pub(crate) async fn put_aside(custody: AckHandle, received: Received, why: EnvelopeError) -> Option<Error> {
-    let desk = custody.source().desk.clone();
-    let queue = custody.source().config.name.clone();
+pub(crate) async fn dead_letter_malformed(
+    ack_handle: AckHandle,
+    received: Received,
+    why: EnvelopeError,
+) -> Option<Error> {
+    let services = ack_handle.source().services.clone();
+    let queue = ack_handle.source().config.name.clone();
     let detail = with_sources(&why);
     let reported = received.data.get(..MAX_REPORTED_BYTES).unwrap_or(&received.data).to_vec();
-    let ended = if desk.context.options.dead_letters == DeadLetters::Reject {
-        custody.end(AckMethod::Reject).await
+    let settled = if services.context.options.dead_letters == DeadLetters::Reject {
+        ack_handle.settle(AckMethod::Reject).await
     } else {
-        let dead_queue = &desk.dead_queue(&queue);
+        let dead_queue = &services.dead_queue(&queue);
         let death = Death {
             queue: &queue,
             dead_queue,
@@ -44,11 +48,11 @@ pub(crate) async fn put_aside(custody: AckHandle, received: Received, why: Envel
         };
         let foreign = ForeignMessage { properties: received.properties, body: received.data };
         match Message::malformed(foreign, &death) {
-            Ok(message) => custody.succeed(Successor::DeadLetter(message)).await,
+            Ok(message) => ack_handle.publish_then_ack(Successor::DeadLetter(message)).await,
             Err(error) => Err(SettleFailure::Permanent(error)),
         }
     };
-    match ended {
+    match settled {
         Ok(()) => Some(Error::Malformed { queue, reason: detail, body: Body(reported) }),
         Err(SettleFailure::Lost(_)) => None,
         Err(SettleFailure::Permanent(error)) => {
@@ -60,7 +64,7 @@ pub(crate) async fn put_aside(custody: AckHandle, received: Received, why: Envel
             );
             tokio::time::sleep(REQUEUE_DELAY).await;
             // Where even that fails, the broker has it already.
-            let _ = custody.end(AckMethod::NackRequeue).await;
+            let _ = ack_handle.settle(AckMethod::NackRequeue).await;
             None
         }
     }

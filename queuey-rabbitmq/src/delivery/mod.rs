@@ -14,7 +14,7 @@ mod ack_handle;
 mod malformed;
 
 pub(crate) use ack_handle::{AckHandle, SettleFailure};
-pub(crate) use malformed::put_aside;
+pub(crate) use malformed::dead_letter_malformed;
 pub(crate) use recently_settled::MessageKey;
 pub(crate) use services::{SettleServices, Successor};
 pub(crate) use source::{ConsumeTarget, DeliverySource};
@@ -29,7 +29,7 @@ use crate::{
 
 /// A job in the hands of a worker.
 pub(crate) struct RabbitMqDelivery {
-    custody: AckHandle,
+    ack_handle: AckHandle,
     envelope: Envelope,
     redelivered: bool,
     delivery_count: Option<u32>,
@@ -38,88 +38,100 @@ pub(crate) struct RabbitMqDelivery {
 }
 
 impl RabbitMqDelivery {
-    pub(crate) fn new(custody: AckHandle, envelope: Envelope, received: &Received) -> Self {
+    pub(crate) fn new(ack_handle: AckHandle, envelope: Envelope, received: &Received) -> Self {
         // Only a quorum queue counts; on a classic one the header may be anybody's.
-        let told = delivery_count(&received.properties);
-        let delivery_count = match custody.source().counts {
-            Some(counts) => counts.then_some(told.unwrap_or(0)),
-            None => told,
+        let header_count = delivery_count(&received.properties);
+        let delivery_count = match ack_handle.source().counts_deliveries {
+            Some(counts_deliveries) => counts_deliveries.then_some(header_count.unwrap_or(0)),
+            None => header_count,
         };
         let available_at_ms = available_at_ms(&received.properties);
         let redelivered = received.redelivered;
-        RabbitMqDelivery { custody, envelope, redelivered, delivery_count, available_at_ms }
+        RabbitMqDelivery { ack_handle, envelope, redelivered, delivery_count, available_at_ms }
     }
 
     /// Hands a delivery back that no worker has seen.
-    pub(crate) fn hand_back_now(self) {
-        self.custody.hand_back_now();
+    pub(crate) fn requeue_now(self) {
+        self.ack_handle.requeue_now();
     }
 
-    async fn carry_out(&self, settlement: Settlement) -> Result<(), SettleFailure> {
+    async fn apply(&self, settlement: Settlement) -> Result<(), SettleFailure> {
         match settlement {
-            Settlement::Ack | Settlement::Discard => self.custody.acknowledge(),
-            Settlement::Requeue => self.custody.end(AckMethod::NackRequeue).await,
+            Settlement::Ack | Settlement::Discard => self.ack_handle.ack(),
+            Settlement::Requeue => self.ack_handle.settle(AckMethod::NackRequeue).await,
             Settlement::Retry { next, delay } if delay.is_zero() => {
-                let successor = Successor::Immediate(self.message(&next)?);
-                self.custody.succeed(successor).await
+                let successor = Successor::Immediate(self.encode(&next)?);
+                self.ack_handle.publish_then_ack(successor).await
             }
             Settlement::Retry { next, delay } => {
-                let granularity = self.custody.source().desk.context.options.retry_granularity;
-                self.hold(&next, self.wait(delay, granularity)).await
+                let granularity = self.ack_handle.source().services.context.options.retry_granularity;
+                self.publish_delayed(&next, self.delay_request(delay, granularity)).await
             }
             Settlement::Defer { next, delay } => {
-                let granularity = self.custody.source().desk.context.options.deferred_granularity;
-                self.hold(&next, self.wait(delay, granularity)).await
+                let granularity = self.ack_handle.source().services.context.options.deferred_granularity;
+                self.publish_delayed(&next, self.delay_request(delay, granularity)).await
             }
             Settlement::Redeliver { next } => {
-                let top = self.custody.source().config.deferral_priority();
-                let successor = Successor::Immediate(self.copy(&next)?.at_priority(top));
-                self.custody.succeed_once(successor).await
+                let top = self.ack_handle.source().config.deferral_priority();
+                let successor = Successor::Immediate(self.redelivery_copy(&next)?.with_priority(top));
+                self.ack_handle.try_publish_then_ack(successor).await
             }
             Settlement::Rejoin { next } => {
-                self.custody.succeed(Successor::Immediate(self.message(&next)?)).await
+                self.ack_handle.publish_then_ack(Successor::Immediate(self.encode(&next)?)).await
             }
-            Settlement::DeadLetter { cause, reason } => self.bury(cause.as_str(), &reason).await,
+            Settlement::DeadLetter { cause, reason } => {
+                self.publish_dead_letter(cause.as_str(), &reason).await
+            }
             other => Err(SettleFailure::Permanent(failure(format!(
                 "this version does not know how to settle a delivery like this: {other:?}"
             )))),
         }
     }
 
-    fn wait(&self, delay: Duration, granularity: Duration) -> DelayRequest {
+    fn delay_request(&self, delay: Duration, granularity: Duration) -> DelayRequest {
         // A little longer is better than not at all.
-        DelayRequest { config: self.custody.source().config.clone(), delay, granularity, may_be_longer: true }
-    }
-
-    async fn hold(&self, next: &Envelope, wait: DelayRequest) -> Result<(), SettleFailure> {
-        let successor = Successor::Delayed(self.message(next)?, wait);
-        self.custody.succeed(successor).await
-    }
-
-    async fn bury(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
-        let desk = &self.custody.source().desk;
-        if desk.context.options.dead_letters == DeadLetters::Reject {
-            return self.custody.end(AckMethod::Reject).await;
+        DelayRequest {
+            config: self.ack_handle.source().config.clone(),
+            delay,
+            granularity,
+            may_be_longer: true,
         }
-        let queue = self.custody.source().config.name.as_str();
-        let dead_queue = &desk.dead_queue(queue);
+    }
+
+    async fn publish_delayed(
+        &self,
+        next: &Envelope,
+        delay_request: DelayRequest,
+    ) -> Result<(), SettleFailure> {
+        let successor = Successor::Delayed(self.encode(next)?, delay_request);
+        self.ack_handle.publish_then_ack(successor).await
+    }
+
+    async fn publish_dead_letter(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
+        let services = &self.ack_handle.source().services;
+        if services.context.options.dead_letters == DeadLetters::Reject {
+            return self.ack_handle.settle(AckMethod::Reject).await;
+        }
+        let queue = self.ack_handle.source().config.name.as_str();
+        let dead_queue = &services.dead_queue(queue);
         let death = Death { queue, dead_queue, cause, reason, detail: None };
-        let successor =
-            Successor::DeadLetter(Message::dead(&self.envelope, &death).map_err(SettleFailure::Permanent)?);
-        self.custody.succeed(successor).await
+        let successor = Successor::DeadLetter(
+            Message::dead_letter(&self.envelope, &death).map_err(SettleFailure::Permanent)?,
+        );
+        self.ack_handle.publish_then_ack(successor).await
     }
 
     /// What is published for a delivery goes to the queue it was consumed from, whatever its body says.
-    fn message(&self, next: &Envelope) -> Result<Message, SettleFailure> {
-        let config = &self.custody.source().config;
+    fn encode(&self, next: &Envelope) -> Result<Message, SettleFailure> {
+        let config = &self.ack_handle.source().config;
         let message = Message::job(next, &config.name, config.durable).map_err(SettleFailure::Permanent)?;
-        Ok(message.after(self.envelope.attempt))
+        Ok(message.with_attempt(self.envelope.attempt))
     }
 
     /// Makes what takes the place of a redelivery. It keeps the nonce if it has a higher count: the two keys must differ.
-    fn copy(&self, next: &Envelope) -> Result<Message, SettleFailure> {
-        let message = self.message(next)?;
-        Ok(match self.custody.key() {
+    fn redelivery_copy(&self, next: &Envelope) -> Result<Message, SettleFailure> {
+        let message = self.encode(next)?;
+        Ok(match self.ack_handle.key() {
             Some(key) if next.redeliveries > self.envelope.redeliveries => message.with_nonce(key.nonce),
             _ => message,
         })
@@ -145,7 +157,7 @@ impl Delivery for RabbitMqDelivery {
 
     fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
         Box::pin(async move {
-            match self.carry_out(settlement).await {
+            match self.apply(settlement).await {
                 Ok(()) => Ok(()),
                 Err(SettleFailure::Lost(error)) => Err(SettleError { error, delivery: None }),
                 Err(SettleFailure::Permanent(error)) => Err(SettleError { error, delivery: Some(self) }),
@@ -154,10 +166,10 @@ impl Delivery for RabbitMqDelivery {
     }
 
     fn lost(&self) -> BoxFuture<'static, ()> {
-        self.custody.lost()
+        self.ack_handle.lost()
     }
 
     fn is_lost(&self) -> bool {
-        self.custody.is_lost()
+        self.ack_handle.is_lost()
     }
 }

@@ -47,8 +47,9 @@ impl RecentlySettled {
     pub(crate) fn contains(&self, key: MessageKey, redelivered: bool) -> bool {
         // An operator may publish an old message once more. Its first delivery is always run.
         let may_be_left_over = redelivered || key.redeliveries > 0;
-        let covers =
-            |settled: &MessageKey| settled.nonce == key.nonce && settled.redeliveries >= key.redeliveries;
+        let covers = |recently_settled: &MessageKey| {
+            recently_settled.nonce == key.nonce && recently_settled.redeliveries >= key.redeliveries
+        };
         may_be_left_over && self.lock().iter().any(covers)
     }
 
@@ -67,9 +68,9 @@ mod tests {
 
     #[test]
     fn a_settled_message_covers_its_originals_and_twins_but_no_later_copy_and_no_other_enqueue() {
-        let settled = RecentlySettled::default();
-        assert!(!settled.contains(key(1, 1), true));
-        settled.remember(key(1, 1));
+        let recently_settled = RecentlySettled::default();
+        assert!(!recently_settled.contains(key(1, 1), true));
+        recently_settled.remember(key(1, 1));
         let table = [
             (key(1, 0), true, true),
             (key(1, 1), true, true),
@@ -79,15 +80,15 @@ mod tests {
             (key(2, 0), true, false),
         ];
         for (key, redelivered, expected) in table {
-            assert_eq!(settled.contains(key, redelivered), expected, "{key:?} {redelivered}");
+            assert_eq!(recently_settled.contains(key, redelivered), expected, "{key:?} {redelivered}");
         }
     }
 
     #[test]
     fn the_oldest_messages_are_forgotten() {
-        let settled = RecentlySettled::default();
-        (0..=MAX_REMEMBERED as i64).for_each(|nonce| settled.remember(key(nonce, 0)));
-        assert_eq!(settled.lock().len(), MAX_REMEMBERED);
-        assert!(!settled.contains(key(0, 0), true) && settled.contains(key(1, 0), true));
+        let recently_settled = RecentlySettled::default();
+        (0..=MAX_REMEMBERED as i64).for_each(|nonce| recently_settled.remember(key(nonce, 0)));
+        assert_eq!(recently_settled.lock().len(), MAX_REMEMBERED);
+        assert!(!recently_settled.contains(key(0, 0), true) && recently_settled.contains(key(1, 0), true));
     }
 }

@@ -40,33 +40,46 @@ const NONEXISTENT_QUEUE: &str = "queuey.nowhere";
 pub(crate) struct SettleServices {
     pub(crate) context: BackendContext,
     /// The link that messages are published over.
-    pub(crate) link: ConnectionHandle,
+    pub(crate) connection: ConnectionHandle,
     pub(crate) publisher: Publisher,
-    pub(crate) holds: DelayQueues,
-    pub(crate) held_up: BlockedSettlements,
+    pub(crate) delay_queues: DelayQueues,
+    pub(crate) blocked_settlements: BlockedSettlements,
     /// The messages that were settled lately, by the queue of their jobs.
-    settled: Mutex<HashMap<String, Arc<RecentlySettled>>>,
+    recently_settled: Mutex<HashMap<String, Arc<RecentlySettled>>>,
     /// Held by the subscription that is tried alone, to find the queue with a message that can't be read.
-    pub(crate) probing: tokio::sync::Mutex<()>,
+    pub(crate) parse_error_probe: tokio::sync::Mutex<()>,
     /// When it was last tried whether the broker takes messages.
-    pub(crate) probed: tokio::sync::Mutex<Option<Instant>>,
+    pub(crate) last_alarm_probe: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl SettleServices {
     /// Starts what publishes over a link.
-    pub(crate) fn new(context: BackendContext, link: ConnectionHandle) -> Self {
-        let publisher = Publisher::start(&link, context.options.publish_channels);
-        let held_up = BlockedSettlements::new(context.reporter.clone());
-        let holds =
-            DelayQueues::new(link.clone(), publisher.clone(), held_up.clone(), context.options.clone());
-        let (settled, probing, probed) = Default::default();
-        SettleServices { context, link, publisher, holds, held_up, settled, probing, probed }
+    pub(crate) fn new(context: BackendContext, connection: ConnectionHandle) -> Self {
+        let publisher = Publisher::start(&connection, context.options.publish_channels);
+        let blocked_settlements = BlockedSettlements::new(context.reporter.clone());
+        let delay_queues = DelayQueues::new(
+            connection.clone(),
+            publisher.clone(),
+            blocked_settlements.clone(),
+            context.options.clone(),
+        );
+        let (recently_settled, parse_error_probe, last_alarm_probe) = Default::default();
+        SettleServices {
+            context,
+            connection,
+            publisher,
+            delay_queues,
+            blocked_settlements,
+            recently_settled,
+            parse_error_probe,
+            last_alarm_probe,
+        }
     }
 
     /// Returns the messages of a queue that were settled lately. All subscriptions to the queue share them.
-    pub(super) fn settled(&self, queue: &str) -> Arc<RecentlySettled> {
-        let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
-        settled.entry(queue.to_owned()).or_default().clone()
+    pub(super) fn recently_settled(&self, queue: &str) -> Arc<RecentlySettled> {
+        let mut recently_settled = self.recently_settled.lock().unwrap_or_else(PoisonError::into_inner);
+        recently_settled.entry(queue.to_owned()).or_default().clone()
     }
 
     /// The dead-letter queue of a queue.
@@ -76,55 +89,57 @@ impl SettleServices {
 
     /// Resolves when a copy is not to be waited for any more: at once in an alarm, soon where there is no connection, else
     /// with the patience of a producer.
-    pub(super) async fn patience_for_a_copy(&self) -> Error {
-        let no_way = async {
+    pub(super) async fn republish_timeout(&self) -> Error {
+        let unavailable = async {
             let mut closed = 0;
-            while closed < MAX_DISCONNECTED_POLLS && !self.link.is_blocked() {
+            while closed < MAX_DISCONNECTED_POLLS && !self.connection.is_blocked() {
                 tokio::time::sleep(REPUBLISH_POLL_INTERVAL).await;
-                closed = if self.link.is_open() { 0 } else { closed + 1 };
+                closed = if self.connection.accepts_publishes() { 0 } else { closed + 1 };
             }
-            self.link.reason()
+            self.connection.timeout_reason()
         };
         tokio::select! {
             biased;
-            reason = no_way => reason,
-            reason = self.link.patience() => reason,
+            reason = unavailable => reason,
+            reason = self.connection.caller_timeout() => reason,
         }
     }
 
     /// Publishes something to nowhere, unless that was done a moment ago: of an alarm the broker tells only those who publish, and takes in what they
     /// have written when it is over. A copy would come then, though its original was run.
-    pub(super) async fn provoke(&self) {
-        let mut probed = self.probed.lock().await;
-        if probed.is_some_and(|at| at.elapsed() < MIN_PROBE_INTERVAL) {
+    pub(super) async fn probe_for_alarm(&self) {
+        let mut last_alarm_probe = self.last_alarm_probe.lock().await;
+        if last_alarm_probe.is_some_and(|at| at.elapsed() < MIN_PROBE_INTERVAL) {
             return;
         }
         // With an id, by which what comes back is known.
         let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
         if let Ok(probe) = Message::raw(NONEXISTENT_QUEUE, properties, Vec::new()) {
             // It is refused as unroutable where there is no alarm.
-            let _ = self.publisher.publish_until(probe, self.patience_for_a_copy()).await;
+            let _ = self.publisher.publish_until(probe, self.republish_timeout()).await;
         }
-        *probed = Some(Instant::now());
+        *last_alarm_probe = Some(Instant::now());
     }
 
     pub(super) async fn publish(
         &self,
         successor: &Successor,
-        enough: impl Future<Output = Error>,
+        cancel: impl Future<Output = Error>,
     ) -> Result<()> {
         match successor {
             Successor::Immediate(message) | Successor::DeadLetter(message) => {
-                self.publisher.publish_until(message.clone(), enough).await
+                self.publisher.publish_until(message.clone(), cancel).await
             }
-            Successor::Delayed(message, wait) => self.holds.hold(message, wait, enough).await,
+            Successor::Delayed(message, delay_request) => {
+                self.delay_queues.publish(message, delay_request, cancel).await
+            }
         }
     }
 
     /// Makes a dead-letter queue that was found missing.
-    pub(super) async fn make_dead_queue(&self, queue: &str) {
+    pub(super) async fn recreate_dead_queue(&self, queue: &str) {
         let making = async {
-            let Ok(live) = self.link.ready().await else { return };
+            let Ok(live) = self.connection.ready().await else { return };
             self.declare_dead(&live, queue).await;
         };
         if tokio::time::timeout(self.context.options.publish_timeout, making).await.is_err() {

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 pub(crate) struct SlowSettlements {
     prefetch: usize,
     count: AtomicUsize,
-    many: Notify,
+    congested: Notify,
 }
 
 /// One of them. Dropped, it is settled.
@@ -23,27 +23,27 @@ impl SlowSettlements {
         Arc::new(SlowSettlements {
             prefetch: prefetch.into(),
             count: AtomicUsize::new(0),
-            many: Notify::new(),
+            congested: Notify::new(),
         })
     }
 
     pub(crate) fn enter(self: &Arc<Self>) -> SlowGuard {
         self.count.fetch_add(1, SeqCst);
-        if self.are_many() {
-            self.many.notify_one();
+        if self.is_congested() {
+            self.congested.notify_one();
         }
         SlowGuard(self.clone())
     }
 
     /// Whether they take up half of the prefetch.
-    pub(crate) fn are_many(&self) -> bool {
+    pub(crate) fn is_congested(&self) -> bool {
         self.count.load(SeqCst) * 2 >= self.prefetch
     }
 
     /// Resolves when they do.
-    pub(crate) async fn many(&self) {
-        while !self.are_many() {
-            self.many.notified().await;
+    pub(crate) async fn congested(&self) {
+        while !self.is_congested() {
+            self.congested.notified().await;
         }
     }
 }
@@ -60,12 +60,12 @@ mod tests {
 
     #[test]
     fn half_of_the_prefetch_is_many() {
-        let late = SlowSettlements::new(4);
-        let first = late.enter();
-        assert!(!late.are_many());
-        let second = late.enter();
-        assert!(late.are_many());
+        let slow_settlements = SlowSettlements::new(4);
+        let first = slow_settlements.enter();
+        assert!(!slow_settlements.is_congested());
+        let second = slow_settlements.enter();
+        assert!(slow_settlements.is_congested());
         drop((first, second));
-        assert!(!late.are_many() && SlowSettlements::new(1).count.load(SeqCst) == 0);
+        assert!(!slow_settlements.is_congested() && SlowSettlements::new(1).count.load(SeqCst) == 0);
     }
 }

@@ -17,7 +17,7 @@ const MAX_FOREIGN_HEADER_BYTES: usize = 32 * 1024;
 pub(super) const MAX_NESTING: usize = 8;
 
 /// What is kept of the properties of a foreign message.
-pub(super) fn kept(foreign: &BasicProperties) -> BasicProperties {
+pub(super) fn kept_properties(foreign: &BasicProperties) -> BasicProperties {
     let mut properties = BasicProperties::default().with_headers(kept_headers(foreign.headers().as_ref()));
     macro_rules! keep {
         ($($property:ident: $with:ident),+) => {
@@ -41,16 +41,16 @@ pub(super) fn kept(foreign: &BasicProperties) -> BasicProperties {
 /// The foreign headers that fit, but for the broker's own bookkeeping and for names we write ourselves.
 fn kept_headers(foreign: Option<&FieldTable>) -> FieldTable {
     let mut headers = FieldTable::default();
-    let mut room = MAX_FOREIGN_HEADER_BYTES;
+    let mut budget = MAX_FOREIGN_HEADER_BYTES;
     for (name, value) in foreign.into_iter().flat_map(|table| table.inner()) {
         if is_reserved(name.as_str()) {
             continue;
         }
-        let Some(size) = size(value, MAX_NESTING).map(|size| size + name.as_str().len() + 1) else {
+        let Some(size) = wire_size(value, MAX_NESTING).map(|size| size + name.as_str().len() + 1) else {
             continue;
         };
-        if let Some(left) = room.checked_sub(size) {
-            room = left;
+        if let Some(left) = budget.checked_sub(size) {
+            budget = left;
             headers.insert(name.clone(), value.clone());
         }
     }
@@ -79,19 +79,19 @@ fn is_reserved(name: &str) -> bool {
 }
 
 /// The bytes a value takes on the wire; `None` for what is nested too deep or can't be written.
-pub(super) fn size(value: &AMQPValue, nesting: usize) -> Option<usize> {
+pub(super) fn wire_size(value: &AMQPValue, nesting: usize) -> Option<usize> {
     let payload = match value {
         AMQPValue::LongString(text) => 4 + text.len(),
         AMQPValue::ByteArray(bytes) => 4 + bytes.as_slice().len(),
         AMQPValue::ShortString(_) => return None,
         AMQPValue::FieldArray(array) => {
             let nesting = nesting.checked_sub(1)?;
-            array.as_slice().iter().map(|value| size(value, nesting)).sum::<Option<usize>>()? + 4
+            array.as_slice().iter().map(|value| wire_size(value, nesting)).sum::<Option<usize>>()? + 4
         }
         AMQPValue::FieldTable(table) => {
             let nesting = nesting.checked_sub(1)?;
             let entry = |(name, value): (&ShortString, &AMQPValue)| {
-                Some(name.as_str().len() + 1 + size(value, nesting)?)
+                Some(name.as_str().len() + 1 + wire_size(value, nesting)?)
             };
             table.inner().iter().map(entry).sum::<Option<usize>>()? + 4
         }

@@ -4,7 +4,7 @@ use queuey_core::{Error, TraceContext};
 use serde_json::value::to_raw_value;
 
 use super::{
-    foreign::{MAX_NESTING, size},
+    foreign::{MAX_NESTING, wire_size},
     *,
 };
 use proptest::prelude::*;
@@ -49,11 +49,11 @@ fn a_job_has_these_properties_and_headers() {
     let nonces =
         [(); 2].map(|()| nonce(&Message::job(&envelope(), "q", true).expect("a message").properties));
     assert!(nonces[0].is_some() && nonces[0] != nonces[1], "two enqueues of one envelope: {nonces:?}");
-    let held = message.held(&"q.deferred.1000".into(), 17);
+    let held = message.for_hold_queue(&"q.deferred.1000".into(), 17);
     assert_eq!(held.queue().as_str(), "q.deferred.1000");
     assert!(headers(&held).contains(&("x-available-at-ms".into(), AMQPValue::LongLongInt(17))));
     assert_eq!(held.body, message.body);
-    let transient = Message::job(&envelope(), "q", false).expect("a message").at_priority(10);
+    let transient = Message::job(&envelope(), "q", false).expect("a message").with_priority(10);
     assert_eq!(
         (*transient.properties.delivery_mode(), *transient.properties.priority()),
         (Some(1), Some(10))
@@ -66,7 +66,7 @@ fn the_trace_of_a_job_is_in_headers_too() {
     let parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     for state in [None, Some("a=1")] {
         traced.trace = TraceContext::new(parent, state);
-        let message = Message::dead(&traced, &death("why", None)).expect("a message");
+        let message = Message::dead_letter(&traced, &death("why", None)).expect("a message");
         let of = |name: &str| headers(&message).into_iter().find(|(header, _)| header == name);
         assert_eq!(of("traceparent"), Some(("traceparent".into(), text(parent))));
         assert_eq!(of("tracestate"), state.map(|state| ("tracestate".into(), text(state))));
@@ -87,7 +87,7 @@ fn what_does_not_fit_is_cut_at_a_character_or_refused() {
 #[test]
 fn a_dead_letter_says_why_in_a_bounded_header() {
     let reason = "é".repeat(100_000);
-    let message = Message::dead(&envelope(), &death(&reason, None)).expect("a message");
+    let message = Message::dead_letter(&envelope(), &death(&reason, None)).expect("a message");
     assert_eq!(message.queue().as_str(), "q.dead");
     let found: Vec<String> = headers(&message).into_iter().map(|(name, _)| name).collect();
     let expected = [
@@ -203,15 +203,15 @@ proptest! {
         let death = death("malformed envelope", Some("why"));
         let copy = Message::malformed(ForeignMessage { properties, body: body.clone() }, &death).expect("a message");
         let headers = copy.properties.headers().clone().unwrap_or_default();
-        let size = size(&AMQPValue::FieldTable(headers), MAX_NESTING + 1).expect("it can be written");
+        let size = wire_size(&AMQPValue::FieldTable(headers), MAX_NESTING + 1).expect("it can be written");
         prop_assert!(size < 64 * 1024 && *copy.body == *body);
     }
 
     #[test]
-    fn a_cut_fits_and_is_a_beginning(text in ".{0,100}", most in 0..300_usize) {
-        let beginning = cut(&text, most);
-        prop_assert!(beginning.len() <= most && text.starts_with(beginning));
-        prop_assert!(text.len() <= most || beginning.len() + 4 > most);
+    fn a_cut_fits_and_is_a_beginning(text in ".{0,100}", max in 0..300_usize) {
+        let beginning = truncate(&text, max);
+        prop_assert!(beginning.len() <= max && text.starts_with(beginning));
+        prop_assert!(text.len() <= max || beginning.len() + 4 > max);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use queuey_core::{
 use super::notice;
 use crate::{
     amqp::{channels::Channel, connection::ConnectionHandle},
-    error::{Refusal, failure, said},
+    error::{Refusal, describe, failure},
     topology::schedule_queue_name,
 };
 
@@ -33,9 +33,9 @@ const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 /// # Errors
 ///
 /// How the connection was lost.
-pub(crate) async fn schedules(link: &ConnectionHandle, queue: &str) -> Result<Listing> {
-    let live = link.ready().await?;
-    let failed = |error| failure(format!("the schedules of queue `{queue}`: {}", said(&error)));
+pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Result<Listing> {
+    let live = connection.ready().await?;
+    let failed = |error| failure(format!("the schedules of queue `{queue}`: {}", describe(&error)));
     let channel = live.channel().await.map_err(failed)?;
     let schedules = ShortString::from(schedule_queue_name(queue));
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
@@ -45,16 +45,16 @@ pub(crate) async fn schedules(link: &ConnectionHandle, queue: &str) -> Result<Li
         }
         declared => declared.map_err(failed)?,
     };
-    let listing = match ask(&channel, &schedules).await.map_err(failed)? {
+    let listing = match ask_leader(&channel, &schedules).await.map_err(failed)? {
         Some(listing) => listing,
-        None => look(&channel, schedules).await.map_err(failed)?,
+        None => browse_firings(&channel, schedules).await.map_err(failed)?,
     };
     channel.close().await;
     Ok(listing)
 }
 
 /// What the leader answers, where there is one.
-async fn ask(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option<Listing>> {
+async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option<Listing>> {
     let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
     let mut answers = channel
         .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
@@ -62,8 +62,8 @@ async fn ask(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option
     let question = Notice::Question { reply_to: DIRECT_REPLY_TO.to_owned() };
     let Ok(question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
     // Nobody needs the answer later.
-    let patience = ShortString::from(LEADER_REPLY_TIMEOUT.as_millis().to_string());
-    let properties = question.properties.clone().with_expiration(patience);
+    let expiration = ShortString::from(LEADER_REPLY_TIMEOUT.as_millis().to_string());
+    let properties = question.properties.clone().with_expiration(expiration);
     let options = BasicPublishOptions::default();
     channel.basic_publish("".into(), schedules.clone(), options, &question.body, properties).await?;
     let answer =
@@ -72,7 +72,7 @@ async fn ask(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option
 }
 
 /// What is on the queue while nobody leads. It goes back when the channel is closed.
-async fn look(channel: &Channel, schedules: ShortString) -> lapin::Result<Listing> {
+async fn browse_firings(channel: &Channel, schedules: ShortString) -> lapin::Result<Listing> {
     let options = BasicConsumeOptions::default();
     let mut left = channel.basic_consume(schedules, "".into(), options, FieldTable::default()).await?;
     let mut firings = Vec::new();

@@ -37,11 +37,11 @@ use crate::{
     amqp::{
         channels::Channel,
         connection::{ConnectionHandle, LiveConnection},
-        message::{Message, short},
+        message::{Message, short_name},
     },
     context::BackendContext,
-    error::{Refusal, failure, said},
-    topology::{DeclareError, schedule_queue_name, schedules_consumer},
+    error::{Refusal, describe, failure},
+    topology::{DeclareError, schedule_consumer_arguments, schedule_queue_name},
 };
 
 /// How long the broker may take to close a channel.
@@ -55,7 +55,7 @@ struct ScheduleSubscription {
     live: Arc<LiveConnection>,
     channel: Channel,
     /// Where it is looked whether the queue is there: a channel on which it is not is closed.
-    looking: Mutex<Option<Channel>>,
+    check_channel: Mutex<Option<Channel>>,
     program: String,
     queue: ShortString,
     schedules: String,
@@ -67,28 +67,28 @@ struct ScheduleSubscription {
 ///
 /// What the broker refuses, or how the connection was lost.
 pub(crate) async fn take_seat(
-    link: &ConnectionHandle,
+    connection: &ConnectionHandle,
     context: &BackendContext,
     config: &QueueConfig,
 ) -> Result<Seated> {
-    let live = link.ready().await?;
-    let failed = |error| failure(format!("the schedules of queue `{}`: {}", config.name, said(&error)));
+    let live = connection.ready().await?;
+    let failed = |error| failure(format!("the schedules of queue `{}`: {}", config.name, describe(&error)));
     // Somebody may have deleted it.
     match context.topology.declare_schedules(&live.channels, config).await {
         Err(DeclareError::Refused { error, .. }) => return Err(error),
         Err(DeclareError::Lost(error)) => return Err(failed(error)),
         Ok(()) => {}
     }
-    let seat = ScheduleSubscription {
+    let subscription = ScheduleSubscription {
         channel: live.channel().await.map_err(failed)?,
-        looking: Mutex::default(),
+        check_channel: Mutex::default(),
         program: context.options.connection_name.clone(),
-        queue: short(&config.name)?,
+        queue: short_name(&config.name)?,
         schedules: schedule_queue_name(&config.name),
         live,
     };
-    let consumer = seat.consume(config).await.map_err(failed)?;
-    let (live, queue) = (seat.live.clone(), config.name.clone());
+    let consumer = subscription.consume(config).await.map_err(failed)?;
+    let (live, queue) = (subscription.live.clone(), config.name.clone());
     let ends = async move {
         tokio::select! {
             () = live.lost.cancelled() => {}
@@ -99,14 +99,14 @@ pub(crate) async fn take_seat(
         .map(move |received| match received {
             Ok(received) => Some((received.delivery_tag, notice::read(&received.properties, &received.data))),
             Err(error) => {
-                debug!(queue, error = said(&error), "place at the schedules lost");
+                debug!(queue, error = describe(&error), "place at the schedules lost");
                 None
             }
         })
         .take_while(|received| std::future::ready(received.is_some()))
         .filter_map(std::future::ready)
         .take_until(ends.boxed());
-    Ok((Box::new(seat), Box::pin(notices)))
+    Ok((Box::new(subscription), Box::pin(notices)))
 }
 
 impl ScheduleSubscription {
@@ -118,7 +118,7 @@ impl ScheduleSubscription {
         let queue = ShortString::from(self.schedules.as_str());
         let tag = ShortString::from(format!("queuey.schedules.{}", NEXT.fetch_add(1, Relaxed)));
         self.channel
-            .basic_consume(queue, tag, BasicConsumeOptions::default(), schedules_consumer(config))
+            .basic_consume(queue, tag, BasicConsumeOptions::default(), schedule_consumer_arguments(config))
             .await
     }
 
@@ -151,10 +151,10 @@ impl ScheduleSubscription {
     }
 
     /// Whether the queue of the jobs is there. Where it is not, the broker confirms a job that only the schedule queue got.
-    async fn look(&self, job: &Envelope) -> Result<()> {
-        let mut looking = self.looking.lock().await;
-        let lost = |error| failure(said(&error));
-        let channel = match looking.take().filter(|channel| channel.status().connected()) {
+    async fn check_queue_exists(&self, job: &Envelope) -> Result<()> {
+        let mut check_channel = self.check_channel.lock().await;
+        let lost = |error| failure(describe(&error));
+        let channel = match check_channel.take().filter(|channel| channel.status().connected()) {
             Some(channel) => channel,
             None => self.live.channel().await.map_err(lost)?,
         };
@@ -162,7 +162,7 @@ impl ScheduleSubscription {
         let found = channel.queue_declare(self.queue.clone(), passive, FieldTable::default()).await;
         match found {
             Ok(_) => {
-                *looking = Some(channel);
+                *check_channel = Some(channel);
                 Ok(())
             }
             Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_missing()) => {
@@ -183,7 +183,7 @@ impl Seat for ScheduleSubscription {
 
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told> {
         Box::pin(async move {
-            match self.look(job).await {
+            match self.check_queue_exists(job).await {
                 Ok(()) => self.publish(notice::fired(job, firing, &self.schedules)).await,
                 Err(error) => Told::Refused(error),
             }
@@ -196,7 +196,7 @@ impl Seat for ScheduleSubscription {
 
     fn repeat<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, Told> {
         Box::pin(async move {
-            match self.look(job).await {
+            match self.check_queue_exists(job).await {
                 Ok(()) => self.publish(Message::job(job, &job.queue, true)).await,
                 Err(error) => Told::Refused(error),
             }
@@ -205,7 +205,7 @@ impl Seat for ScheduleSubscription {
 
     fn answer<'a>(&'a self, reply_to: &'a str, listing: &'a Listing) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let Ok(to) = short(reply_to) else { return };
+            let Ok(to) = short_name(reply_to) else { return };
             let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
             let body = listing.to_bytes();
             // Whoever has asked may be gone. The client library keeps each confirm that nobody awaits.

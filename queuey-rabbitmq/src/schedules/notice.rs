@@ -11,7 +11,7 @@ use queuey_core::{
 use uuid::Uuid;
 
 use crate::{
-    amqp::message::{Message, short},
+    amqp::message::{Message, short_name},
     topology::headers::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK},
 };
 
@@ -53,7 +53,7 @@ pub(super) fn message(notice: &Notice, schedules: &str) -> Result<Message> {
         }
         Notice::Question { reply_to } => {
             let mut message = bare()?;
-            message.properties = message.properties.with_reply_to(short(reply_to)?);
+            message.properties = message.properties.with_reply_to(short_name(reply_to)?);
             message
         }
         _ => bare()?,

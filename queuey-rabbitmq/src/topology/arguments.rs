@@ -10,7 +10,7 @@ use queuey_core::{QueueConfig, QueueKind, Result, operate::Difference};
 
 use super::names::{dead_queue_name, deferred_queue_name, delay_level_name, schedule_queue_name};
 use crate::{
-    amqp::message::short,
+    amqp::message::short_name,
     options::{DeadLetters, RabbitMqOptions},
 };
 
@@ -63,7 +63,7 @@ pub(crate) struct QueueSpec {
     pub(crate) durable: bool,
     pub(crate) arguments: FieldTable,
     /// What will do as well where it is there already.
-    pub(crate) or: Option<Box<QueueSpec>>,
+    pub(crate) fallback: Option<Box<QueueSpec>>,
     /// Drawback of this queue compared with one that is declared today. `None` if it has no drawback.
     pub(crate) drawback: Option<&'static str>,
     /// The dead-letter queue without which the broker drops what such a queue rejects. `None` if the queue can do without one.
@@ -79,27 +79,27 @@ const DEAD_LETTERS_ON_ONE_NODE: &str =
 
 impl QueueSpec {
     fn new(name: &str, durable: bool, kind: QueueKind) -> Result<Self> {
-        let name = short(name)?;
+        let name = short_name(name)?;
         let kind = if kind == QueueKind::Quorum { "quorum" } else { "classic" };
-        let (or, drawback, dead_queue) = (None, None, None);
-        Ok(QueueSpec { name, durable, arguments: FieldTable::default(), or, drawback, dead_queue }
+        let (fallback, drawback, dead_queue) = (None, None, None);
+        Ok(QueueSpec { name, durable, arguments: FieldTable::default(), fallback, drawback, dead_queue }
             .with(ARG_QUEUE_TYPE, text(kind)))
     }
 
     /// The same with an argument, or `durable`, as the broker writes it; `none` is without it.
     pub(super) fn with_value(&self, argument: &str, value: &str) -> Self {
-        let mut shape = self.clone();
+        let mut spec = self.clone();
         if argument == "durable" {
-            return QueueSpec { durable: value == "true", ..shape };
+            return QueueSpec { durable: value == "true", ..spec };
         }
-        let mut arguments = shape.arguments.inner().clone();
+        let mut arguments = spec.arguments.inner().clone();
         arguments.remove(argument);
-        shape.arguments = arguments.into();
+        spec.arguments = arguments.into();
         match (value, value.parse()) {
-            ("none", _) => shape,
-            ("true" | "false", _) => shape.with(argument, AMQPValue::Boolean(value == "true")),
-            (_, Ok(number)) => shape.with(argument, AMQPValue::LongLongInt(number)),
-            (_, Err(_)) => shape.with(argument, text(value)),
+            ("none", _) => spec,
+            ("true" | "false", _) => spec.with(argument, AMQPValue::Boolean(value == "true")),
+            (_, Ok(number)) => spec.with(argument, AMQPValue::LongLongInt(number)),
+            (_, Err(_)) => spec.with(argument, text(value)),
         }
     }
 
@@ -146,7 +146,7 @@ impl QueueSpec {
 /// What a consumer of the schedules of a queue asks for. RabbitMQ 4.3 gives what was held for too long to another and leaves the channel
 /// open, so that two would lead for a moment: the broker's own limit must not be below the one that firings are told anew for.
 /// Older versions close the channel, and ignore this.
-pub(crate) fn schedules_consumer(config: &QueueConfig) -> FieldTable {
+pub(crate) fn schedule_consumer_arguments(config: &QueueConfig) -> FieldTable {
     let mut arguments = FieldTable::default();
     if config.kind == QueueKind::Quorum {
         arguments
@@ -166,7 +166,7 @@ pub(crate) fn consumer_timeout(config: &QueueConfig) -> Option<Duration> {
 /// RabbitMQ 4.3 accepts a late acknowledgement without an error, so the worker must know the timeout. The argument of
 /// the consumer beats policies and the node's setting. Older versions ignore the argument, and close the channel when
 /// an acknowledgement is late.
-pub(crate) fn jobs_consumer(config: &QueueConfig) -> FieldTable {
+pub(crate) fn job_consumer_arguments(config: &QueueConfig) -> FieldTable {
     let mut arguments = FieldTable::default();
     if let Some(timeout) = consumer_timeout(config) {
         arguments.insert(ARG_CONSUMER_TIMEOUT.into(), millis(timeout));
@@ -175,97 +175,101 @@ pub(crate) fn jobs_consumer(config: &QueueConfig) -> FieldTable {
 }
 
 /// The queue that workers consume.
-pub(crate) fn work_shape(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueSpec> {
-    let mut shape = QueueSpec::new(&config.name, config.durable, config.kind)?;
+pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueSpec> {
+    let mut spec = QueueSpec::new(&config.name, config.durable, config.kind)?;
     if let Some(ttl) = config.message_ttl {
-        shape = shape.with(ARG_MESSAGE_TTL, millis(ttl));
+        spec = spec.with(ARG_MESSAGE_TTL, millis(ttl));
     }
     if let Some(max) = config.max_priority {
-        shape = shape.with(ARG_MAX_PRIORITY, AMQPValue::LongInt(max.into()));
+        spec = spec.with(ARG_MAX_PRIORITY, AMQPValue::LongInt(max.into()));
     }
     let quorum = config.kind == QueueKind::Quorum;
     if let (true, Some(timeout)) = (quorum, config.ack_timeout) {
-        shape = shape.with(ARG_CONSUMER_TIMEOUT, millis(timeout));
+        spec = spec.with(ARG_CONSUMER_TIMEOUT, millis(timeout));
     }
     if let (true, Some(limit)) = (quorum, config.redelivery_limit) {
         let limit = i64::from(limit) * i64::from(DELIVERY_LIMIT_FACTOR);
-        shape = shape.with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(limit));
+        spec = spec.with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(limit));
     }
     if !quorum && !config.dead_letter_expired {
-        return Ok(shape);
+        return Ok(spec);
     }
-    let routed = shape.clone().dead_lettering_to(&dead_queue_name(&config.name, &options.dead_suffix));
+    let routed = spec.clone().dead_lettering_to(&dead_queue_name(&config.name, &options.dead_suffix));
     if options.dead_letters != DeadLetters::Reject {
         return Ok(routed);
     }
     // The argument of a queue beats the operator's policy, so new queues are declared without it.
-    let dead_queue = Some(Box::new(dead_shape(&config.name, config.kind, options)?));
+    let dead_queue = Some(Box::new(dead_queue_spec(&config.name, config.kind, options)?));
     let old = QueueSpec { drawback: Some(KEEPS_OLD_ROUTE), dead_queue, ..routed };
-    Ok(QueueSpec { or: Some(Box::new(old)), ..shape })
+    Ok(QueueSpec { fallback: Some(Box::new(old)), ..spec })
 }
 
 /// The queue of dead letters, of the kind of the queue they come from. It may have been there before that became another.
-pub(crate) fn dead_shape(queue: &str, kind: QueueKind, options: &RabbitMqOptions) -> Result<QueueSpec> {
+pub(crate) fn dead_queue_spec(queue: &str, kind: QueueKind, options: &RabbitMqOptions) -> Result<QueueSpec> {
     let name = dead_queue_name(queue, &options.dead_suffix);
     let classic = QueueSpec::new(&name, true, QueueKind::Classic)?;
     // From 4.0 on a quorum queue drops what was handed out 20 times, and each look at it counts.
     let quorum = QueueSpec::new(&name, true, QueueKind::Quorum)?
         .with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(i32::MAX.into()));
-    let (shape, other) = match kind {
+    let (spec, other) = match kind {
         QueueKind::Quorum => (quorum, QueueSpec { drawback: Some(DEAD_LETTERS_ON_ONE_NODE), ..classic }),
         _ => (classic, quorum),
     };
-    Ok(QueueSpec { or: Some(Box::new(other)), ..shape })
+    Ok(QueueSpec { fallback: Some(Box::new(other)), ..spec })
 }
 
 /// The queue of the schedules of a queue, of the same kind. It outlives the broker's restart in any case, for the last firing does.
-pub(crate) fn schedules_shape(config: &QueueConfig) -> Result<QueueSpec> {
-    let shape = QueueSpec::new(&schedule_queue_name(&config.name), true, config.kind)?
+pub(crate) fn schedule_queue_spec(config: &QueueConfig) -> Result<QueueSpec> {
+    let spec = QueueSpec::new(&schedule_queue_name(&config.name), true, config.kind)?
         .with(ARG_SINGLE_ACTIVE_CONSUMER, AMQPValue::Boolean(true));
     // Each worker that goes hands all of it out once more.
     let unlimited = AMQPValue::LongLongInt(i32::MAX.into());
-    Ok(if config.kind == QueueKind::Quorum { shape.with(ARG_DELIVERY_LIMIT, unlimited) } else { shape })
+    Ok(if config.kind == QueueKind::Quorum { spec.with(ARG_DELIVERY_LIMIT, unlimited) } else { spec })
 }
 
 /// About how many bytes a control log keeps: some thousand messages, of which each says all that holds.
 const MAX_CONTROL_LOG_BYTES: i64 = 1_000_000;
 
 /// The stream in which all workers are told something. What is old goes, a segment at a time.
-pub(crate) fn control_shape(log: &str) -> Result<QueueSpec> {
-    let shape = QueueSpec {
-        name: short(log)?,
+pub(crate) fn control_log_spec(log: &str) -> Result<QueueSpec> {
+    let spec = QueueSpec {
+        name: short_name(log)?,
         durable: true,
         arguments: FieldTable::default(),
-        or: None,
+        fallback: None,
         drawback: None,
         dead_queue: None,
     };
-    Ok(shape
+    Ok(spec
         .with(ARG_QUEUE_TYPE, text("stream"))
         .with(ARG_MAX_LENGTH_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES))
         .with(ARG_SEGMENT_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES / 4)))
 }
 
 /// The queue of a delay level. It keeps a job until the next one has confirmed it, and refuses what it can't keep.
-pub(crate) fn level_shape(queue: &str, level: u8) -> Result<QueueSpec> {
-    let shape = QueueSpec::new(&delay_level_name(queue, level), true, QueueKind::Quorum)?
+pub(crate) fn level_queue_spec(queue: &str, level: u8) -> Result<QueueSpec> {
+    let spec = QueueSpec::new(&delay_level_name(queue, level), true, QueueKind::Quorum)?
         .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(1_000 << level))
         .with(ARG_OVERFLOW, text("reject-publish"))
         .with(ARG_DEAD_LETTER_STRATEGY, text("at-least-once"));
     Ok(match level.checked_sub(1) {
-        Some(next) => shape.with(ARG_DEAD_LETTER_EXCHANGE, text(&delay_level_name(queue, next))),
-        None => shape.dead_lettering_to(queue),
+        Some(next) => spec.with(ARG_DEAD_LETTER_EXCHANGE, text(&delay_level_name(queue, next))),
+        None => spec.dead_lettering_to(queue),
     })
 }
 
 /// The queue that holds jobs for `ttl_ms`. Its arguments follow from its name, so that no two programs can disagree.
 /// It is classic: a quorum queue would not be kept alive by another declare.
-pub(crate) fn hold_shape(config: &QueueConfig, ttl_ms: u32, options: &RabbitMqOptions) -> Result<QueueSpec> {
+pub(crate) fn hold_queue_spec(
+    config: &QueueConfig,
+    ttl_ms: u32,
+    options: &RabbitMqOptions,
+) -> Result<QueueSpec> {
     let name = deferred_queue_name(&config.name, &options.deferred_suffix, ttl_ms);
-    let shape = QueueSpec::new(&name, config.durable, QueueKind::Classic)?
+    let spec = QueueSpec::new(&name, config.durable, QueueKind::Classic)?
         .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(ttl_ms.into()))
         .with(ARG_EXPIRES, AMQPValue::LongLongInt(i64::from(ttl_ms) * 2));
-    Ok(shape.dead_lettering_to(&config.name))
+    Ok(spec.dead_lettering_to(&config.name))
 }
 
 fn text(value: &str) -> AMQPValue {
@@ -283,20 +287,20 @@ mod tests {
 
     use super::*;
 
-    fn shown(shape: Result<QueueSpec>) -> String {
-        let shape = shape.expect("a shape");
-        let names = shape.arguments.inner().keys();
+    fn format_spec(spec: Result<QueueSpec>) -> String {
+        let spec = spec.expect("a shape");
+        let names = spec.arguments.inner().keys();
         let arguments: Vec<String> =
-            names.map(|name| format!("{name}={}", shape.value_of(name.as_str()))).collect();
-        let durable = if shape.durable { "durable" } else { "transient" };
-        format!("{} {durable} {}", shape.name, arguments.join(" "))
+            names.map(|name| format!("{name}={}", spec.value_of(name.as_str()))).collect();
+        let durable = if spec.durable { "durable" } else { "transient" };
+        format!("{} {durable} {}", spec.name, arguments.join(" "))
     }
 
     #[test]
     fn the_arguments_are_these_and_no_others() {
         let options = RabbitMqOptions::default();
         let plain = QueueConfig::new("q");
-        let work = |config: &QueueConfig| shown(work_shape(config, &options));
+        let work = |config: &QueueConfig| format_spec(work_queue_spec(config, &options));
         assert_eq!(work(&plain), "q durable x-max-priority=10 x-queue-type=classic");
         assert_eq!(work(&plain.clone().max_priority(0).durable(false)), "q transient x-queue-type=classic");
         assert_eq!(
@@ -308,27 +312,27 @@ mod tests {
             "q durable x-consumer-timeout=60000 x-dead-letter-exchange= x-dead-letter-routing-key=q.dead x-delivery-limit=40 x-queue-type=quorum"
         );
         assert_eq!(
-            shown(dead_shape("q", QueueKind::Classic, &options)),
+            format_spec(dead_queue_spec("q", QueueKind::Classic, &options)),
             "q.dead durable x-queue-type=classic"
         );
         assert_eq!(
-            shown(dead_shape("q", QueueKind::Quorum, &options)),
+            format_spec(dead_queue_spec("q", QueueKind::Quorum, &options)),
             "q.dead durable x-delivery-limit=2147483647 x-queue-type=quorum"
         );
         assert_eq!(
-            shown(level_shape("q", 0)),
+            format_spec(level_queue_spec("q", 0)),
             "q.delay.00 durable x-dead-letter-exchange= x-dead-letter-routing-key=q x-dead-letter-strategy=at-least-once x-message-ttl=1000 x-overflow=reject-publish x-queue-type=quorum"
         );
         assert_eq!(
-            shown(level_shape("q", 24)),
+            format_spec(level_queue_spec("q", 24)),
             "q.delay.24 durable x-dead-letter-exchange=q.delay.23 x-dead-letter-strategy=at-least-once x-message-ttl=16777216000 x-overflow=reject-publish x-queue-type=quorum"
         );
         assert_eq!(
-            shown(hold_shape(&plain.clone().durable(false), 2_147_483_647, &options)),
+            format_spec(hold_queue_spec(&plain.clone().durable(false), 2_147_483_647, &options)),
             "q.deferred.2147483647 transient x-dead-letter-exchange= x-dead-letter-routing-key=q x-expires=4294967294 x-message-ttl=2147483647 x-queue-type=classic"
         );
         assert_eq!(
-            shown(hold_shape(&plain.kind(QueueKind::Quorum), 1_000, &options)),
+            format_spec(hold_queue_spec(&plain.kind(QueueKind::Quorum), 1_000, &options)),
             "q.deferred.1000 durable x-dead-letter-exchange= x-dead-letter-routing-key=q x-expires=2000 x-message-ttl=1000 x-queue-type=classic"
         );
     }
@@ -337,10 +341,10 @@ mod tests {
     fn a_queue_whose_dead_letters_a_policy_takes_names_no_place_for_them() {
         let options = RabbitMqOptions::default().dead_letters(DeadLetters::Reject);
         let config = QueueConfig::new("q").kind(QueueKind::Quorum).dead_letter_expired(true);
-        let shape = work_shape(&config, &options);
-        let old = shape.as_ref().expect("a shape").or.clone().expect("an older version has made others");
-        assert_eq!(shown(shape), "q durable x-delivery-limit=40 x-queue-type=quorum");
-        let with_defaults = work_shape(&config, &RabbitMqOptions::default()).expect("a shape");
+        let spec = work_queue_spec(&config, &options);
+        let old = spec.as_ref().expect("a shape").fallback.clone().expect("an older version has made others");
+        assert_eq!(format_spec(spec), "q durable x-delivery-limit=40 x-queue-type=quorum");
+        let with_defaults = work_queue_spec(&config, &RabbitMqOptions::default()).expect("a shape");
         assert_eq!((&old.arguments, old.drawback.is_some()), (&with_defaults.arguments, true));
         // The broker drops what is rejected if the old route leads nowhere.
         assert_eq!(old.dead_queue.map(|dead| dead.name), Some("q.dead".into()));
@@ -348,14 +352,14 @@ mod tests {
 
     #[test]
     fn a_value_is_written_as_the_broker_does() {
-        let shape = work_shape(&QueueConfig::new("q"), &RabbitMqOptions::default()).expect("a shape");
+        let spec = work_queue_spec(&QueueConfig::new("q"), &RabbitMqOptions::default()).expect("a shape");
         for (argument, value) in [
             ("durable", "true"),
             (ARG_MAX_PRIORITY, "10"),
             (ARG_QUEUE_TYPE, "classic"),
             (ARG_EXPIRES, "none"),
         ] {
-            assert_eq!(shape.value_of(argument), value);
+            assert_eq!(spec.value_of(argument), value);
         }
     }
 
@@ -363,18 +367,21 @@ mod tests {
     fn a_consumer_names_its_timeout_where_the_queue_has_one() {
         let quorum = QueueConfig::new("q").kind(QueueKind::Quorum);
         let timeout = |config: &QueueConfig| {
-            let arguments = jobs_consumer(config);
+            let arguments = job_consumer_arguments(config);
             arguments.inner().get(ARG_CONSUMER_TIMEOUT).cloned()
         };
         assert_eq!(timeout(&QueueConfig::new("q")), None);
         assert_eq!(timeout(&quorum), Some(AMQPValue::LongLongInt(86_400_000)));
-        let short = quorum.ack_timeout(Duration::from_secs(60));
-        assert_eq!(timeout(&short), Some(AMQPValue::LongLongInt(60_000)));
+        let short_name = quorum.ack_timeout(Duration::from_secs(60));
+        assert_eq!(timeout(&short_name), Some(AMQPValue::LongLongInt(60_000)));
     }
 
     #[test]
     fn a_name_that_does_not_fit_is_refused() {
         let long = QueueConfig::new("q".repeat(256));
-        assert!(matches!(work_shape(&long, &RabbitMqOptions::default()), Err(Error::InvalidQueue { .. })));
+        assert!(matches!(
+            work_queue_spec(&long, &RabbitMqOptions::default()),
+            Err(Error::InvalidQueue { .. })
+        ));
     }
 }

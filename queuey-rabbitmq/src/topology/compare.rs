@@ -6,9 +6,9 @@ use queuey_core::{
 };
 
 use super::{
-    arguments::{QueueSpec, dead_shape, work_shape},
+    arguments::{QueueSpec, dead_queue_spec, work_queue_spec},
     differences::DifferenceSearch,
-    queue_declare::{DeclareError, make, open},
+    queue_declare::{DeclareError, declare_queue, ensure_channel},
     registry::Topology,
 };
 use crate::amqp::channels::Channels;
@@ -16,18 +16,23 @@ use crate::amqp::channels::Channels;
 impl Topology {
     /// The same error with all that differ, where it is a mismatch of one of these queues. Each question costs a channel, so
     /// this is for those who read the answer, and not for what is tried again and again.
-    pub(crate) async fn tell_all(&self, channels: &Channels, configs: &[QueueConfig], error: Error) -> Error {
+    pub(crate) async fn with_all_differences(
+        &self,
+        channels: &Channels,
+        configs: &[QueueConfig],
+        error: Error,
+    ) -> Error {
         let Error::QueueMismatch { queue, .. } = &error else { return error };
-        let shapes = configs.iter().filter_map(|config| self.shapes(config).ok()).flatten();
-        let Some(declared) = shapes.into_iter().find(|shape| shape.name.as_str() == queue) else {
+        let specs = configs.iter().filter_map(|config| self.specs(config).ok()).flatten();
+        let Some(declared) = specs.into_iter().find(|spec| spec.name.as_str() == queue) else {
             return error;
         };
         let mut differences = DifferenceSearch::new(&declared);
-        if differences.learn(Err(&error)) {
+        if differences.record_reply(Err(&error)) {
             // What was learnt until the connection breaks is told.
-            let _ = ask(channels, &mut differences).await;
+            let _ = find_differences(channels, &mut differences).await;
         }
-        mismatch(queue, &differences.told)
+        mismatch(queue, &differences.found_so_far)
     }
 
     /// Returns how an existing queue differs from its declaration, and the drawback of a queue that can be used all the
@@ -35,23 +40,26 @@ impl Topology {
     pub(crate) async fn differences(
         &self,
         channels: &Channels,
-        shape: &QueueSpec,
+        spec: &QueueSpec,
     ) -> Result<(Vec<Difference>, Option<&'static str>), DeclareError> {
-        let mut differences = DifferenceSearch::new(shape);
-        ask(channels, &mut differences).await?;
-        if let (Some(other), false) = (&shape.or, differences.told.is_empty()) {
+        let mut differences = DifferenceSearch::new(spec);
+        find_differences(channels, &mut differences).await?;
+        if let (Some(other), false) = (&spec.fallback, differences.found_so_far.is_empty()) {
             let mut others = DifferenceSearch::new(other);
-            ask(channels, &mut others).await?;
-            if others.told.is_empty() {
+            find_differences(channels, &mut others).await?;
+            if others.found_so_far.is_empty() {
                 return Ok((Vec::new(), other.drawback));
             }
         }
-        Ok((differences.told, None))
+        Ok((differences.found_so_far, None))
     }
 
     /// How a queue and its dead-letter queue would be made.
-    pub(crate) fn both_shapes(&self, config: &QueueConfig) -> Result<[QueueSpec; 2]> {
-        Ok([work_shape(config, &self.options)?, dead_shape(&config.name, config.kind, &self.options)?])
+    pub(crate) fn work_and_dead_specs(&self, config: &QueueConfig) -> Result<[QueueSpec; 2]> {
+        Ok([
+            work_queue_spec(config, &self.options)?,
+            dead_queue_spec(&config.name, config.kind, &self.options)?,
+        ])
     }
 }
 
@@ -60,15 +68,18 @@ impl Topology {
 /// # Errors
 ///
 /// The state of the connection, or a missing permission to configure the queue: the broker then compares nothing.
-async fn ask(channels: &Channels, differences: &mut DifferenceSearch) -> Result<(), DeclareError> {
+async fn find_differences(
+    channels: &Channels,
+    differences: &mut DifferenceSearch,
+) -> Result<(), DeclareError> {
     let mut more = true;
     while more {
         let mut channel = None;
-        let opened = open(&mut channel, channels).await?;
-        more = match make(opened, &differences.question()).await {
-            Ok(()) => differences.learn(Ok(())),
+        let opened = ensure_channel(&mut channel, channels).await?;
+        more = match declare_queue(opened, &differences.next_probe()).await {
+            Ok(()) => differences.record_reply(Ok(())),
             Err(DeclareError::Refused { error, .. }) if !matches!(error, Error::AccessRefused { .. }) => {
-                differences.learn(Err(&error))
+                differences.record_reply(Err(&error))
             }
             Err(error) => return Err(error),
         };

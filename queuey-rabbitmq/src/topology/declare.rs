@@ -5,9 +5,9 @@ use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::{QueueSpec, control_shape, dead_shape, schedules_shape, work_shape},
-    levels::{has_levels, make_exchange, may_do_without_levels},
-    queue_declare::{DeclareError, look_for, make, open, refused},
+    arguments::{QueueSpec, control_log_spec, dead_queue_spec, schedule_queue_spec, work_queue_spec},
+    levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
+    queue_declare::{DeclareError, declare_passive, declare_queue, ensure_channel, local_refusal},
     registry::Topology,
 };
 use crate::{
@@ -31,9 +31,9 @@ impl Topology {
         config: &QueueConfig,
     ) -> Result<Vec<String>, DeclareError> {
         let (mut channel, mut missing) = (channels.take_spare(), Vec::new());
-        for shape in self.shapes(config).map_err(refused)? {
-            match self.declare_one(&mut channel, channels, &shape).await {
-                Err(DeclareError::Refused { missing: true, .. }) => missing.push(shape.name.to_string()),
+        for spec in self.specs(config).map_err(local_refusal)? {
+            match self.declare_one(&mut channel, channels, &spec).await {
+                Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
                 // It is there, and its node will be.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
                     warn!(queue = config.name, error = with_sources(&error), "gone on without it");
@@ -42,7 +42,7 @@ impl Topology {
             }
         }
         let is_asked = self.options.topology != TopologyMode::Assume && missing.is_empty();
-        if is_asked && self.known(&config.name).is_some() {
+        if is_asked && self.declared_config(&config.name).is_some() {
             self.bind_to_levels(&mut channel, channels, config).await?;
         }
         channels.keep_spare(channel);
@@ -51,15 +51,15 @@ impl Topology {
 
     /// Declares a queue again that was declared before, on the channel at hand. It can be served without its dead-letter queue:
     /// what is to go there waits.
-    pub(crate) async fn declare_again(
+    pub(crate) async fn redeclare_queue(
         &self,
         channel: &mut Option<Channel>,
         channels: &Channels,
         config: &QueueConfig,
     ) -> Result<(), DeclareError> {
-        for shape in self.shapes(config).map_err(refused)? {
-            match self.declare_one(channel, channels, &shape).await {
-                Err(DeclareError::Refused { error, .. }) if shape.name.as_str() != config.name => {
+        for spec in self.specs(config).map_err(local_refusal)? {
+            match self.declare_one(channel, channels, &spec).await {
+                Err(DeclareError::Refused { error, .. }) if spec.name.as_str() != config.name => {
                     let error = with_sources(&error);
                     warn!(
                         queue = config.name,
@@ -82,10 +82,10 @@ impl Topology {
         if !has_levels(config, &self.options) {
             return Ok(());
         }
-        match make_exchange(open(channel, channels).await?, &config.name, 0).await {
+        match declare_level_exchange(ensure_channel(channel, channels).await?, &config.name, 0).await {
             // Delayed jobs then wait in hold queues.
             Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. })
-                if may_do_without_levels(config, &self.options) =>
+                if can_fall_back_to_hold_queues(config, &self.options) =>
             {
                 Ok(())
             }
@@ -102,9 +102,11 @@ impl Topology {
     }
 
     /// What there must be for a queue, in the order in which it is made: what leads somewhere comes after that.
-    pub(super) fn shapes(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
-        let (dead, work) =
-            (dead_shape(&config.name, config.kind, &self.options)?, work_shape(config, &self.options)?);
+    pub(super) fn specs(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
+        let (dead, work) = (
+            dead_queue_spec(&config.name, config.kind, &self.options)?,
+            work_queue_spec(config, &self.options)?,
+        );
         Ok(match (self.options.topology, self.options.dead_letters) {
             (TopologyMode::Assume, _) => vec![],
             (TopologyMode::Declare, DeadLetters::Declare) => vec![dead, work],
@@ -118,24 +120,24 @@ impl Topology {
         &self,
         channel: &mut Option<Channel>,
         channels: &Channels,
-        shape: &QueueSpec,
+        spec: &QueueSpec,
     ) -> Result<(), DeclareError> {
-        let opened = open(channel, channels).await?;
+        let opened = ensure_channel(channel, channels).await?;
         if self.options.topology == TopologyMode::Verify {
-            return verify(opened, shape).await;
+            return verify(opened, spec).await;
         }
-        let refused = match (make(opened, shape).await, &shape.or) {
+        let refused = match (declare_queue(opened, spec).await, &spec.fallback) {
             (Err(refused @ DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }), Some(_)) => {
                 refused
             }
             (made, _) => return made,
         };
-        let Some(other) = &shape.or else { return Err(refused) };
-        match make(open(channel, channels).await?, other).await {
+        let Some(other) = &spec.fallback else { return Err(refused) };
+        match declare_queue(ensure_channel(channel, channels).await?, other).await {
             Err(DeclareError::Refused { .. }) => Err(refused),
             Ok(()) => {
                 if let Some(dead) = &other.dead_queue {
-                    make_any(open(channel, channels).await?, dead).await?;
+                    declare_or_accept(ensure_channel(channel, channels).await?, dead).await?;
                 }
                 if let Some(drawback) = other.drawback
                     && self.mark_drawback_logged(&other.name)
@@ -154,13 +156,21 @@ impl Topology {
         {
             return Ok(());
         }
-        let kind = self.known(queue).map_or(QueueKind::Classic, |config| config.kind);
-        self.declare_alone(channels, &dead_shape(queue, kind, &self.options).map_err(refused)?).await
+        let kind = self.declared_config(queue).map_or(QueueKind::Classic, |config| config.kind);
+        self.declare_on_spare_channel(
+            channels,
+            &dead_queue_spec(queue, kind, &self.options).map_err(local_refusal)?,
+        )
+        .await
     }
 
-    async fn declare_alone(&self, channels: &Channels, shape: &QueueSpec) -> Result<(), DeclareError> {
+    async fn declare_on_spare_channel(
+        &self,
+        channels: &Channels,
+        spec: &QueueSpec,
+    ) -> Result<(), DeclareError> {
         let mut channel = channels.take_spare();
-        let declared = self.declare_one(&mut channel, channels, shape).await;
+        let declared = self.declare_one(&mut channel, channels, spec).await;
         channels.keep_spare(channel);
         declared
     }
@@ -174,17 +184,17 @@ impl Topology {
         if self.options.topology == TopologyMode::Assume {
             return Ok(());
         }
-        self.declare_alone(channels, &schedules_shape(config).map_err(refused)?).await
+        self.declare_on_spare_channel(channels, &schedule_queue_spec(config).map_err(local_refusal)?).await
     }
 
     /// Makes a control log, or looks for it where nothing is to be made.
     pub(crate) async fn declare_control(&self, channels: &Channels, log: &str) -> Result<(), DeclareError> {
-        let shape = control_shape(log).map_err(refused)?;
+        let spec = control_log_spec(log).map_err(local_refusal)?;
         let mut channel = None;
-        let opened = open(&mut channel, channels).await?;
+        let opened = ensure_channel(&mut channel, channels).await?;
         match self.options.topology {
-            TopologyMode::Declare => make(opened, &shape).await,
-            _ => look_for(opened, &shape).await,
+            TopologyMode::Declare => declare_queue(opened, &spec).await,
+            _ => declare_passive(opened, &spec).await,
         }
     }
 
@@ -198,23 +208,23 @@ impl Topology {
             return Ok(());
         }
         let wanted = self.queues_to_redeclare();
-        let replayed = async |config: &QueueConfig| {
+        let redeclared = async |config: &QueueConfig| {
             let mut channel = channels.take_spare();
-            let declared = self.declare_again(&mut channel, channels, config).await;
+            let declared = self.redeclare_queue(&mut channel, channels, config).await;
             channels.keep_spare(channel);
             match declared {
-                Ok(()) => self.allow(&config.name),
+                Ok(()) => self.resume(&config.name),
                 Err(DeclareError::Lost(error)) => return Err(error),
-                Err(refused) => self.note_refusal(&config.name, &refused),
+                Err(refused) => self.record_refusal(&config.name, &refused),
             }
             Ok(())
         };
-        let declaring: Vec<_> = wanted.iter().map(|config| replayed(config).boxed()).collect();
+        let declaring: Vec<_> = wanted.iter().map(|config| redeclared(config).boxed()).collect();
         // All of them, also where the connection breaks: the one that broke it is left out next time.
-        let at_once = channels.for_declares(MAX_CONCURRENT_DECLARES);
-        let replayed: Vec<_> = stream::iter(declaring).buffer_unordered(at_once).collect().await;
+        let concurrency = channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
+        let redeclared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
         channels.close_spare();
-        replayed.into_iter().collect()
+        redeclared.into_iter().collect()
     }
 }
 
@@ -228,12 +238,12 @@ impl Redeclare for Topology {
 ///
 /// RabbitMQ 4.3 answers only users who have a permission on the queue, which a producer does not need. Without a
 /// permission the queue is assumed to exist.
-async fn verify(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError> {
-    match look_for(channel, shape).await {
+async fn verify(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
+    match declare_passive(channel, spec).await {
         Err(DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. }) => {
             let error = with_sources(&error);
             warn!(
-                queue = shape.name.as_str(),
+                queue = spec.name.as_str(),
                 error, "cannot check whether the queue exists: assuming it does"
             );
             Ok(())
@@ -243,15 +253,15 @@ async fn verify(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError
 }
 
 /// Makes a queue, or accepts the one that exists, whatever its arguments are.
-async fn make_any(channel: &Channel, shape: &QueueSpec) -> Result<(), DeclareError> {
-    match make(channel, shape).await {
+async fn declare_or_accept(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
+    match declare_queue(channel, spec).await {
         Err(DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => Ok(()),
         made => made,
     }
 }
 
 /// An error where queues are missing that are not to be made.
-pub(crate) fn none_missing(missing: &[String]) -> Result<(), DeclareError> {
+pub(crate) fn ensure_none_missing(missing: &[String]) -> Result<(), DeclareError> {
     if missing.is_empty() {
         return Ok(());
     }

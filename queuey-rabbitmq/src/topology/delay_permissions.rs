@@ -6,10 +6,10 @@ use queuey_core::{Error, QueueConfig};
 use tracing::warn;
 
 use super::{
-    arguments::hold_shape,
-    levels::{LevelRoute, Levels, has_levels, may_do_without_levels, warn_of_missing_levels},
+    arguments::hold_queue_spec,
+    levels::{LevelRoute, Levels, can_fall_back_to_hold_queues, has_levels, warn_of_missing_levels},
     names::{MIN_HOLD_MS, deferred_ttl_ms},
-    queue_declare::{DeclareError, make, open, refused},
+    queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
     registry::Topology,
 };
 use crate::{amqp::channels::Channels, error::with_sources};
@@ -21,7 +21,7 @@ impl Topology {
     /// # Errors
     ///
     /// A missing permission or a lost connection. Other errors are logged, and returned when a job is delayed.
-    pub(crate) async fn try_hold(
+    pub(crate) async fn check_delay_permissions(
         &self,
         channels: &Channels,
         config: &QueueConfig,
@@ -29,16 +29,18 @@ impl Topology {
         let mut channel = channels.take_spare();
         let mut tried = Ok(());
         if has_levels(config, &self.options) {
-            let opened = open(&mut channel, channels).await?;
-            tried = Levels::default().make_for(opened, &config.name, LevelRoute::SHORTEST).await;
+            let opened = ensure_channel(&mut channel, channels).await?;
+            tried = Levels::default().declare_for(opened, &config.name, LevelRoute::SHORTEST).await;
         }
         let is_forbidden =
             matches!(&tried, Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. }));
-        if !has_levels(config, &self.options) || is_forbidden && may_do_without_levels(config, &self.options)
+        if !has_levels(config, &self.options)
+            || is_forbidden && can_fall_back_to_hold_queues(config, &self.options)
         {
             let ttl_ms = deferred_ttl_ms(Duration::ZERO, self.options.deferred_granularity);
-            let shape = hold_shape(config, ttl_ms.unwrap_or(MIN_HOLD_MS), &self.options).map_err(refused)?;
-            let held = make(open(&mut channel, channels).await?, &shape).await;
+            let spec = hold_queue_spec(config, ttl_ms.unwrap_or(MIN_HOLD_MS), &self.options)
+                .map_err(local_refusal)?;
+            let held = declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await;
             if held.is_ok() && is_forbidden {
                 warn_of_missing_levels(&config.name);
             }
@@ -48,7 +50,7 @@ impl Topology {
         channels.keep_spare(channel);
         match tried {
             Err(DeclareError::Refused { error: Error::AccessRefused { what }, lasts, missing }) => {
-                let error = Error::AccessRefused { what: self.needed_to_wait(config, &what) };
+                let error = Error::AccessRefused { what: self.permission_hint(config, &what) };
                 Err(DeclareError::Refused { error, lasts, missing })
             }
             Err(DeclareError::Refused { error, .. }) => {
@@ -60,14 +62,14 @@ impl Topology {
         }
     }
 
-    fn needed_to_wait(&self, config: &QueueConfig, said: &str) -> String {
+    fn permission_hint(&self, config: &QueueConfig, refusal: &str) -> String {
         let queue = &config.name;
         let holds = match has_levels(config, &self.options) {
             true => format!("queues and exchanges `{queue}.delay.*`"),
             false => format!("hold queues `{queue}{}.*`", self.options.deferred_suffix),
         };
         format!(
-            "{said}: jobs of queue `{queue}` can't wait without their {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
+            "{refusal}: jobs of queue `{queue}` can't wait without their {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
         )
     }
 }

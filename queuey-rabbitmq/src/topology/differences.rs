@@ -16,29 +16,29 @@ pub(super) struct DifferenceSearch {
     declared: QueueSpec,
     /// The declaration with all that is known of the queue.
     known: QueueSpec,
-    pub(super) told: Vec<Difference>,
+    pub(super) found_so_far: Vec<Difference>,
 }
 
 impl DifferenceSearch {
     pub(super) fn new(declared: &QueueSpec) -> Self {
-        DifferenceSearch { declared: declared.clone(), known: declared.clone(), told: Vec::new() }
+        DifferenceSearch { declared: declared.clone(), known: declared.clone(), found_so_far: Vec::new() }
     }
 
     /// Takes in what the broker has answered. Whether there may be more to learn.
-    pub(super) fn learn(&mut self, answer: Result<(), &Error>) -> bool {
+    pub(super) fn record_reply(&mut self, answer: Result<(), &Error>) -> bool {
         let Err(Error::QueueMismatch { argument, found, .. }) = answer else {
             if answer.is_ok() {
-                self.confirm();
+                self.confirm_absent();
             }
             return false;
         };
-        if *argument == self.guard() {
+        if *argument == self.invalid_argument() {
             // It compares only what a queue of this kind can have: this is one of the other.
             let other = if self.declares_quorum() { "classic" } else { "quorum" };
-            self.note(ARG_QUEUE_TYPE, Some(other));
+            self.record(ARG_QUEUE_TYPE, Some(other));
             return false;
         }
-        match self.told.last_mut() {
+        match self.found_so_far.last_mut() {
             Some(last) if last.argument == *argument => {
                 if last.found.is_some() || found.is_none() {
                     // It is none that can be asked for, or its value never fits.
@@ -47,37 +47,37 @@ impl DifferenceSearch {
                 last.found.clone_from(found);
             }
             _ => {
-                self.confirm();
-                self.note(argument, found.as_deref());
+                self.confirm_absent();
+                self.record(argument, found.as_deref());
             }
         }
         // The broker cuts its text, and the value with it. Asked without the argument it has more room.
         self.known = self.known.with_value(argument, found.as_deref().unwrap_or(NONE));
-        argument != ARG_QUEUE_TYPE && self.told.len() < MAX_DIFFERENCES
+        argument != ARG_QUEUE_TYPE && self.found_so_far.len() < MAX_DIFFERENCES
     }
 
     /// What was left out of the last question, and not complained of again, the queue is without.
-    fn confirm(&mut self) {
-        if let Some(last) = self.told.last_mut() {
+    fn confirm_absent(&mut self) {
+        if let Some(last) = self.found_so_far.last_mut() {
             last.found.get_or_insert_with(|| NONE.to_owned());
         }
     }
 
     /// The next declaration. It asks for what a queue of this kind can't have, which the broker overlooks where the queue
     /// exists, and refuses where it does not: so that none is made, should somebody delete it at this moment.
-    pub(super) fn question(&self) -> QueueSpec {
-        self.known.with_value(self.guard(), "1")
+    pub(super) fn next_probe(&self) -> QueueSpec {
+        self.known.with_value(self.invalid_argument(), "1")
     }
 
-    fn note(&mut self, argument: &str, found: Option<&str>) {
-        self.told.push(Difference {
+    fn record(&mut self, argument: &str, found: Option<&str>) {
+        self.found_so_far.push(Difference {
             argument: argument.to_owned(),
             found: found.map(str::to_owned),
             wanted: self.declared.value_of(argument),
         });
     }
 
-    fn guard(&self) -> &'static str {
+    fn invalid_argument(&self) -> &'static str {
         if self.declares_quorum() { ARG_MAX_PRIORITY } else { ARG_DELIVERY_LIMIT }
     }
 
@@ -93,10 +93,10 @@ mod tests {
     use queuey_core::{__private::mismatch, QueueConfig, QueueKind};
 
     use super::*;
-    use crate::{options::RabbitMqOptions, topology::arguments::work_shape};
+    use crate::{options::RabbitMqOptions, topology::arguments::work_queue_spec};
 
-    fn shape(config: &QueueConfig) -> QueueSpec {
-        work_shape(config, &RabbitMqOptions::default()).expect("a shape")
+    fn spec(config: &QueueConfig) -> QueueSpec {
+        work_queue_spec(config, &RabbitMqOptions::default()).expect("a shape")
     }
 
     /// What a broker answers: the first argument that differs of those that a queue of this kind can have.
@@ -122,7 +122,7 @@ mod tests {
         let plain = QueueConfig::new("q");
         let quorum = || plain.clone().kind(QueueKind::Quorum);
         let ttl = Duration::from_secs(5);
-        for (existing, declared, told) in [
+        for (existing, declared, found_so_far) in [
             (plain.clone().max_priority(3), plain.clone(), vec!["x-max-priority 3 10"]),
             (
                 plain.clone().max_priority(3).durable(false).dead_letter_expired(true),
@@ -146,17 +146,17 @@ mod tests {
                 vec!["x-message-ttl 5000 none", "x-queue-type classic quorum"],
             ),
         ] {
-            let (existing, declared) = (shape(&existing), shape(&declared));
+            let (existing, declared) = (spec(&existing), spec(&declared));
             let mut differences = DifferenceSearch::new(&declared);
             let mut answered = answer(&existing, &declared);
-            while differences.learn(answered.as_ref().copied()) {
-                answered = answer(&existing, &differences.question());
+            while differences.record_reply(answered.as_ref().copied()) {
+                answered = answer(&existing, &differences.next_probe());
             }
             let found = |difference: &Difference| difference.found.clone().unwrap_or_default();
-            let all = differences.told.iter();
+            let all = differences.found_so_far.iter();
             let all: Vec<_> =
                 all.map(|one| format!("{} {} {}", one.argument, found(one), one.wanted)).collect();
-            assert_eq!(all, told);
+            assert_eq!(all, found_so_far);
         }
     }
 
@@ -178,11 +178,11 @@ mod tests {
             (Err(other), true, Some("none")),
             (Err(Error::NotConnected), false, None),
         ] {
-            let mut differences = DifferenceSearch::new(&shape(&QueueConfig::new("q")));
-            assert!(differences.learn(Err(&answer(None))));
-            assert_eq!(differences.learn(second.as_ref().copied()), more, "{second:?}");
-            let told = &differences.told[0];
-            assert_eq!((told.found.as_deref(), &*told.wanted), (found, "true"), "{second:?}");
+            let mut differences = DifferenceSearch::new(&spec(&QueueConfig::new("q")));
+            assert!(differences.record_reply(Err(&answer(None))));
+            assert_eq!(differences.record_reply(second.as_ref().copied()), more, "{second:?}");
+            let found_so_far = &differences.found_so_far[0];
+            assert_eq!((found_so_far.found.as_deref(), &*found_so_far.wanted), (found, "true"), "{second:?}");
         }
     }
 }

@@ -19,12 +19,12 @@ use queuey_core::{QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::level_shape,
+    arguments::level_queue_spec,
     names::delay_level_name,
-    queue_declare::{DeclareError, make, refused},
+    queue_declare::{DeclareError, declare_queue, local_refusal},
 };
 use crate::{
-    amqp::{channels::Channel, message::short},
+    amqp::{channels::Channel, message::short_name},
     options::{Holds, RabbitMqOptions},
 };
 
@@ -41,7 +41,7 @@ pub(crate) fn has_levels(config: &QueueConfig, options: &RabbitMqOptions) -> boo
 
 /// Returns whether jobs may wait in classic hold queues if the user may not create delay levels. Before queuey had
 /// delay levels, the jobs of quorum queues waited there, and needed only permissions on `q.deferred.*`.
-pub(crate) fn may_do_without_levels(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
+pub(crate) fn can_fall_back_to_hold_queues(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
     config.kind == QueueKind::Quorum && options.holds == Holds::AsQueue
 }
 
@@ -90,7 +90,7 @@ impl LevelRoute {
 }
 
 /// The keys that an exchange sends into the queue of its level, or past it. A word is known by its place from the end.
-fn pattern(waits: bool, level: u8) -> String {
+fn binding_key(waits: bool, level: u8) -> String {
     format!("#.{}{}", u8::from(waits), ".*".repeat(level.into()))
 }
 
@@ -105,8 +105,8 @@ pub(crate) struct Levels {
 
 impl Levels {
     /// Whether a job can go this way.
-    pub(crate) fn allow(self, way: LevelRoute) -> bool {
-        way.highest() < self.exchanges && way.0 & !self.queues == 0
+    pub(crate) fn covers(self, route: LevelRoute) -> bool {
+        route.highest() < self.exchanges && route.0 & !self.queues == 0
     }
 
     /// Makes what a way needs and is not there yet, the lowest first, so that every level leads somewhere.
@@ -114,19 +114,19 @@ impl Levels {
     /// # Errors
     ///
     /// As a declare. What was made until then is there.
-    pub(crate) async fn make_for(
+    pub(crate) async fn declare_for(
         &mut self,
         channel: &Channel,
         queue: &str,
-        way: LevelRoute,
+        route: LevelRoute,
     ) -> Result<(), DeclareError> {
-        for level in 0..=way.highest() {
+        for level in 0..=route.highest() {
             if level >= self.exchanges {
-                make_exchange(channel, queue, level).await?;
+                declare_level_exchange(channel, queue, level).await?;
                 self.exchanges = level + 1;
             }
-            if way.waits_at(level) && self.queues >> level & 1 == 0 {
-                make_queue(channel, queue, level).await?;
+            if route.waits_at(level) && self.queues >> level & 1 == 0 {
+                declare_level_queue(channel, queue, level).await?;
                 self.queues |= 1 << level;
             }
         }
@@ -135,32 +135,36 @@ impl Levels {
 }
 
 /// Makes the exchange of a level, and leads what does not wait there to the next one; the lowest leads to the queue itself.
-pub(crate) async fn make_exchange(channel: &Channel, queue: &str, level: u8) -> Result<(), DeclareError> {
+pub(crate) async fn declare_level_exchange(
+    channel: &Channel,
+    queue: &str,
+    level: u8,
+) -> Result<(), DeclareError> {
     let name = level_name(queue, level)?;
     let options = ExchangeDeclareOptions { durable: true, ..ExchangeDeclareOptions::default() };
-    let said = |error| DeclareError::of(error, name.as_str());
+    let to_declare_error = |error| DeclareError::of(error, name.as_str());
     channel
         .exchange_declare(name.clone(), ExchangeKind::Topic, options, FieldTable::default())
         .await
-        .map_err(said)?;
-    let (key, none) = (pattern(false, level).into(), FieldTable::default());
+        .map_err(to_declare_error)?;
+    let (key, none) = (binding_key(false, level).into(), FieldTable::default());
     let bound = match level.checked_sub(1) {
         Some(next) => {
             let next = level_name(queue, next)?;
             channel.exchange_bind(next, name.clone(), key, ExchangeBindOptions::default(), none).await
         }
         None => {
-            let queue = short(queue).map_err(refused)?;
+            let queue = short_name(queue).map_err(local_refusal)?;
             channel.queue_bind(queue, name.clone(), key, QueueBindOptions::default(), none).await
         }
     };
-    bound.map_err(said)
+    bound.map_err(to_declare_error)
 }
 
-async fn make_queue(channel: &Channel, queue: &str, level: u8) -> Result<(), DeclareError> {
-    let shape = level_shape(queue, level).map_err(refused)?;
-    make(channel, &shape).await?;
-    let (name, key) = (shape.name.clone(), pattern(true, level).into());
+async fn declare_level_queue(channel: &Channel, queue: &str, level: u8) -> Result<(), DeclareError> {
+    let spec = level_queue_spec(queue, level).map_err(local_refusal)?;
+    declare_queue(channel, &spec).await?;
+    let (name, key) = (spec.name.clone(), binding_key(true, level).into());
     let bound = channel
         .queue_bind(name.clone(), name.clone(), key, QueueBindOptions::default(), FieldTable::default())
         .await;
@@ -168,7 +172,7 @@ async fn make_queue(channel: &Channel, queue: &str, level: u8) -> Result<(), Dec
 }
 
 fn level_name(queue: &str, level: u8) -> Result<ShortString, DeclareError> {
-    short(&delay_level_name(queue, level)).map_err(refused)
+    short_name(&delay_level_name(queue, level)).map_err(local_refusal)
 }
 
 #[cfg(test)]
@@ -177,19 +181,19 @@ mod tests {
     use proptest::prelude::*;
 
     /// Whether a topic pattern of ours matches a key, as a broker reads it: `#` is any number of words, `*` is one.
-    fn matches(pattern: &str, key: &str) -> bool {
-        let pattern: Vec<_> = pattern.split('.').skip(1).collect();
+    fn matches(binding_key: &str, key: &str) -> bool {
+        let binding_key: Vec<_> = binding_key.split('.').skip(1).collect();
         let words: Vec<_> = key.split('.').collect();
-        let Some(before) = words.len().checked_sub(pattern.len()) else { return false };
-        pattern.iter().zip(&words[before..]).all(|(wanted, word)| *wanted == "*" || wanted == word)
+        let Some(before) = words.len().checked_sub(binding_key.len()) else { return false };
+        binding_key.iter().zip(&words[before..]).all(|(wanted, word)| *wanted == "*" || wanted == word)
     }
 
     /// For how long a job is held that goes where the bindings lead it.
-    fn held(way: LevelRoute) -> u64 {
-        let (key, mut seconds) = (way.key(), 0);
-        for level in (0..=way.highest()).rev() {
-            let waits = matches(&pattern(true, level), &key);
-            assert_ne!(waits, matches(&pattern(false, level), &key), "{key} has one way at {level}");
+    fn for_hold_queue(route: LevelRoute) -> u64 {
+        let (key, mut seconds) = (route.key(), 0);
+        for level in (0..=route.highest()).rev() {
+            let waits = matches(&binding_key(true, level), &key);
+            assert_ne!(waits, matches(&binding_key(false, level), &key), "{key} has one way at {level}");
             seconds += if waits { 1 << level } else { 0 };
         }
         seconds
@@ -198,7 +202,7 @@ mod tests {
     #[test]
     fn a_delay_is_rounded_up_to_a_second_and_has_an_end() {
         let ms = Duration::from_millis;
-        for (delay, way) in [
+        for (delay, route) in [
             (ms(0), Some((1, "1"))),
             (ms(1_000), Some((1, "1"))),
             (ms(1_001), Some((2, "1.0"))),
@@ -207,30 +211,30 @@ mod tests {
             (MAX_LEVEL_DELAY + ms(1), None),
             (Duration::MAX, None),
         ] {
-            let found = LevelRoute::of(delay).map(|way| (way.seconds(), way.key()));
-            assert_eq!(found, way.map(|(seconds, key)| (seconds, key.to_owned())), "{delay:?}");
+            let found = LevelRoute::of(delay).map(|route| (route.seconds(), route.key()));
+            assert_eq!(found, route.map(|(seconds, key)| (seconds, key.to_owned())), "{delay:?}");
         }
     }
 
     #[test]
     fn a_way_is_open_when_all_its_levels_are_there() {
-        let way = LevelRoute(0b101);
+        let route = LevelRoute(0b101);
         for (exchanges, queues, open) in
             [(3, 0b101, true), (3, 0b111, true), (2, 0b101, false), (3, 0b100, false)]
         {
-            assert_eq!(Levels { exchanges, queues }.allow(way), open);
+            assert_eq!(Levels { exchanges, queues }.covers(route), open);
         }
-        assert!(!Levels::default().allow(LevelRoute(1)));
+        assert!(!Levels::default().covers(LevelRoute(1)));
     }
 
     proptest! {
         #[test]
         fn what_goes_through_the_levels_is_held_for_its_delay_and_never_less(ms in 0..33_554_431_000_u64) {
             let delay = Duration::from_millis(ms);
-            let way = LevelRoute::of(delay).expect("short enough");
-            prop_assert_eq!(held(way), u64::from(way.seconds()));
-            prop_assert!(Duration::from_secs(held(way)) >= delay);
-            prop_assert!(held(way) <= 1 || Duration::from_secs(held(way) - 1) < delay);
+            let route = LevelRoute::of(delay).expect("short enough");
+            prop_assert_eq!(for_hold_queue(route), u64::from(route.seconds()));
+            prop_assert!(Duration::from_secs(for_hold_queue(route)) >= delay);
+            prop_assert!(for_hold_queue(route) <= 1 || Duration::from_secs(for_hold_queue(route) - 1) < delay);
         }
     }
 }

@@ -43,13 +43,14 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    DEFAULT_ACK_TIMEOUT, QueueSpec, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer,
+    DEFAULT_ACK_TIMEOUT, QueueSpec, consumer_timeout, hold_queue_spec, job_consumer_arguments,
+    schedule_consumer_arguments,
 };
 pub(crate) use levels::{
-    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, has_levels, may_do_without_levels,
+    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
     warn_of_missing_levels,
 };
 pub(crate) use names::is_delay_level;
-pub(crate) use queue_declare::{DeclareError, make};
+pub(crate) use queue_declare::{DeclareError, declare_queue};
 pub(crate) use registry::{Suspension, Topology};
 pub(crate) use startup::StartupDeclare;

@@ -25,13 +25,13 @@ pub(crate) struct Topology {
     pub(super) options: Arc<RabbitMqOptions>,
     known: Mutex<BTreeMap<String, DeclaredQueue>>,
     /// Queues whose drawback was logged.
-    weaker: Mutex<BTreeSet<ShortString>>,
+    logged_drawbacks: Mutex<BTreeSet<ShortString>>,
 }
 
 #[derive(Debug, Clone)]
 struct DeclaredQueue {
     config: Arc<QueueConfig>,
-    forbidden: Option<Suspension>,
+    suspension: Option<Suspension>,
 }
 
 /// Why a queue is not declared any more, and for how long.
@@ -43,7 +43,7 @@ pub(crate) struct Suspension {
 
 impl Topology {
     pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
-        Topology { options, known: Mutex::default(), weaker: Mutex::default() }
+        Topology { options, known: Mutex::default(), logged_drawbacks: Mutex::default() }
     }
 
     /// Checks queues before anything is made of them.
@@ -69,54 +69,54 @@ impl Topology {
     }
 
     /// How a queue was declared here; `None` for one that was not.
-    pub(crate) fn known(&self, queue: &str) -> Option<Arc<QueueConfig>> {
+    pub(crate) fn declared_config(&self, queue: &str) -> Option<Arc<QueueConfig>> {
         self.lock().get(queue).map(|known| known.config.clone())
     }
 
     /// Why a queue was given up on.
-    pub(crate) fn forbidden(&self, queue: &str) -> Option<Suspension> {
-        self.lock().get(queue).and_then(|known| known.forbidden.clone())
+    pub(crate) fn suspension(&self, queue: &str) -> Option<Suspension> {
+        self.lock().get(queue).and_then(|known| known.suspension.clone())
     }
 
     /// The queues that were given up on, and why.
-    pub(crate) fn all_forbidden(&self) -> Vec<(String, String)> {
+    pub(crate) fn suspended_queues(&self) -> Vec<(String, String)> {
         let known = self.lock();
-        known.iter().filter_map(|(name, known)| Some((name.clone(), known.forbidden.clone()?.why))).collect()
+        known.iter().filter_map(|(name, known)| Some((name.clone(), known.suspension.clone()?.why))).collect()
     }
 
     /// Remembers a queue that is there, so that it is declared again when it may not be.
     pub(crate) fn remember(&self, config: &QueueConfig) {
         match self.lock().entry(config.name.clone()) {
-            Entry::Occupied(mut known) => known.get_mut().forbidden = None,
-            Entry::Vacant(place) => {
-                warn_of_surprises(config, &self.options);
-                place.insert(DeclaredQueue { config: Arc::new(config.clone()), forbidden: None });
+            Entry::Occupied(mut known) => known.get_mut().suspension = None,
+            Entry::Vacant(entry) => {
+                log_caveats(config, &self.options);
+                entry.insert(DeclaredQueue { config: Arc::new(config.clone()), suspension: None });
             }
         }
     }
 
     /// Gives a queue up. Whether that is news.
-    fn forbid(&self, queue: &str, forbidden: Suspension) -> bool {
+    fn suspend(&self, queue: &str, suspension: Suspension) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(queue) else { return true };
-        let is_news = known.forbidden.as_ref().is_none_or(|before| before.why != forbidden.why);
-        known.forbidden = Some(forbidden);
-        is_news
+        let has_changed = known.suspension.as_ref().is_none_or(|before| before.why != suspension.why);
+        known.suspension = Some(suspension);
+        has_changed
     }
 
     /// A queue that was given up on is served again.
-    pub(crate) fn allow(&self, queue: &str) {
+    pub(crate) fn resume(&self, queue: &str) {
         if let Some(known) = self.lock().get_mut(queue) {
-            known.forbidden = None;
+            known.suspension = None;
         }
     }
 
     /// Tells of a declare that was refused after it had once been granted.
-    pub(crate) fn note_refusal(&self, queue: &str, refused: &DeclareError) {
+    pub(crate) fn record_refusal(&self, queue: &str, refused: &DeclareError) {
         let DeclareError::Refused { lasts, .. } = refused else { return };
         let why = refused.why();
-        let forbidden = Suspension { why: why.clone(), lasts: *lasts };
-        if *lasts == RefusalDuration::ForNow || self.forbid(queue, forbidden) {
+        let suspension = Suspension { why: why.clone(), lasts: *lasts };
+        if *lasts == RefusalDuration::ForNow || self.suspend(queue, suspension) {
             error!(queue, error = why, ?lasts, "queue can't be declared again: the others go on without it");
         }
     }
@@ -124,14 +124,14 @@ impl Topology {
     /// Returns the queues to declare on a new connection: all except those that the broker refuses permanently.
     pub(super) fn queues_to_redeclare(&self) -> Vec<Arc<QueueConfig>> {
         let is_allowed = |known: &&DeclaredQueue| {
-            !known.forbidden.as_ref().is_some_and(|f| f.lasts == RefusalDuration::ForEver)
+            !known.suspension.as_ref().is_some_and(|f| f.lasts == RefusalDuration::ForEver)
         };
         self.lock().values().filter(is_allowed).map(|known| known.config.clone()).collect()
     }
 
     /// Records that the drawback of a queue is logged. Returns false if it was logged before.
     pub(super) fn mark_drawback_logged(&self, queue: &ShortString) -> bool {
-        lock(&self.weaker).insert(queue.clone())
+        lock(&self.logged_drawbacks).insert(queue.clone())
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, DeclaredQueue>> {
@@ -144,7 +144,7 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Says once what its owner should know of a queue.
-fn warn_of_surprises(config: &QueueConfig, options: &RabbitMqOptions) {
+fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
     let queue = config.name.as_str();
     if options.dead_letters == DeadLetters::Reject {
         warn!(

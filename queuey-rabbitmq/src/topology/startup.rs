@@ -9,13 +9,13 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use super::{
-    declare::{MAX_CONCURRENT_DECLARES, none_missing},
+    declare::{MAX_CONCURRENT_DECLARES, ensure_none_missing},
     queue_declare::DeclareError,
     registry::Topology,
 };
 use crate::{
     amqp::connection::{ConnectionHandle, LiveConnection},
-    error::{failure, said, with_sources},
+    error::{describe, failure, with_sources},
 };
 
 /// How long the broker's answer for a queue is waited for, as a part of `publish_timeout`: since 4.3 it takes a minute where the
@@ -24,7 +24,7 @@ const QUEUE_TIMEOUT_DIVISOR: u32 = 3;
 
 /// The queues of a program that starts, and the connection over which they are declared.
 pub(crate) struct StartupDeclare<'a> {
-    pub(crate) link: &'a ConnectionHandle,
+    pub(crate) connection: &'a ConnectionHandle,
     pub(crate) topology: &'a Arc<Topology>,
     pub(crate) configs: &'a [QueueConfig],
 }
@@ -39,14 +39,17 @@ impl StartupDeclare<'_> {
         &self,
         live: impl Future<Output = Result<Arc<LiveConnection>>>,
     ) -> Result<()> {
-        self.in_time(async {
+        self.with_timeout(async {
             let live = live.await?;
-            let declared = self.each(&live, |topology, live, config| async move {
+            let declared = self.declare_each(&live, |topology, live, config| async move {
                 topology.declare(&live.channels, &config).await
             });
-            Ok(match declared.await.and_then(|missing| none_missing(&missing.concat())) {
+            Ok(match declared.await.and_then(|missing| ensure_none_missing(&missing.concat())) {
                 Err(DeclareError::Refused { error, .. }) => {
-                    return Err(self.topology.tell_all(&live.channels, self.configs, error).await);
+                    return Err(self
+                        .topology
+                        .with_all_differences(&live.channels, self.configs, error)
+                        .await);
                 }
                 declared => declared,
             })
@@ -59,11 +62,11 @@ impl StartupDeclare<'_> {
     /// # Errors
     ///
     /// A missing permission; a broker that answers nothing in time.
-    pub(crate) async fn try_holds(&self) -> Result<()> {
-        self.in_time(async {
-            let live = self.link.ready().await?;
-            let tried = self.each(&live, |topology, live, config| async move {
-                topology.try_hold(&live.channels, &config).await
+    pub(crate) async fn check_delay_permissions(&self) -> Result<()> {
+        self.with_timeout(async {
+            let live = self.connection.ready().await?;
+            let tried = self.declare_each(&live, |topology, live, config| async move {
+                topology.check_delay_permissions(&live.channels, &config).await
             });
             Ok(tried.await.map(drop))
         })
@@ -76,9 +79,9 @@ impl StartupDeclare<'_> {
     ///
     /// The first thing that is wrong; a broker that answers nothing in time.
     pub(crate) async fn declare_schedules(&self) -> Result<()> {
-        self.in_time(async {
-            let live = self.link.ready().await?;
-            let declared = self.each(&live, |topology, live, config| async move {
+        self.with_timeout(async {
+            let live = self.connection.ready().await?;
+            let declared = self.declare_each(&live, |topology, live, config| async move {
                 topology.declare_schedules(&live.channels, &config).await
             });
             Ok(declared.await.map(drop))
@@ -88,7 +91,7 @@ impl StartupDeclare<'_> {
 
     /// Does this for each queue. One for which the broker has no answer is left to be done in the background: its channel can't
     /// be closed before.
-    async fn each<T, F>(
+    async fn declare_each<T, F>(
         &self,
         live: &Arc<LiveConnection>,
         declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
@@ -103,12 +106,12 @@ impl StartupDeclare<'_> {
             .enumerate()
             .map(|(at, config)| {
                 let declaring = declare(self.topology.clone(), live.clone(), config.clone());
-                self.one(live, config, declaring).map(move |declared| (at, declared)).boxed()
+                self.declare_or_detach(live, config, declaring).map(move |declared| (at, declared)).boxed()
             })
             .collect();
         // All come to their end: the first error in their order is told, whichever came first.
-        let at_once = live.channels.for_declares(MAX_CONCURRENT_DECLARES);
-        let mut declared: Vec<_> = stream::iter(declaring).buffer_unordered(at_once).collect().await;
+        let concurrency = live.channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
+        let mut declared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
         live.channels.close_spare();
         // The end of a connection comes last: it may be the answer to another declare.
         let is_lost = |declared: &Result<T, _>| matches!(declared, Err(DeclareError::Lost(_)));
@@ -116,14 +119,16 @@ impl StartupDeclare<'_> {
         declared.into_iter().map(|(_, declared)| declared).collect()
     }
 
-    async fn one<T: Default + Send + 'static>(
+    async fn declare_or_detach<T: Default + Send + 'static>(
         &self,
         live: &LiveConnection,
         config: &QueueConfig,
         declaring: impl Future<Output = Result<T, DeclareError>> + Send + 'static,
     ) -> Result<T, DeclareError> {
         let mut declaring = tokio::spawn(declaring);
-        if let Ok(declared) = timeout(self.link.timeouts().0 / QUEUE_TIMEOUT_DIVISOR, &mut declaring).await {
+        if let Ok(declared) =
+            timeout(self.connection.timeouts().0 / QUEUE_TIMEOUT_DIVISOR, &mut declaring).await
+        {
             return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
                 // It is there, and its node will be.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
@@ -149,10 +154,10 @@ impl StartupDeclare<'_> {
     }
 
     /// Describes how many channels the broker allows, and how many the program needs.
-    fn channels_missing(&self) -> String {
+    fn channel_limit_hint(&self) -> String {
         /// Channels of a connection that belong to no queue: for publishing, declares and delays.
         const SHARED_CHANNELS: usize = 8;
-        let allowed = self.link.state().live.map_or(0, |live| live.channels.most());
+        let allowed = self.connection.state().live.map_or(0, |live| live.channels.channel_max());
         let needed = self.configs.len() + SHARED_CHANNELS;
         format!(
             "the broker allows {allowed} channels on a connection; set its `channel_max` to {needed} or more"
@@ -160,20 +165,24 @@ impl StartupDeclare<'_> {
     }
 
     /// Declares with the patience of a caller, and gives the error that one sees.
-    async fn in_time(&self, declaring: impl Future<Output = Result<Result<(), DeclareError>>>) -> Result<()> {
-        let failed =
-            |why: &str| Err(failure(format!("{} could not be declared: {why}", listed(self.configs))));
+    async fn with_timeout(
+        &self,
+        declaring: impl Future<Output = Result<Result<(), DeclareError>>>,
+    ) -> Result<()> {
+        let failed = |why: &str| {
+            Err(failure(format!("{} could not be declared: {why}", format_queue_names(self.configs))))
+        };
         tokio::select! {
             declared = declaring => match declared? {
                 Ok(()) => Ok(()),
                 Err(DeclareError::Lost(error)) if matches!(error.kind(), ErrorKind::ChannelsLimitReached) => {
-                    failed(&self.channels_missing())
+                    failed(&self.channel_limit_hint())
                 }
-                Err(DeclareError::Lost(error)) => failed(&said(&error)),
+                Err(DeclareError::Lost(error)) => failed(&describe(&error)),
                 Err(DeclareError::Refused { error, .. }) => Err(error),
             },
-            reason = self.link.patience() => match reason {
-                Error::NotConnected if self.link.is_open() => failed("the broker did not answer in time"),
+            reason = self.connection.caller_timeout() => match reason {
+                Error::NotConnected if self.connection.accepts_publishes() => failed("the broker did not answer in time"),
                 reason => Err(reason),
             },
         }
@@ -181,7 +190,7 @@ impl StartupDeclare<'_> {
 }
 
 /// The names of queues, for messages; of many the first.
-fn listed(configs: &[QueueConfig]) -> String {
+fn format_queue_names(configs: &[QueueConfig]) -> String {
     const MAX_NAMES: usize = 3;
     let names: Vec<_> = configs.iter().take(MAX_NAMES).map(|config| format!("`{}`", config.name)).collect();
     let names = names.join(", ");

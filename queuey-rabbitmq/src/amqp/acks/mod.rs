@@ -23,6 +23,7 @@ const DROPPED_REQUEUE_DELAY: Duration = Duration::from_millis(200);
 /// How long acknowledgements wait for more of them, where as many came at once.
 const BATCH_LINGER: Duration = Duration::from_millis(1);
 
+/// Minimum size of a batch of acks for which the writer waits for more.
 const MIN_BATCH_TO_LINGER: usize = 4;
 
 /// How often a channel is looked at that nobody reads.
@@ -32,7 +33,7 @@ const CHANNEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct AckSender {
     commands: mpsc::Sender<Command>,
     /// Lets one flush in at a time, so that there is always room for the ends.
-    flushing: Arc<Mutex<()>>,
+    flush_lock: Arc<Mutex<()>>,
 }
 
 impl AckSender {
@@ -46,35 +47,35 @@ impl AckSender {
         // Every delivery is ended once, and the broker lets no more than the prefetch be out: with one more place for a
         // flush there is always room.
         let (commands, received) = mpsc::channel(usize::from(prefetch) + 1);
-        let ended = CancellationToken::new();
-        tokio::spawn(AckWriter::new(channel, prefetch, signals, &ended).run(received));
-        (AckSender { commands, flushing: Arc::default() }, ended)
+        let finished = CancellationToken::new();
+        tokio::spawn(AckWriter::new(channel, prefetch, signals, &finished).run(received));
+        (AckSender { commands, flush_lock: Arc::default() }, finished)
     }
 
     /// Ends a delivery; false where the channel is gone, and the broker will hand the delivery out again. It is ended though
     /// nobody waits for the answer.
-    pub(crate) async fn end(&self, tag: u64, end: AckMethod) -> bool {
-        let (waiting, written) = oneshot::channel();
-        self.tell(AckRequest { tag, end, waiting: Some(waiting) }) && written.await.unwrap_or(false)
+    pub(crate) async fn send(&self, tag: u64, method: AckMethod) -> bool {
+        let (reply, written) = oneshot::channel();
+        self.enqueue(AckRequest { tag, method, reply: Some(reply) }) && written.await.unwrap_or(false)
     }
 
     /// Ends a delivery without waiting for it; false where the channel is gone.
-    pub(crate) fn end_now(&self, tag: u64, end: AckMethod) -> bool {
-        self.tell(AckRequest { tag, end, waiting: None })
+    pub(crate) fn send_now(&self, tag: u64, method: AckMethod) -> bool {
+        self.enqueue(AckRequest { tag, method, reply: None })
     }
 
     /// Resolves when all that was ended before has reached the broker, or the channel is gone.
     pub(crate) async fn flush(&self) {
-        let _turn = self.flushing.clone().lock_owned().await;
+        let _flush_guard = self.flush_lock.clone().lock_owned().await;
         let (answer, answered) = oneshot::channel();
-        if self.commands.try_send(Command::Flush(Flush { answer, _turn })).is_ok() {
+        if self.commands.try_send(Command::Flush(Flush { answer, _flush_guard })).is_ok() {
             let _ = answered.await;
         }
     }
 
     /// It fails only when the channel is gone.
-    fn tell(&self, ended: AckRequest) -> bool {
-        self.commands.try_send(Command::Settle(ended)).is_ok()
+    fn enqueue(&self, request: AckRequest) -> bool {
+        self.commands.try_send(Command::Settle(request)).is_ok()
     }
 }
 
@@ -87,7 +88,7 @@ enum Command {
 impl Command {
     fn is_waited_for(&self) -> bool {
         match self {
-            Command::Settle(ended) => ended.waiting.is_some(),
+            Command::Settle(request) => request.reply.is_some(),
             Command::Flush(_) => true,
         }
     }
@@ -96,16 +97,16 @@ impl Command {
 /// A delivery that has ended.
 struct AckRequest {
     tag: u64,
-    end: AckMethod,
+    method: AckMethod,
     /// Who waits to hear whether that was written.
-    waiting: Option<oneshot::Sender<bool>>,
+    reply: Option<oneshot::Sender<bool>>,
 }
 
 /// Asks the broker something, so that its answer tells that all before has come through.
 struct Flush {
     answer: oneshot::Sender<()>,
     /// There is one at a time, whoever still waits for it.
-    _turn: OwnedMutexGuard<()>,
+    _flush_guard: OwnedMutexGuard<()>,
 }
 
 /// What a writer has to know of its channel.
@@ -116,7 +117,7 @@ pub(crate) struct ChannelSignals {
     /// Nobody wants deliveries any more.
     pub(crate) dropped: CancellationToken,
     /// The broker delivers nothing more.
-    pub(crate) quiet: CancellationToken,
+    pub(crate) consumer_stopped: CancellationToken,
     /// The connection it is on: not closed for want of use before all ends are written.
     pub(crate) _live: Arc<LiveConnection>,
 }
@@ -127,77 +128,77 @@ struct AckWriter {
     signals: ChannelSignals,
     outstanding: Outstanding,
     /// Deliveries that nobody settled, and when they go back.
-    given_up: VecDeque<(u64, Instant)>,
-    _ended: DropGuard,
+    dropped_deliveries: VecDeque<(u64, Instant)>,
+    _finished: DropGuard,
 }
 
 impl AckWriter {
     /// A writer whose token fires when it has ended, and all that it wrote has reached the broker.
-    fn new(channel: Channel, prefetch: u16, signals: ChannelSignals, ended: &CancellationToken) -> Self {
+    fn new(channel: Channel, prefetch: u16, signals: ChannelSignals, finished: &CancellationToken) -> Self {
         AckWriter {
             channel,
             prefetch,
             signals,
             outstanding: Outstanding::new(),
-            given_up: VecDeque::new(),
-            _ended: ended.clone().drop_guard(),
+            dropped_deliveries: VecDeque::new(),
+            _finished: finished.clone().drop_guard(),
         }
     }
 
     /// Writes until nobody is left who could end a delivery.
     async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         // More at once would have the broker wait for room in the prefetch.
-        let most = usize::from(self.prefetch / 4).max(1);
-        let mut batch = Vec::with_capacity(most);
+        let max = usize::from(self.prefetch / 4).max(1);
+        let mut batch = Vec::with_capacity(max);
         loop {
-            let due = self.given_up.front().map(|(_, due)| *due);
-            let left = self.outstanding.has_left().then(|| Instant::now() + BATCH_LINGER);
+            let due = self.dropped_deliveries.front().map(|(_, due)| *due);
+            let postponed = self.outstanding.has_postponed().then(|| Instant::now() + BATCH_LINGER);
             tokio::select! {
                 biased;
-                () = at(due) => self.end_given_up(|due| due <= Instant::now()).await,
-                received = commands.recv_many(&mut batch, most) => {
+                () = sleep_until(due) => self.requeue_dropped(|due| due <= Instant::now()).await,
+                received = commands.recv_many(&mut batch, max) => {
                     if received == 0 {
                         // Its end is taken for a sign that all is through: a program may end right behind it.
                         return self.flush().await;
                     }
-                    gather(&mut commands, &mut batch, most).await;
-                    self.carry_out(batch.drain(..)).await;
+                    fill_batch(&mut commands, &mut batch, max).await;
+                    self.execute(batch.drain(..)).await;
                 }
-                () = at(left) => self.end(Vec::new(), false).await,
-                () = self.gone_unread(), if !self.signals.lost.is_cancelled() => self.signals.lost.cancel(),
+                () = sleep_until(postponed) => self.settle(Vec::new(), false).await,
+                () = self.closed_after_consumer_stopped(), if !self.signals.lost.is_cancelled() => self.signals.lost.cancel(),
             }
         }
     }
 
     /// Resolves when the channel is gone and nobody reads it any more, who would notice. What was delivered over it still runs, and
     /// the broker hands that out again.
-    async fn gone_unread(&self) {
-        self.signals.quiet.cancelled().await;
+    async fn closed_after_consumer_stopped(&self) {
+        self.signals.consumer_stopped.cancelled().await;
         while self.channel.status().connected() {
             tokio::time::sleep(CHANNEL_POLL_INTERVAL).await;
         }
     }
 
-    async fn carry_out(&mut self, commands: impl Iterator<Item = Command>) {
-        let (mut done, mut back, mut flush) = (Vec::new(), Vec::new(), None);
+    async fn execute(&mut self, commands: impl Iterator<Item = Command>) {
+        let (mut done, mut requeues, mut flush) = (Vec::new(), Vec::new(), None);
         for command in commands {
             match command {
                 Command::Flush(asked) => flush = Some(asked),
-                Command::Settle(AckRequest { tag, end: AckMethod::RejectRequeue, .. }) => {
-                    self.given_up.push_back((tag, Instant::now() + DROPPED_REQUEUE_DELAY));
+                Command::Settle(AckRequest { tag, method: AckMethod::RejectRequeue, .. }) => {
+                    self.dropped_deliveries.push_back((tag, Instant::now() + DROPPED_REQUEUE_DELAY));
                 }
-                Command::Settle(ended) if ended.end.goes_back() => back.push(ended),
-                Command::Settle(ended) => done.push(ended),
+                Command::Settle(request) if request.method.requeues() => requeues.push(request),
+                Command::Settle(request) => done.push(request),
             }
         }
         // What goes back may have to wait, and would take with it what was left.
-        let nothing_else = back.is_empty() && self.given_up.is_empty() && flush.is_none();
-        let may_wait = nothing_else
+        let nothing_else = requeues.is_empty() && self.dropped_deliveries.is_empty() && flush.is_none();
+        let may_postpone = nothing_else
             && done.len() >= MIN_BATCH_TO_LINGER
-            && done.iter().all(|ended| ended.waiting.is_none());
-        self.end(done, may_wait).await;
-        if !back.is_empty() {
-            self.end(back, false).await;
+            && done.iter().all(|request| request.reply.is_none());
+        self.settle(done, may_postpone).await;
+        if !requeues.is_empty() {
+            self.settle(requeues, false).await;
         }
         if let Some(flush) = flush {
             self.flush().await;
@@ -206,7 +207,7 @@ impl AckWriter {
     }
 
     async fn flush(&mut self) {
-        self.end_given_up(|_| true).await;
+        self.requeue_dropped(|_| true).await;
         // Setting the prefetch to what it is changes nothing, and is answered in its turn.
         let asking = self.channel.basic_qos(self.prefetch, BasicQosOptions::default());
         tokio::select! {
@@ -215,28 +216,30 @@ impl AckWriter {
         }
     }
 
-    async fn end_given_up(&mut self, is_due: impl Fn(Instant) -> bool) {
-        let due = self.given_up.iter().take_while(|(_, due)| is_due(*due)).count();
-        let due = self.given_up.drain(..due);
-        let ended =
-            due.map(|(tag, _)| AckRequest { tag, end: AckMethod::RejectRequeue, waiting: None }).collect();
-        self.end(ended, false).await;
+    async fn requeue_dropped(&mut self, is_due: impl Fn(Instant) -> bool) {
+        let due = self.dropped_deliveries.iter().take_while(|(_, due)| is_due(*due)).count();
+        let due = self.dropped_deliveries.drain(..due);
+        let requests =
+            due.map(|(tag, _)| AckRequest { tag, method: AckMethod::RejectRequeue, reply: None }).collect();
+        self.settle(requests, false).await;
     }
 
-    async fn end(&mut self, ended: Vec<AckRequest>, may_wait: bool) {
-        let frames = self.outstanding.end(ended.iter().map(|ended| (ended.tag, ended.end)), may_wait);
+    async fn settle(&mut self, requests: Vec<AckRequest>, may_postpone: bool) {
+        let frames = self
+            .outstanding
+            .frames_for(requests.iter().map(|request| (request.tag, request.method)), may_postpone);
         let written = self.write(&frames).await;
-        for waiting in ended.into_iter().filter_map(|ended| ended.waiting) {
-            let _ = waiting.send(written);
+        for reply in requests.into_iter().filter_map(|request| request.reply) {
+            let _ = reply.send(written);
         }
     }
 
     async fn write(&self, frames: &[Frame]) -> bool {
-        let back = frames.iter().any(|frame| frame.end.goes_back());
-        if back && self.signals.dropped.is_cancelled() {
+        let requeues = frames.iter().any(|frame| frame.method.requeues());
+        if requeues && self.signals.dropped.is_cancelled() {
             // Before the subscription has ended, it would only come here again, and be counted once more.
             tokio::select! {
-                () = self.signals.quiet.cancelled() => {}
+                () = self.signals.consumer_stopped.cancelled() => {}
                 () = self.signals.lost.cancelled() => {}
             }
         }
@@ -252,8 +255,8 @@ impl AckWriter {
         done
     }
 
-    async fn write_one(&self, &Frame { tag, end, multiple }: &Frame) -> lapin::Result<()> {
-        match end {
+    async fn write_one(&self, &Frame { tag, method, multiple }: &Frame) -> lapin::Result<()> {
+        match method {
             AckMethod::Ack => self.channel.basic_ack(tag, BasicAckOptions { multiple }).await,
             AckMethod::NackRequeue => {
                 self.channel.basic_nack(tag, BasicNackOptions { multiple, requeue: true }).await
@@ -268,11 +271,11 @@ impl AckWriter {
 
 /// Gives those that are about to end a delivery their turn, for as long as more come: what they end goes into the same
 /// frame. Where many end, a millisecond more is worth it, for the broker takes one frame as fast as another.
-async fn gather(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, most: usize) {
-    while batch.len() < most {
+async fn fill_batch(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: usize) {
+    while batch.len() < max {
         let before = batch.len();
         tokio::task::yield_now().await;
-        take(commands, batch, most);
+        take(commands, batch, max);
         if batch.len() == before {
             break;
         }
@@ -280,20 +283,19 @@ async fn gather(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>
     if batch.len() < MIN_BATCH_TO_LINGER || batch.iter().any(Command::is_waited_for) {
         return;
     }
-    let full =
-        async { while batch.len() < most && commands.recv_many(batch, most - batch.len()).await > 0 {} };
+    let full = async { while batch.len() < max && commands.recv_many(batch, max - batch.len()).await > 0 {} };
     let _ = tokio::time::timeout(BATCH_LINGER, full).await;
 }
 
-fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, most: usize) {
-    while batch.len() < most
+fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: usize) {
+    while batch.len() < max
         && let Ok(command) = commands.try_recv()
     {
         batch.push(command);
     }
 }
 
-async fn at(time: Option<Instant>) {
+async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time).await,
         None => std::future::pending().await,

@@ -17,7 +17,7 @@ pub(crate) enum AckMethod {
 
 impl AckMethod {
     /// Whether the broker hands the delivery out again.
-    pub(super) fn goes_back(self) -> bool {
+    pub(super) fn requeues(self) -> bool {
         matches!(self, AckMethod::NackRequeue | AckMethod::RejectRequeue)
     }
 }
@@ -26,13 +26,13 @@ impl AckMethod {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Frame {
     pub(super) tag: u64,
-    pub(super) end: AckMethod,
+    pub(super) method: AckMethod,
     pub(super) multiple: bool,
 }
 
 impl Frame {
-    fn one(tag: u64, end: AckMethod) -> Self {
-        Frame { tag, end, multiple: false }
+    fn one(tag: u64, method: AckMethod) -> Self {
+        Frame { tag, method, multiple: false }
     }
 }
 
@@ -45,52 +45,52 @@ pub(super) struct Outstanding {
     /// The highest tag that is known.
     highest: u64,
     /// Acknowledged, and left for the next flush, in order. They are outstanding until then.
-    left: Vec<u64>,
+    postponed: Vec<u64>,
 }
 
 impl Outstanding {
     pub(super) fn new() -> Self {
-        Outstanding { ranges: BTreeMap::new(), highest: 0, left: Vec::new() }
+        Outstanding { ranges: BTreeMap::new(), highest: 0, postponed: Vec::new() }
     }
 
     /// The frames for deliveries that have ended, in whatever order those did. All must be written before the next are
     /// asked for; among themselves their order makes no difference, for a run covers nothing but its own deliveries.
     ///
-    /// An acknowledgement that is in no run `may_wait` for the next flush: by then what was before it may have ended too, and
+    /// An acknowledgement that is in no run `may_postpone` for the next flush: by then what was before it may have ended too, and
     /// one frame ends them all.
-    pub(super) fn end(
+    pub(super) fn frames_for(
         &mut self,
         ended: impl IntoIterator<Item = (u64, AckMethod)>,
-        may_wait: bool,
+        may_postpone: bool,
     ) -> Vec<Frame> {
-        let waited = std::mem::take(&mut self.left);
+        let waited = std::mem::take(&mut self.postponed);
         let (mut acked, mut frames) = (waited.clone(), Vec::new());
-        for (tag, end) in ended {
-            self.hear_of(tag);
-            match end {
+        for (tag, method) in ended {
+            self.track_up_to(tag);
+            match method {
                 AckMethod::Ack => acked.push(tag),
-                end => frames.push(Frame::one(tag, end)),
+                method => frames.push(Frame::one(tag, method)),
             }
         }
         acked.sort_unstable();
         let run = self.tags().zip(&acked).take_while(|(outstanding, acked)| outstanding == *acked).count();
         let (run, stragglers) = acked.split_at(run);
         let written: Vec<u64>;
-        (self.left, written) =
-            stragglers.iter().partition(|tag| may_wait && waited.binary_search(tag).is_err());
+        (self.postponed, written) =
+            stragglers.iter().partition(|tag| may_postpone && waited.binary_search(tag).is_err());
         frames.extend(written.into_iter().map(|tag| Frame::one(tag, AckMethod::Ack)));
-        frames.iter().for_each(|frame| self.settle(frame.tag));
-        run.iter().for_each(|tag| self.settle(*tag));
-        frames.extend(run.last().map(|&tag| Frame { tag, end: AckMethod::Ack, multiple: run.len() > 1 }));
+        frames.iter().for_each(|frame| self.remove(frame.tag));
+        run.iter().for_each(|tag| self.remove(*tag));
+        frames.extend(run.last().map(|&tag| Frame { tag, method: AckMethod::Ack, multiple: run.len() > 1 }));
         frames
     }
 
     /// Whether any acknowledgement was left for the next flush.
-    pub(super) fn has_left(&self) -> bool {
-        !self.left.is_empty()
+    pub(super) fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
     }
 
-    fn hear_of(&mut self, tag: u64) {
+    fn track_up_to(&mut self, tag: u64) {
         if tag > self.highest {
             self.ranges.insert(self.highest + 1, tag);
             self.highest = tag;
@@ -102,7 +102,7 @@ impl Outstanding {
         self.ranges.iter().flat_map(|(&first, &last)| first..=last)
     }
 
-    fn settle(&mut self, tag: u64) {
+    fn remove(&mut self, tag: u64) {
         let Some((&first, &last)) = self.ranges.range(..=tag).next_back() else { return };
         if tag > last {
             return;

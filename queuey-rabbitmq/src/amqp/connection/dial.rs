@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
-    error::{failure, of_all, of_dial, said, with_sources},
+    error::{combine_dial_errors, describe, dial_error, failure, with_sources},
 };
 
 /// How to dial.
@@ -49,10 +49,11 @@ impl FailedAddresses {
     /// Moves the addresses that failed behind the others, so that each attempt begins with another address.
     fn sort(&self, addresses: &mut [SocketAddr]) {
         let failed = self.lock();
-        addresses.sort_by_key(|address| failed.iter().position(|failed| failed == address).map(|at| at + 1));
+        addresses
+            .sort_by_key(|address| failed.iter().position(|failed| failed == address).map(|index| index + 1));
     }
 
-    pub(super) fn note(&self, address: SocketAddr, has_failed: bool) {
+    pub(super) fn record(&self, address: SocketAddr, has_failed: bool) {
         /// Maximum number of remembered addresses. Names in a cloud get new addresses over time.
         const MAX_FAILED_ADDRESSES: usize = 64;
         let mut failed = self.lock();
@@ -78,7 +79,7 @@ pub(crate) struct DialledConnection {
     pub(crate) connection: Connection,
     pub(crate) socket: Socket,
     /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
-    pub(crate) one_of_several: Option<SocketAddr>,
+    pub(crate) node_address: Option<SocketAddr>,
     /// Time for which the password is valid. `None` if the password does not expire.
     pub(crate) valid_for: Option<Duration>,
 }
@@ -99,21 +100,21 @@ impl Dialler {
         let last = || self.last.0.lock().unwrap_or_else(PoisonError::into_inner);
         let all = self.addresses.len();
         let first = last().map_or_else(|| fastrand::usize(..all.max(1)), |last| last + 1);
-        for at in (first..first + all).map(|at| at % all) {
+        for index in (first..first + all).map(|index| index % all) {
             let address = match &credentials {
-                Some(Credentials { user, password, .. }) => &self.addresses[at].with_login(user, password),
-                None => &self.addresses[at],
+                Some(Credentials { user, password, .. }) => &self.addresses[index].with_login(user, password),
+                None => &self.addresses[index],
             };
             match self.dial_one(address).await {
                 Ok(dialled) => {
-                    *last() = Some(at);
+                    *last() = Some(index);
                     let valid_for = credentials.and_then(|credentials| credentials.valid_for);
                     return Ok(DialledConnection { valid_for, ..dialled });
                 }
                 Err(error) => errors.push(error),
             }
         }
-        Err(of_all(errors))
+        Err(combine_dial_errors(errors))
     }
 
     /// Returns a copy whose connection name tells the purpose of the connection.
@@ -122,8 +123,8 @@ impl Dialler {
     }
 
     /// Where it dials, for messages.
-    pub(crate) fn shown(&self) -> String {
-        self.addresses.iter().map(Address::shown).collect::<Vec<_>>().join(" or ")
+    pub(crate) fn display_host(&self) -> String {
+        self.addresses.iter().map(Address::display_host).collect::<Vec<_>>().join(" or ")
     }
 
     async fn dial_one(&self, address: &Address) -> Result<DialledConnection> {
@@ -140,29 +141,30 @@ impl Dialler {
     ) -> Result<DialledConnection> {
         self.failed.sort(&mut all);
         let mut errors: Vec<Error> = Vec::new();
-        for (at, socket) in all.iter().enumerate() {
-            let part = part_of(until.saturating_duration_since(Instant::now()), all.len() - at);
+        for (index, socket) in all.iter().enumerate() {
+            let part = attempt_timeout(until.saturating_duration_since(Instant::now()), all.len() - index);
             let dialled = self.dial_socket(address, *socket, part).await;
-            self.failed.note(*socket, dialled.is_err());
+            self.failed.record(*socket, dialled.is_err());
             match dialled {
                 // The other addresses would refuse the login too.
                 Err(error @ Error::AccessRefused { .. }) => return Err(error),
                 Err(error) => errors.push(error),
                 Ok(dialled) => {
-                    let one_of_several = Some(*socket).filter(|socket| has_others(*socket, &all));
-                    return Ok(DialledConnection { one_of_several, ..dialled });
+                    let node_address = Some(*socket).filter(|socket| has_other_nodes(*socket, &all));
+                    return Ok(DialledConnection { node_address, ..dialled });
                 }
             }
         }
         // `localhost` has two addresses, which usually fail with the same error.
         errors.dedup_by_key(|error| with_sources(error));
-        Err(of_all(errors))
+        Err(combine_dial_errors(errors))
     }
 
     /// Resolves the host name to its socket addresses.
     async fn resolve(&self, address: &Address) -> Result<Vec<SocketAddr>> {
-        let failed =
-            |why: &str| failure(format!("could not connect to the broker at {}: {why}", address.shown()));
+        let failed = |why: &str| {
+            failure(format!("could not connect to the broker at {}: {why}", address.display_host()))
+        };
         let resolving = tokio::time::timeout(self.timeout, lookup_host(address.host_and_port()));
         let resolved = resolving
             .await
@@ -180,7 +182,7 @@ impl Dialler {
         timeout: Duration,
     ) -> Result<DialledConnection> {
         let runtime = lapin::runtime::default_runtime()
-            .map_err(|error| failure(format!("there is no runtime to connect on: {}", said(&error))))?;
+            .map_err(|error| failure(format!("there is no runtime to connect on: {}", describe(&error))))?;
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
         let socket = Socket::default();
         let opened = socket.clone();
@@ -203,20 +205,20 @@ impl Dialler {
                 };
                 tokio::select! {
                     stream = opening => stream.map_err(lapin::Error::from),
-                    () = opened.shut.cancelled() => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
+                    () = opened.shutdown.cancelled() => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
                 }
             },
             properties,
         );
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
-                let (socket, one_of_several, valid_for) = (guard.disarm(), None, None);
-                Ok(DialledConnection { connection, socket, one_of_several, valid_for })
+                let (socket, node_address, valid_for) = (guard.disarm(), None, None);
+                Ok(DialledConnection { connection, socket, node_address, valid_for })
             }
-            Ok(Err(error)) => Err(of_dial(&address.shown(), &error)),
+            Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),
             Err(_) => Err(failure(format!(
                 "could not connect to the broker at {}: no answer within {:?}",
-                address.shown(),
+                address.display_host(),
                 timeout
             ))),
         }
@@ -225,12 +227,12 @@ impl Dialler {
 
 /// Returns the time for the next one of so many addresses: half of what is left, because an address that is down may not answer at
 /// all, and a login after a restart may take seconds.
-fn part_of(left: Duration, addresses: usize) -> Duration {
+fn attempt_timeout(left: Duration, addresses: usize) -> Duration {
     if addresses > 1 { left / 2 } else { left }
 }
 
 /// Returns true if a host name leads to other nodes than the one at `address`. One node may have an address of each IP version.
-fn has_others(address: SocketAddr, all: &[SocketAddr]) -> bool {
+fn has_other_nodes(address: SocketAddr, all: &[SocketAddr]) -> bool {
     all.iter().any(|other| *other != address && other.is_ipv4() == address.is_ipv4())
 }
 
@@ -238,13 +240,13 @@ fn has_others(address: SocketAddr, all: &[SocketAddr]) -> bool {
 #[derive(Clone, Default)]
 pub(crate) struct Socket {
     raw: Arc<Mutex<Option<RawSocket>>>,
-    shut: CancellationToken,
+    shutdown: CancellationToken,
 }
 
 impl Socket {
     fn keep(&self, raw: RawSocket) -> io::Result<()> {
         let mut kept = self.raw.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.shut.is_cancelled() {
+        if self.shutdown.is_cancelled() {
             return Err(io::ErrorKind::TimedOut.into());
         }
         *kept = Some(raw);
@@ -252,8 +254,8 @@ impl Socket {
     }
 
     /// Ends the connection at once.
-    pub(crate) fn shut(&self) {
-        self.shut.cancel();
+    pub(crate) fn shutdown(&self) {
+        self.shutdown.cancel();
         if let Some(raw) = self.raw.lock().unwrap_or_else(PoisonError::into_inner).take() {
             // It may be gone already.
             let _ = raw.shutdown(Shutdown::Both);
@@ -273,7 +275,7 @@ impl ShutdownOnDrop {
 impl Drop for ShutdownOnDrop {
     fn drop(&mut self) {
         if let Some(socket) = &self.0 {
-            socket.shut();
+            socket.shutdown();
         }
     }
 }
@@ -286,7 +288,8 @@ mod tests {
     async fn an_address_that_does_not_answer_leaves_time_for_the_others() {
         // The system accepts connections for both listeners, but no program answers.
         let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-        let all = listeners.iter().map(|silent| silent.local_addr().expect("it is bound")).collect();
+        let all =
+            listeners.iter().map(|unresponsive| unresponsive.local_addr().expect("it is bound")).collect();
         let timeout = Duration::from_millis(400);
         let address = Address::parse("amqp://several").expect("an address");
         let dialler = Dialler {
@@ -300,28 +303,28 @@ mod tests {
         };
         let error = dialler.dial_all(&address, all, Instant::now() + timeout).await.err().expect("no answer");
         assert!(error.to_string().contains("several:5672: no answer within"), "{error}");
-        for silent in listeners {
-            silent.set_nonblocking(true).expect("it can be asked");
-            assert!(silent.accept().is_ok(), "each was tried");
+        for unresponsive in listeners {
+            unresponsive.set_nonblocking(true).expect("it can be asked");
+            assert!(unresponsive.accept().is_ok(), "each was tried");
         }
     }
 
     #[test]
     fn a_slow_login_has_time_however_many_addresses_there_are() {
         let mut left = Duration::from_secs(8);
-        let parts = [4, 3, 2, 1].map(|addresses| {
-            let part = part_of(left, addresses);
+        let steps = [4, 3, 2, 1].map(|addresses| {
+            let part = attempt_timeout(left, addresses);
             left -= part;
             part.as_secs()
         });
-        assert_eq!(parts, [4, 2, 1, 1]);
+        assert_eq!(steps, [4, 2, 1, 1]);
     }
 
     #[test]
     fn the_addresses_of_one_ip_version_are_nodes() {
         let is_one_of_several = |all: &[&str]| {
             let all: Vec<SocketAddr> = all.iter().map(|text| text.parse().expect("an address")).collect();
-            has_others(all[0], &all)
+            has_other_nodes(all[0], &all)
         };
         assert!(!is_one_of_several(&["10.0.0.1:1"]) && !is_one_of_several(&["127.0.0.1:1", "[::1]:1"]));
         assert!(is_one_of_several(&["10.0.0.1:1", "[::1]:1", "10.0.0.2:1"]));
@@ -337,13 +340,13 @@ mod tests {
             sorted.map(|address: SocketAddr| all.iter().position(|one| *one == address).expect("one of them"))
         };
         assert_eq!(order(), [0, 1, 2]);
-        failed.note(all[0], true);
+        failed.record(all[0], true);
         assert_eq!(order(), [1, 2, 0]);
-        failed.note(all[1], true);
-        failed.note(all[2], true);
+        failed.record(all[1], true);
+        failed.record(all[2], true);
         assert_eq!(order(), [0, 1, 2]);
-        failed.note(all[0], true);
-        failed.note(all[2], false);
+        failed.record(all[0], true);
+        failed.record(all[2], false);
         assert_eq!(order(), [2, 1, 0]);
     }
 }

@@ -24,46 +24,46 @@ const MAX_PROBE_STEPS: u32 = 5;
 impl ConnectionHandle {
     /// Waits until the broker does not answer, and returns the reason if another address can be tried. Without another
     /// address, `health()` and the log report the broker until it answers again.
-    pub(super) async fn silence(&self, live: &LiveConnection) -> String {
+    pub(super) async fn detect_unresponsive(&self, live: &LiveConnection) -> String {
         let mut channel = None;
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
             // A broker that blocks publishers reads nothing from a connection that publishes.
-            if self.is_blocked() || live.is_busy() || live.channels.are_scarce() {
+            if self.is_blocked() || live.is_busy() || live.channels.has_low_limit() {
                 continue;
             }
             let mut answer = pin!(probe(live, &mut channel));
-            let mut parts = 0;
+            let mut steps = 0;
             loop {
                 tokio::select! {
                     biased;
                     () = &mut answer => break,
                     () = tokio::time::sleep(PROBE_TIMEOUT_STEP) => {}
                 }
-                parts = if self.is_blocked() || live.is_busy() { 0 } else { parts + 1 };
-                if parts == MAX_PROBE_STEPS {
+                steps = if self.is_blocked() || live.is_busy() { 0 } else { steps + 1 };
+                if steps == MAX_PROBE_STEPS {
                     let reason = format!(
                         "the broker has not answered for {:?}: its node may be frozen",
                         PROBE_TIMEOUT_STEP * MAX_PROBE_STEPS
                     );
-                    if let Some(silent) = live.one_of_several {
+                    if let Some(unresponsive) = live.node_address {
                         // The next dial begins at another node.
-                        self.dialler.failed.note(silent, true);
+                        self.dialler.failed.record(unresponsive, true);
                         return reason;
                     }
                     if self.dialler.addresses.len() > 1 {
                         return reason;
                     }
                     warn!(
-                        who = self.who,
+                        who = self.label,
                         reason, "the broker does not answer, and there is no other address to try"
                     );
-                    self.state.send_modify(|state| state.silent = Some((SystemTime::now(), reason)));
+                    self.state.send_modify(|state| state.unresponsive = Some((SystemTime::now(), reason)));
                 }
             }
-            if self.state.borrow().silent.is_some() {
-                info!(who = self.who, "the broker answers again");
-                self.state.send_modify(|state| state.silent = None);
+            if self.state.borrow().unresponsive.is_some() {
+                info!(who = self.label, "the broker answers again");
+                self.state.send_modify(|state| state.unresponsive = None);
             }
         }
     }

@@ -55,7 +55,7 @@ pub(crate) struct ConnectionContext {
 /// A connection of one purpose, over all its rebuilds. Cheap to clone: every publish does.
 #[derive(Clone)]
 pub(crate) struct ConnectionHandle {
-    who: &'static str,
+    label: &'static str,
     context: Arc<ConnectionContext>,
     dialler: Arc<Dialler>,
     state: watch::Sender<ConnectionStatus>,
@@ -67,12 +67,12 @@ pub(crate) struct ConnectionStatus {
     pub(crate) live: Option<Arc<LiveConnection>>,
     /// Why the broker takes no messages.
     pub(crate) blocked: Option<String>,
-    pub(crate) rebuilding: Option<Reconnecting>,
+    pub(crate) reconnecting: Option<Reconnecting>,
     /// Time since which the broker does not answer, and the reason to report. `None` if the broker answers.
-    pub(crate) silent: Option<(SystemTime, String)>,
+    pub(crate) unresponsive: Option<(SystemTime, String)>,
     /// The connection before this one broke on something that can't be read. Some queue holds that, and will hand it
     /// out again.
-    pub(crate) unreadable: bool,
+    pub(crate) lost_to_parse_error: bool,
     /// No more attempts are made.
     pub(crate) ended: bool,
     /// Why not, unless the backend was closed.
@@ -82,10 +82,10 @@ pub(crate) struct ConnectionStatus {
 impl ConnectionStatus {
     /// Returns why the connection can't be used now: it is being rebuilt, or the broker does not answer. `None` if the
     /// connection can be used.
-    pub(crate) fn trouble(&self) -> Option<Reconnecting> {
-        let silent =
-            || self.silent.as_ref().map(|(since, reason)| Reconnecting::new(*since, 0, reason.clone()));
-        self.rebuilding.clone().or_else(silent)
+    pub(crate) fn outage(&self) -> Option<Reconnecting> {
+        let unresponsive =
+            || self.unresponsive.as_ref().map(|(since, reason)| Reconnecting::new(*since, 0, reason.clone()));
+        self.reconnecting.clone().or_else(unresponsive)
     }
 }
 
@@ -97,29 +97,29 @@ pub(crate) struct LiveConnection {
     /// Fires when another one has taken its place. What is under way on it comes to its end there.
     pub(crate) replaced: CancellationToken,
     /// How many deliveries that came over it are in hand.
-    pub(crate) in_hand: Arc<AtomicUsize>,
+    pub(crate) in_flight: Arc<AtomicUsize>,
     /// Has a clone for each publish with a large body that is not confirmed.
     pub(crate) large_publishes: Arc<()>,
     socket: Socket,
     since: Instant,
     /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
-    one_of_several: Option<SocketAddr>,
+    node_address: Option<SocketAddr>,
     /// Time for which the password was valid when the connection was made. `None` if the password does not expire.
     valid_for: Option<Duration>,
 }
 
 impl LiveConnection {
     pub(crate) fn new(dialled: DialledConnection) -> Arc<Self> {
-        let DialledConnection { connection, socket, one_of_several, valid_for } = dialled;
+        let DialledConnection { connection, socket, node_address, valid_for } = dialled;
         Arc::new(LiveConnection {
             channels: Channels::new(connection),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
-            in_hand: Arc::default(),
+            in_flight: Arc::default(),
             large_publishes: Arc::default(),
             socket,
             since: Instant::now(),
-            one_of_several,
+            node_address,
             valid_for,
         })
     }
@@ -136,25 +136,25 @@ impl LiveConnection {
     }
 
     /// Whether messages can be written. The client library knows of a block before the event has come through.
-    fn takes_messages(&self) -> bool {
+    fn accepts_publishes(&self) -> bool {
         self.is_connected() && !self.channels.connection.status().blocked()
     }
 
     /// Returns true if an answer may be late although the broker is well: it blocks publishers, or a large body is written before the question.
     fn is_busy(&self) -> bool {
-        !self.takes_messages() || Arc::strong_count(&self.large_publishes) > 1
+        !self.accepts_publishes() || Arc::strong_count(&self.large_publishes) > 1
     }
 
     pub(crate) async fn close(&self) {
         let closing = self.channels.close();
-        let timeout = if self.takes_messages() { CLOSE_TIMEOUT } else { BLOCKED_CLOSE_TIMEOUT };
+        let timeout = if self.accepts_publishes() { CLOSE_TIMEOUT } else { BLOCKED_CLOSE_TIMEOUT };
         let _ = tokio::time::timeout(timeout, closing).await;
-        self.end();
+        self.abort();
     }
 
-    pub(crate) fn end(&self) {
+    pub(crate) fn abort(&self) {
         self.lost.cancel();
-        self.socket.shut();
+        self.socket.shutdown();
     }
 }
 
@@ -170,7 +170,7 @@ impl ConnectionHandle {
     ///
     /// When the first dial fails: that is not tried again.
     pub(crate) async fn open(
-        who: &'static str,
+        label: &'static str,
         context: ConnectionContext,
         dialler: Dialler,
     ) -> Result<Self> {
@@ -180,11 +180,12 @@ impl ConnectionHandle {
         };
         let (state, _) =
             watch::channel(ConnectionStatus { live: Some(first.clone()), ..ConnectionStatus::default() });
-        let link = ConnectionHandle { who, context: Arc::new(context), dialler: Arc::new(dialler), state };
-        link.observe(ConnectionState::Up { again: false });
-        link.renew_secret(&first);
-        tokio::spawn(link.clone().supervise(first));
-        Ok(link)
+        let connection =
+            ConnectionHandle { label, context: Arc::new(context), dialler: Arc::new(dialler), state };
+        connection.observe(ConnectionState::Up { again: false });
+        connection.spawn_password_renewal(&first);
+        tokio::spawn(connection.clone().supervise(first));
+        Ok(connection)
     }
 
     pub(crate) fn state(&self) -> ConnectionStatus {
@@ -199,7 +200,7 @@ impl ConnectionHandle {
     }
 
     /// Why nothing can be done any more, once it has ended.
-    pub(crate) fn end(&self) -> Error {
+    pub(crate) fn close_reason(&self) -> Error {
         let given_up = self.state.borrow().given_up.clone();
         given_up.filter(|_| !self.context.closed.is_cancelled()).map_or(Error::ShutDown, Error::from)
     }
@@ -210,7 +211,7 @@ impl ConnectionHandle {
     ///
     /// When it never will be again.
     pub(crate) async fn live(&self) -> Result<Arc<LiveConnection>> {
-        self.wait_for(|state| state.live.clone().filter(|live| !live.channels.are_spent())).await
+        self.wait_for(|state| state.live.clone().filter(|live| !live.channels.are_exhausted())).await
     }
 
     /// Resolves when it is connected, has channels left, and the broker takes messages.
@@ -219,14 +220,14 @@ impl ConnectionHandle {
     ///
     /// When it never will be again.
     pub(crate) async fn ready(&self) -> Result<Arc<LiveConnection>> {
-        let ready = |live: &Arc<LiveConnection>| live.takes_messages() && !live.channels.are_spent();
+        let ready = |live: &Arc<LiveConnection>| live.accepts_publishes() && !live.channels.are_exhausted();
         self.wait_for(|state| state.live.clone().filter(|_| state.blocked.is_none()).filter(ready)).await
     }
 
     /// Whether it is connected and the broker takes messages.
-    pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn accepts_publishes(&self) -> bool {
         let state = self.state.borrow();
-        state.blocked.is_none() && state.live.as_ref().is_some_and(|live| live.takes_messages())
+        state.blocked.is_none() && state.live.as_ref().is_some_and(|live| live.accepts_publishes())
     }
 
     async fn wait_for<T>(&self, pick: impl Fn(&ConnectionStatus) -> Option<T>) -> Result<T> {
@@ -244,7 +245,7 @@ impl ConnectionHandle {
                 }
                 if state.ended {
                     drop(state);
-                    return Err(self.end());
+                    return Err(self.close_reason());
                 }
             }
             tokio::select! {
@@ -261,7 +262,7 @@ impl ConnectionHandle {
     }
 
     /// What a caller is told who has waited for long enough, and whose message was not sent.
-    pub(crate) fn reason(&self) -> Error {
+    pub(crate) fn timeout_reason(&self) -> Error {
         match self.state.borrow().blocked.clone() {
             Some(reason) => Error::Blocked { reason },
             None => Error::NotConnected,
@@ -275,11 +276,11 @@ impl ConnectionHandle {
 
     /// Resolves when a caller has waited long enough, with the reason: `publish_timeout` of the time in which the
     /// broker takes messages, or `blocked_timeout` at one stretch in which it does not.
-    pub(crate) fn patience(&self) -> impl Future<Output = Error> + Send + use<> {
-        let link = self.clone();
+    pub(crate) fn caller_timeout(&self) -> impl Future<Output = Error> + Send + use<> {
+        let connection = self.clone();
         async move {
-            let options = &link.context.options;
-            let mut states = link.state.subscribe();
+            let options = &connection.context.options;
+            let mut states = connection.state.subscribe();
             let mut left = options.publish_timeout;
             loop {
                 let blocked = states.borrow_and_update().blocked.clone();
@@ -287,8 +288,8 @@ impl ConnectionHandle {
                 let limit = if blocked.is_some() { options.blocked_timeout } else { Some(left) };
                 tokio::select! {
                     _ = states.changed() => {}
-                    () = link.context.closed.cancelled() => return Error::ShutDown,
-                    () = after(limit) => return match blocked {
+                    () = connection.context.closed.cancelled() => return Error::ShutDown,
+                    () = sleep_or_pend(limit) => return match blocked {
                         Some(reason) => Error::Blocked { reason },
                         None => Error::NotConnected,
                     },
@@ -300,12 +301,12 @@ impl ConnectionHandle {
         }
     }
 
-    fn tell(&self, event: ConnectionEvent, reason: &str) {
-        self.context.reporter.tell(self.who, event, reason);
+    fn report(&self, event: ConnectionEvent, reason: &str) {
+        self.context.reporter.report(self.label, event, reason);
     }
 }
 
-async fn after(limit: Option<Duration>) {
+async fn sleep_or_pend(limit: Option<Duration>) {
     match limit {
         Some(limit) => tokio::time::sleep(limit).await,
         None => std::future::pending().await,

@@ -16,44 +16,44 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A time in which a connection is not well. What has passed of it is told when it is dropped at the latest.
 pub(super) struct OutageTimer<'a> {
-    link: &'a ConnectionHandle,
+    connection: &'a ConnectionHandle,
     state: fn(Duration) -> ConnectionState,
-    told: Instant,
+    reported_at: Instant,
 }
 
 impl<'a> OutageTimer<'a> {
-    pub(super) fn begin(link: &'a ConnectionHandle, state: fn(Duration) -> ConnectionState) -> Self {
-        link.observe(state(Duration::ZERO));
-        OutageTimer { link, state, told: Instant::now() }
+    pub(super) fn begin(connection: &'a ConnectionHandle, state: fn(Duration) -> ConnectionState) -> Self {
+        connection.observe(state(Duration::ZERO));
+        OutageTimer { connection, state, reported_at: Instant::now() }
     }
 
     /// Tells what has passed since the last time.
-    pub(super) fn lasts(&mut self) {
+    pub(super) fn report_elapsed(&mut self) {
         let now = Instant::now();
-        self.link.observe((self.state)(now - self.told));
-        self.told = now;
+        self.connection.observe((self.state)(now - self.reported_at));
+        self.reported_at = now;
     }
 }
 
 impl Drop for OutageTimer<'_> {
     fn drop(&mut self) {
-        self.lasts();
+        self.report_elapsed();
     }
 }
 
 impl ConnectionHandle {
     /// Tells how the connection stands.
     pub(super) fn observe(&self, state: ConnectionState) {
-        let role = if self.who == "publish" { Role::Publish } else { Role::Consume };
+        let role = if self.label == "publish" { Role::Publish } else { Role::Consume };
         self.context.options.observers.tell(&Observation::Connection { role, state });
     }
 
     /// Tells whether the broker takes messages, however that was heard of: `blocked` since it does not.
     pub(super) fn observe_block<'a>(&'a self, blocked: &mut Option<OutageTimer<'a>>) {
         match (blocked.as_mut(), self.is_blocked()) {
-            (Some(blocked), true) => blocked.lasts(),
+            (Some(blocked), true) => blocked.report_elapsed(),
             (None, true) => {
-                *blocked = Some(OutageTimer::begin(self, |more| ConnectionState::Blocked { more }))
+                *blocked = Some(OutageTimer::begin(self, |more| ConnectionState::Blocked { more }));
             }
             (Some(_), false) => {
                 *blocked = None;
@@ -64,14 +64,14 @@ impl ConnectionHandle {
     }
 
     /// Tells that it is down for as long as this takes.
-    pub(super) async fn down_during<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(super) async fn report_down_during<T>(&self, work: impl Future<Output = T>) -> T {
         let mut down = OutageTimer::begin(self, |more| ConnectionState::Down { more });
         let mut work = pin!(work);
         loop {
             tokio::select! {
                 biased;
                 done = &mut work => return done,
-                () = tokio::time::sleep(REPORT_INTERVAL) => down.lasts(),
+                () = tokio::time::sleep(REPORT_INTERVAL) => down.report_elapsed(),
             }
         }
     }

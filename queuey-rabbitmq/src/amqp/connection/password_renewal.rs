@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tracing::{debug, warn};
 
 use super::{ConnectionHandle, LiveConnection};
-use crate::error::{said, with_sources};
+use crate::error::{describe, with_sources};
 
 /// Pause after a renewal that failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -14,16 +14,17 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the time after which a password is renewed: three quarters of its validity.
-fn renewal(valid_for: Duration) -> Duration {
+fn renewal_delay(valid_for: Duration) -> Duration {
     (valid_for / 4 * 3).max(MIN_RENEWAL_INTERVAL)
 }
 
 impl ConnectionHandle {
     /// Starts a task that sends a new password over a connection each time before the current one expires, until the connection ends. A
     /// connection that was replaced still carries the jobs that came over it, so its password is renewed as well.
-    pub(super) fn renew_secret(&self, live: &Arc<LiveConnection>) {
-        let (who, timeout, lost) = (self.who, self.dialler.timeout, live.lost.clone());
-        let (Some(source), mut next) = (self.dialler.credentials.clone(), live.valid_for.map(renewal)) else {
+    pub(super) fn spawn_password_renewal(&self, live: &Arc<LiveConnection>) {
+        let (label, timeout, lost) = (self.label, self.dialler.timeout, live.lost.clone());
+        let (Some(source), mut next) = (self.dialler.credentials.clone(), live.valid_for.map(renewal_delay))
+        else {
             return;
         };
         // A weak reference: a connection that was replaced is closed when its last user drops it.
@@ -37,17 +38,17 @@ impl ConnectionHandle {
                     Ok(credentials) => {
                         let secret = credentials.password.as_str().into();
                         let updating = live.channels.connection.update_secret(secret, "renewed".into());
-                        updating.await.map(|()| credentials.valid_for).map_err(|error| said(&error))
+                        updating.await.map(|()| credentials.valid_for).map_err(|error| describe(&error))
                     }
                     Err(error) => Err(with_sources(&error)),
                 };
                 next = match renewed {
                     Ok(valid_for) => {
-                        debug!(who, "the password of the connection is renewed");
-                        valid_for.map(renewal)
+                        debug!(who = label, "the password of the connection is renewed");
+                        valid_for.map(renewal_delay)
                     }
                     Err(error) => {
-                        warn!(who, error, "cannot renew the password of the connection; retrying");
+                        warn!(who = label, error, "cannot renew the password of the connection; retrying");
                         Some(RETRY_PAUSE)
                     }
                 };
@@ -63,7 +64,7 @@ mod tests {
 
     #[test]
     fn a_password_that_is_about_to_expire_is_not_renewed_without_a_pause() {
-        let seconds = [3_600, 0].map(|valid_for| renewal(Duration::from_secs(valid_for)).as_secs());
+        let seconds = [3_600, 0].map(|valid_for| renewal_delay(Duration::from_secs(valid_for)).as_secs());
         assert_eq!(seconds, [2_700, 1]);
     }
 }

@@ -28,14 +28,14 @@ impl EventReporter {
     }
 
     /// Tells of an event of a connection or a subscription, with the reason where there is one.
-    pub(crate) fn tell(&self, who: &str, event: ConnectionEvent, reason: &str) {
+    pub(crate) fn report(&self, label: &str, event: ConnectionEvent, reason: &str) {
         if self.may_log() {
-            log(who, &event, reason);
+            log(label, &event, reason);
         } else {
-            debug!(who, ?event, reason, "many events: left out of the log");
+            debug!(who = label, ?event, reason, "many events: left out of the log");
         }
-        if let Some(hear) = &self.options.on_event
-            && std::panic::catch_unwind(AssertUnwindSafe(|| hear(event))).is_err()
+        if let Some(callback) = &self.options.on_event
+            && std::panic::catch_unwind(AssertUnwindSafe(|| callback(event))).is_err()
         {
             error!("the function given to `on_event` panicked: gone on without it");
         }
@@ -51,28 +51,32 @@ impl EventReporter {
     }
 }
 
-fn log(who: &str, event: &ConnectionEvent, reason: &str) {
+fn log(label: &str, event: &ConnectionEvent, reason: &str) {
     match event {
-        ConnectionEvent::ConnectionLost => warn!(who, reason, "connection to the broker lost"),
+        ConnectionEvent::ConnectionLost => warn!(who = label, reason, "connection to the broker lost"),
         ConnectionEvent::Reconnecting { attempt } => {
-            warn!(who, attempt, reason, "connecting to the broker again");
+            warn!(who = label, attempt, reason, "connecting to the broker again");
         }
-        ConnectionEvent::Recovered { downtime } => info!(who, ?downtime, "connection to the broker is back"),
-        ConnectionEvent::GaveUp => error!(who, reason, "connection to the broker given up"),
-        ConnectionEvent::Blocked { reason } => warn!(who, reason, "the broker takes no messages"),
-        ConnectionEvent::Unblocked => info!(who, "the broker takes messages again"),
+        ConnectionEvent::Recovered { downtime } => {
+            info!(who = label, ?downtime, "connection to the broker is back");
+        }
+        ConnectionEvent::GaveUp => error!(who = label, reason, "connection to the broker given up"),
+        ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker takes no messages"),
+        ConnectionEvent::Unblocked => info!(who = label, "the broker takes messages again"),
         ConnectionEvent::ConsumerCancelled { queue } => {
-            error!(who, queue, reason, "consumer ended by the broker: was its queue deleted?");
+            error!(who = label, queue, reason, "consumer ended by the broker: was its queue deleted?");
         }
         ConnectionEvent::SettlingHeldUp { queue, reason } => {
             warn!(
-                who,
+                who = label,
                 queue,
                 reason,
                 "deliveries can't be settled until that is changed on the broker: kept, and tried again"
             );
         }
-        ConnectionEvent::SettlingResumed { queue } => info!(who, queue, "deliveries are settled again"),
-        ConnectionEvent::ConsumerResumed { queue } => info!(who, queue, "consumer is back"),
+        ConnectionEvent::SettlingResumed { queue } => {
+            info!(who = label, queue, "deliveries are settled again");
+        }
+        ConnectionEvent::ConsumerResumed { queue } => info!(who = label, queue, "consumer is back"),
     }
 }

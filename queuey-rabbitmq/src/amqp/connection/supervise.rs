@@ -11,9 +11,9 @@ use lapin::{ErrorKind, Event};
 use queuey_core::{Reconnecting, observe::ConnectionState};
 use tracing::{debug, error, warn};
 
-use super::{ConnectionHandle, ConnectionStatus, LiveConnection, after, not_connected};
+use super::{ConnectionHandle, ConnectionStatus, LiveConnection, not_connected, sleep_or_pend};
 use crate::{
-    error::{said, with_sources},
+    error::{describe, with_sources},
     event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
 };
@@ -34,12 +34,15 @@ const REPLACE_PAUSE: Duration = Duration::from_secs(5);
 /// How a connection was lost.
 struct ConnectionLoss {
     reason: String,
-    unreadable: bool,
+    lost_to_parse_error: bool,
 }
 
 impl ConnectionLoss {
     fn of(error: &lapin::Error) -> Self {
-        ConnectionLoss { reason: said(error), unreadable: matches!(error.kind(), ErrorKind::ParsingError(_)) }
+        ConnectionLoss {
+            reason: describe(error),
+            lost_to_parse_error: matches!(error.kind(), ErrorKind::ParsingError(_)),
+        }
     }
 }
 
@@ -49,9 +52,9 @@ struct SupervisorGuard(ConnectionHandle);
 impl Drop for SupervisorGuard {
     fn drop(&mut self) {
         self.0.state.send_if_modified(|state| {
-            let is_news = !state.ended;
-            if is_news {
-                let what = format!("the connection to {}", self.0.dialler.shown());
+            let has_changed = !state.ended;
+            if has_changed {
+                let what = format!("the connection to {}", self.0.dialler.display_host());
                 let why = "the runtime it was made on has ended, and each `#[tokio::test]` has a runtime of its own";
                 *state = ConnectionStatus {
                     ended: true,
@@ -59,7 +62,7 @@ impl Drop for SupervisorGuard {
                     ..ConnectionStatus::default()
                 };
             }
-            is_news
+            has_changed
         });
     }
 }
@@ -90,19 +93,20 @@ impl ConnectionHandle {
                 WatchOutcome::Lost(loss) => loss,
                 WatchOutcome::LowOnChannels => {
                     replaceable = Instant::now();
-                    match self.succeed().await {
+                    match self.replace_connection().await {
                         Some(next) => {
                             live.replaced.cancel();
-                            tokio::spawn(self.clone().retire(std::mem::replace(&mut live, next)));
-                            if live.channels.are_scarce() {
+                            tokio::spawn(self.clone().close_when_unused(std::mem::replace(&mut live, next)));
+                            if live.channels.has_low_limit() {
                                 replaceable += REPLACE_PAUSE;
                             }
                             continue;
                         }
                         // It may be in the way itself, of a broker that takes no more connections.
-                        None if live.channels.are_spent() && self.reconnects() => {
-                            ConnectionLoss { reason: "it has no channels left".to_owned(), unreadable: false }
-                        }
+                        None if live.channels.are_exhausted() && self.reconnects() => ConnectionLoss {
+                            reason: "it has no channels left".to_owned(),
+                            lost_to_parse_error: false,
+                        },
                         None => {
                             replaceable += REPLACE_PAUSE;
                             continue;
@@ -117,16 +121,19 @@ impl ConnectionHandle {
                     return;
                 }
             };
-            let in_hand = live.in_hand.load(Relaxed);
-            live.end();
-            self.tell(ConnectionEvent::ConnectionLost, &loss.reason);
-            if in_hand > 0 {
-                error!(in_hand, "the broker hands out again what was in hand: jobs that run will run twice");
+            let in_flight = live.in_flight.load(Relaxed);
+            live.abort();
+            self.report(ConnectionEvent::ConnectionLost, &loss.reason);
+            if in_flight > 0 {
+                error!(
+                    in_hand = in_flight,
+                    "the broker hands out again what was in hand: jobs that run will run twice"
+                );
             }
             if live.since.elapsed() >= MIN_HEALTHY_UPTIME {
                 failures = 0;
             }
-            match self.down_during(self.rebuild(&mut failures, loss)).await {
+            match self.report_down_during(self.reconnect(&mut failures, loss)).await {
                 Ok(rebuilt) => {
                     live = rebuilt;
                     self.observe(ConnectionState::Up { again: true });
@@ -139,7 +146,7 @@ impl ConnectionHandle {
                         ..ConnectionStatus::default()
                     });
                     if let Some(why) = why {
-                        self.tell(ConnectionEvent::GaveUp, &why);
+                        self.report(ConnectionEvent::GaveUp, &why);
                     }
                     return;
                 }
@@ -151,12 +158,12 @@ impl ConnectionHandle {
     async fn watch(&self, live: &LiveConnection, replaceable: Instant) -> WatchOutcome {
         let connection = &live.channels.connection;
         let mut events = pin!(connection.events_listener());
-        let mut loss = ConnectionLoss { reason: said(&not_connected()), unreadable: false };
+        let mut loss = ConnectionLoss { reason: describe(&not_connected()), lost_to_parse_error: false };
         let mut spent = pin!(async {
-            live.channels.few_left.cancelled().await;
+            live.channels.running_low.cancelled().await;
             tokio::time::sleep_until(replaceable.into()).await;
         });
-        let mut silence = pin!(self.silence(live));
+        let mut detect_unresponsive = pin!(self.detect_unresponsive(live));
         let mut blocked = None;
         loop {
             self.observe_block(&mut blocked);
@@ -164,18 +171,18 @@ impl ConnectionHandle {
                 biased;
                 () = self.context.closed.cancelled() => return WatchOutcome::Closed,
                 event = events.next() => match event {
-                    Some(Event::ConnectionBlocked(reason)) => self.block(reason),
-                    Some(Event::ConnectionUnblocked) => self.unblock(),
+                    Some(Event::ConnectionBlocked(reason)) => self.on_blocked(reason),
+                    Some(Event::ConnectionUnblocked) => self.on_unblocked(),
                     Some(Event::Error(error)) => loss = ConnectionLoss::of(&error),
                     Some(_) => {}
                     None => return WatchOutcome::Lost(loss),
                 },
                 () = &mut spent => return WatchOutcome::LowOnChannels,
-                reason = &mut silence => return WatchOutcome::Lost(ConnectionLoss { reason, unreadable: false }),
+                reason = &mut detect_unresponsive => return WatchOutcome::Lost(ConnectionLoss { reason, lost_to_parse_error: false }),
                 () = tokio::time::sleep(STATUS_POLL_INTERVAL) => match (connection.status().blocked(), self.is_blocked()) {
                     // It was told before anybody listened.
-                    (true, false) => self.block("it does not say why".to_owned()),
-                    (false, true) => self.unblock(),
+                    (true, false) => self.on_blocked("it does not say why".to_owned()),
+                    (false, true) => self.on_unblocked(),
                     _ => {}
                 },
             }
@@ -186,10 +193,10 @@ impl ConnectionHandle {
     }
 
     /// Puts another connection in the place of one that has few channels left; `None` where there is none to be had now.
-    async fn succeed(&self) -> Option<Arc<LiveConnection>> {
-        debug!(who = self.who, "connection has few channels left: another one takes its place");
+    async fn replace_connection(&self) -> Option<Arc<LiveConnection>> {
+        debug!(who = self.label, "connection has few channels left: another one takes its place");
         let dialled = tokio::select! {
-            dialled = self.dial_and_replay() => dialled,
+            dialled = self.dial_and_redeclare() => dialled,
             () = self.context.closed.cancelled() => return None,
         };
         match dialled {
@@ -198,14 +205,17 @@ impl ConnectionHandle {
                 Some(next)
             }
             Err(error) => {
-                warn!(who = self.who, error, "no connection to take the place of one with few channels left");
+                warn!(
+                    who = self.label,
+                    error, "no connection to take the place of one with few channels left"
+                );
                 None
             }
         }
     }
 
     /// Closes a connection that was replaced, once nobody uses it any more.
-    async fn retire(self, old: Arc<LiveConnection>) {
+    async fn close_when_unused(self, old: Arc<LiveConnection>) {
         while old.is_connected() && Arc::strong_count(&old) > 1 {
             tokio::select! {
                 () = self.context.closed.cancelled() => break,
@@ -215,52 +225,52 @@ impl ConnectionHandle {
         old.close().await;
     }
 
-    fn block(&self, reason: String) {
+    fn on_blocked(&self, reason: String) {
         self.state.send_modify(|state| state.blocked = Some(reason.clone()));
-        self.tell(ConnectionEvent::Blocked { reason }, "");
+        self.report(ConnectionEvent::Blocked { reason }, "");
     }
 
-    fn unblock(&self) {
+    fn on_unblocked(&self) {
         self.state.send_modify(|state| state.blocked = None);
-        self.tell(ConnectionEvent::Unblocked, "");
+        self.report(ConnectionEvent::Unblocked, "");
     }
 
     /// Dials until it works, the backend is closed or the policy gives up, which is told.
-    async fn rebuild(
+    async fn reconnect(
         &self,
         failures: &mut u32,
         loss: ConnectionLoss,
     ) -> Result<Arc<LiveConnection>, Option<GivenUp>> {
-        let ConnectionLoss { mut reason, unreadable } = loss;
+        let ConnectionLoss { mut reason, lost_to_parse_error } = loss;
         let (since, start) = (SystemTime::now(), Instant::now());
         let mut attempt: u32 = 0;
         loop {
-            let rebuilding = Some(Reconnecting::new(since, attempt, reason.clone()));
-            self.state.send_replace(ConnectionStatus { rebuilding, ..ConnectionStatus::default() });
-            let Some(wait) = self.wait_before(*failures, &reason) else {
+            let reconnecting = Some(Reconnecting::new(since, attempt, reason.clone()));
+            self.state.send_replace(ConnectionStatus { reconnecting, ..ConnectionStatus::default() });
+            let Some(wait) = self.reconnect_delay(*failures, &reason) else {
                 let attempts = self.context.options.reconnect.is_some().then_some(attempt);
-                let what = format!("the connection to the broker at {}", self.dialler.shown());
+                let what = format!("the connection to the broker at {}", self.dialler.display_host());
                 return Err(Some(GivenUp::new(what, attempts, &reason)));
             };
             tokio::select! {
-                () = after(Some(wait)) => {}
+                () = sleep_or_pend(Some(wait)) => {}
                 () = self.context.closed.cancelled() => return Err(None),
             }
             attempt = attempt.saturating_add(1);
             *failures = failures.saturating_add(1);
-            self.tell(ConnectionEvent::Reconnecting { attempt }, &reason);
+            self.report(ConnectionEvent::Reconnecting { attempt }, &reason);
             let dialled = tokio::select! {
-                dialled = self.dial_and_replay() => dialled,
+                dialled = self.dial_and_redeclare() => dialled,
                 () = self.context.closed.cancelled() => return Err(None),
             };
             match dialled {
                 Ok(live) => {
                     self.state.send_replace(ConnectionStatus {
                         live: Some(live.clone()),
-                        unreadable,
+                        lost_to_parse_error,
                         ..ConnectionStatus::default()
                     });
-                    self.tell(ConnectionEvent::Recovered { downtime: start.elapsed() }, "");
+                    self.report(ConnectionEvent::Recovered { downtime: start.elapsed() }, "");
                     return Ok(live);
                 }
                 Err(error) => reason = error,
@@ -269,7 +279,7 @@ impl ConnectionHandle {
     }
 
     /// The first attempt is made at once.
-    fn wait_before(&self, failures: u32, reason: &str) -> Option<Duration> {
+    fn reconnect_delay(&self, failures: u32, reason: &str) -> Option<Duration> {
         let policy = self.context.options.reconnect.as_ref()?;
         match failures {
             0 => Some(Duration::ZERO),
@@ -277,26 +287,26 @@ impl ConnectionHandle {
         }
     }
 
-    async fn dial_and_replay(&self) -> Result<Arc<LiveConnection>, String> {
+    async fn dial_and_redeclare(&self) -> Result<Arc<LiveConnection>, String> {
         let live = LiveConnection::new(self.dialler.dial().await.map_err(|error| with_sources(&error))?);
-        self.renew_secret(&live);
+        self.spawn_password_renewal(&live);
         let (context, on) = (self.context.clone(), live.clone());
-        let mut replaying = tokio::spawn(async move {
+        let mut redeclaring = tokio::spawn(async move {
             tokio::select! {
-                replayed = context.topology.redeclare(&on.channels) => replayed,
+                redeclared = context.topology.redeclare(&on.channels) => redeclared,
                 // Nobody needs them any more.
                 () = context.closed.cancelled() => Ok(()),
             }
         });
-        match tokio::time::timeout(REDECLARE_TIMEOUT, &mut replaying).await {
+        match tokio::time::timeout(REDECLARE_TIMEOUT, &mut redeclaring).await {
             Ok(Ok(Err(error))) => {
-                live.end();
-                Err(said(&error))
+                live.abort();
+                Err(describe(&error))
             }
             Ok(_) => Ok(live),
             Err(_) => {
                 warn!(
-                    who = self.who,
+                    who = self.label,
                     "not all queues are declared again yet: their nodes may be down; gone on with the others"
                 );
                 Ok(live)

@@ -3,7 +3,7 @@
 use queuey_core::Error;
 
 use super::{channel_scheduler::Isolation, request::PublishRequest, window::UnconfirmedPublishes};
-use crate::error::{ACCESS_REFUSED, Refusal, failure, said};
+use crate::error::{ACCESS_REFUSED, Refusal, describe, failure};
 
 /// The reply code of a broker that ends connections for reasons of its own.
 const CONNECTION_FORCED: u16 = 320;
@@ -14,18 +14,18 @@ const MAX_CONNECTION_LOSSES: u32 = 3;
 /// What a channel died of, as far as that matters to all who publish.
 pub(super) struct Attribution {
     /// What is to be written again.
-    pub(super) again: Vec<PublishRequest>,
+    pub(super) to_republish: Vec<PublishRequest>,
     /// What the broker said, where it lets nobody write.
     pub(super) forbidden: Option<Refusal>,
 }
 
 /// Tells the message that a channel died of, where that is certain, and marks those that may be the cause. `alone` says
 /// whether nothing else was under way on the whole connection that it could have broken of.
-pub(super) fn blame(left: UnconfirmedPublishes, alone: bool) -> Attribution {
-    let UnconfirmedPublishes { in_doubt: mut again, error, sole } = left;
+pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attribution {
+    let UnconfirmedPublishes { in_doubt: mut to_republish, error, was_alone_on_channel } = left;
     let refusal = error.as_ref().and_then(Refusal::of).filter(|refusal| refusal.code != CONNECTION_FORCED);
     let (Some(error), Some(refusal)) = (error, refusal) else {
-        return Attribution { again, forbidden: None };
+        return Attribution { to_republish, forbidden: None };
     };
     let of_channel = error.is_amqp_soft_error();
     // The exchange of a level: nothing is wrong with what goes elsewhere.
@@ -34,42 +34,46 @@ pub(super) fn blame(left: UnconfirmedPublishes, alone: bool) -> Attribution {
         !exchange.as_str().is_empty() && refusal.text.contains(&format!("'{exchange}'"))
     };
     let is_forbidden = refusal.code == ACCESS_REFUSED;
-    if of_channel && (refusal.is_missing() || is_forbidden && again.iter().any(is_named)) {
-        again.iter().filter(|request| is_named(request)).for_each(|request| {
+    if of_channel && (refusal.is_missing() || is_forbidden && to_republish.iter().any(is_named)) {
+        to_republish.iter().filter(|request| is_named(request)).for_each(|request| {
             let why = if is_forbidden { refusal.access_refused() } else { request.message.unroutable() };
-            request.answer(Err(why));
+            request.complete(Err(why));
         });
-        again.retain(|request| !request.is_over());
-        return Attribution { again, forbidden: None };
+        to_republish.retain(|request| !request.is_finished());
+        return Attribution { to_republish, forbidden: None };
     }
     if of_channel && is_forbidden {
         // The default exchange, and so all of them.
-        again.iter().for_each(|request| request.answer(Err(refusal.access_refused())));
-        return Attribution { again: Vec::new(), forbidden: Some(refusal) };
+        to_republish.iter().for_each(|request| request.complete(Err(refusal.access_refused())));
+        return Attribution { to_republish: Vec::new(), forbidden: Some(refusal) };
     }
-    for request in &mut again {
+    for request in &mut to_republish {
         if of_channel {
-            request.suspicion = request.suspicion.max(Isolation::Channel);
+            request.isolation = request.isolation.max(Isolation::Channel);
         } else {
-            request.breaks += u32::from(alone);
-            request.suspicion = Isolation::Connection;
+            request.connection_losses += u32::from(alone);
+            request.isolation = Isolation::Connection;
         }
-        let is_cause = if of_channel { sole } else { request.breaks >= MAX_CONNECTION_LOSSES };
+        let is_cause = if of_channel {
+            was_alone_on_channel
+        } else {
+            request.connection_losses >= MAX_CONNECTION_LOSSES
+        };
         if is_cause {
-            request.answer(Err(refused(request, &refusal, &error)));
+            request.complete(Err(refusal_error(request, &refusal, &error)));
         }
     }
-    again.retain(|request| !request.is_over());
-    Attribution { again, forbidden: None }
+    to_republish.retain(|request| !request.is_finished());
+    Attribution { to_republish, forbidden: None }
 }
 
 /// What a message is told that is the cause.
-fn refused(request: &PublishRequest, refusal: &Refusal, error: &lapin::Error) -> Error {
+fn refusal_error(request: &PublishRequest, refusal: &Refusal, error: &lapin::Error) -> Error {
     match refusal.too_large() {
         Some((size, limit)) => Error::TooLarge { size, limit },
         None => {
             let queue = request.message.queue();
-            failure(format!("the broker would not have a message for queue `{queue}`: {}", said(error)))
+            failure(format!("the broker would not have a message for queue `{queue}`: {}", describe(error)))
         }
     }
 }
@@ -82,7 +86,7 @@ mod tests {
     use super::*;
     use crate::amqp::{
         message::Message,
-        publisher::request::{PublishFuture, ask},
+        publisher::request::{PublishFuture, new_request},
     };
 
     const REFUSED: AMQPErrorKind = AMQPErrorKind::Soft(AMQPSoftError::PRECONDITIONFAILED);
@@ -90,17 +94,21 @@ mod tests {
     const BROKEN: AMQPErrorKind = AMQPErrorKind::Hard(AMQPHardError::FRAMEERROR);
     const CLOSED: AMQPErrorKind = AMQPErrorKind::Hard(AMQPHardError::CONNECTIONFORCED);
 
-    fn left(messages: usize, kind: AMQPErrorKind, sole: bool) -> (UnconfirmedPublishes, Vec<PublishFuture>) {
+    fn left(
+        messages: usize,
+        kind: AMQPErrorKind,
+        was_alone_on_channel: bool,
+    ) -> (UnconfirmedPublishes, Vec<PublishFuture>) {
         let envelope = Envelope::raw("job", "q", Default::default());
         let message = Message::job(&envelope, "q", true).expect("a message");
-        let (in_doubt, asked) = (0..messages).map(|_| ask(message.clone(), false)).unzip();
+        let (in_doubt, future) = (0..messages).map(|_| new_request(message.clone(), false)).unzip();
         let error = Some(lapin::ErrorKind::ProtocolError(AMQPError::new(kind, "so it is".into())).into());
-        (UnconfirmedPublishes { in_doubt, error, sole }, asked)
+        (UnconfirmedPublishes { in_doubt, error, was_alone_on_channel }, future)
     }
 
     #[test]
     fn only_what_is_certainly_the_cause_is_told_so() {
-        for (messages, kind, sole, alone, refused, suspicion) in [
+        for (messages, kind, was_alone_on_channel, alone, refused, isolation) in [
             (1, REFUSED, true, true, true, Isolation::None),
             (1, REFUSED, false, false, false, Isolation::Channel),
             (3, REFUSED, false, true, false, Isolation::Channel),
@@ -108,12 +116,12 @@ mod tests {
             (1, BROKEN, true, true, false, Isolation::Connection),
             (3, CLOSED, false, true, false, Isolation::None),
         ] {
-            let (left, asked) = left(messages, kind.clone(), sole);
-            let verdict = blame(left, alone);
+            let (left, future) = left(messages, kind.clone(), was_alone_on_channel);
+            let verdict = attribute_failure(left, alone);
             let what = format!("{messages} {kind:?}");
-            assert_eq!(verdict.again.len(), if refused { 0 } else { messages }, "{what}");
-            assert!(verdict.again.iter().all(|request| request.suspicion == suspicion), "{what}");
-            assert!(asked.iter().all(|asked| asked.take().is_some() == refused), "{what}");
+            assert_eq!(verdict.to_republish.len(), if refused { 0 } else { messages }, "{what}");
+            assert!(verdict.to_republish.iter().all(|request| request.isolation == isolation), "{what}");
+            assert!(future.iter().all(|future| future.take().is_some() == refused), "{what}");
             assert!(verdict.forbidden.is_none());
         }
     }
@@ -121,21 +129,21 @@ mod tests {
     #[test]
     fn a_message_that_was_not_alone_answers_for_no_broken_connection() {
         // B05: another one, on another channel, may have been the cause each time.
-        let (mut left, asked) = left(1, BROKEN, true);
-        for (alone, breaks) in [(false, 0), (true, 1), (false, 1), (true, 2)] {
-            let Attribution { again, .. } = blame(left, alone);
-            assert_eq!(again[0].breaks, breaks);
-            left = UnconfirmedPublishes { in_doubt: again, ..self::left(0, BROKEN, true).0 };
+        let (mut left, future) = left(1, BROKEN, true);
+        for (alone, connection_losses) in [(false, 0), (true, 1), (false, 1), (true, 2)] {
+            let Attribution { to_republish, .. } = attribute_failure(left, alone);
+            assert_eq!(to_republish[0].connection_losses, connection_losses);
+            left = UnconfirmedPublishes { in_doubt: to_republish, ..self::left(0, BROKEN, true).0 };
         }
-        assert!(blame(left, true).again.is_empty());
-        assert!(matches!(asked[0].take(), Some(Err(Error::Backend(_)))));
+        assert!(attribute_failure(left, true).to_republish.is_empty());
+        assert!(matches!(future[0].take(), Some(Err(Error::Backend(_)))));
     }
 
     #[test]
     fn what_the_exchange_refuses_is_refused_to_all() {
-        let (left, asked) = left(3, FORBIDDEN, false);
-        let verdict = blame(left, false);
-        assert!(verdict.again.is_empty() && verdict.forbidden.is_some());
-        assert!(asked.iter().all(|asked| matches!(asked.take(), Some(Err(Error::AccessRefused { .. })))));
+        let (left, future) = left(3, FORBIDDEN, false);
+        let verdict = attribute_failure(left, false);
+        assert!(verdict.to_republish.is_empty() && verdict.forbidden.is_some());
+        assert!(future.iter().all(|future| matches!(future.take(), Some(Err(Error::AccessRefused { .. })))));
     }
 }

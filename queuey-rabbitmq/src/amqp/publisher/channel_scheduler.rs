@@ -39,8 +39,8 @@ impl<T> Batch<T> {
 /// What is to be known of a message that is sent.
 pub(super) trait Publishable {
     fn queue(&self) -> &ShortString;
-    fn cargo(&self) -> Footprint;
-    fn suspicion(&self) -> Isolation;
+    fn footprint(&self) -> Footprint;
+    fn isolation(&self) -> Isolation;
 }
 
 /// What a message may be to blame for.
@@ -81,9 +81,9 @@ pub(super) struct ChannelScheduler<T> {
     /// The channel of each queue that confirms late.
     lanes: HashMap<ShortString, usize>,
     /// The ordinary channel whose turn it is.
-    turn: usize,
+    preferred_channel: usize,
     /// Whether what is under way must have nothing beside it on the connection.
-    is_alone: bool,
+    is_isolating: bool,
     /// When something was written for the last time.
     written: Instant,
 }
@@ -103,32 +103,32 @@ enum Role {
 struct ChannelState<T> {
     role: Role,
     /// What it has taken and not written: that keeps its order.
-    taken: VecDeque<T>,
+    assigned: VecDeque<T>,
     load: ChannelLoad,
     /// Whether a confirm was late since nothing was under way.
     late: bool,
     /// When a confirm was late for the last time.
-    calm_since: Instant,
+    last_late_at: Instant,
 }
 
 impl<T> ChannelState<T> {
     fn new(role: Role, now: Instant) -> Self {
         ChannelState {
             role,
-            taken: VecDeque::new(),
+            assigned: VecDeque::new(),
             load: ChannelLoad::default(),
             late: false,
-            calm_since: now,
+            last_late_at: now,
         }
     }
 
     fn is_idle(&self) -> bool {
-        self.taken.is_empty() && self.load.messages() == 0
+        self.assigned.is_empty() && self.load.messages() == 0
     }
 
     /// Whether it can take another call.
     fn is_free(&self) -> bool {
-        self.role == Role::Ordinary && self.taken.is_empty() && self.load.has_room()
+        self.role == Role::Ordinary && self.assigned.is_empty() && self.load.has_room()
     }
 }
 
@@ -140,17 +140,17 @@ impl<T: Publishable> ChannelScheduler<T> {
             suspects: VecDeque::new(),
             channels: roles.map(|role| ChannelState::new(role, now)).collect(),
             lanes: HashMap::new(),
-            turn: 1,
-            is_alone: false,
+            preferred_channel: 1,
+            is_isolating: false,
             written: now,
         }
     }
 
     /// A call wants its messages to be written.
-    pub(super) fn ask(&mut self, row: Batch<T>) {
-        match row {
+    pub(super) fn push(&mut self, batch: Batch<T>) {
+        match batch {
             Batch::One(message) => match self.lanes.get(message.queue()) {
-                Some(lane) => self.channels[*lane].taken.push_back(message),
+                Some(lane) => self.channels[*lane].assigned.push_back(message),
                 None => self.waiting.push_back(Batch::One(message)),
             },
             Batch::Many(messages) if self.lanes.is_empty() => self.waiting.push_back(Batch::Many(messages)),
@@ -162,12 +162,12 @@ impl<T: Publishable> ChannelScheduler<T> {
     }
 
     /// How many channels there are, and have been.
-    pub(super) fn channels(&self) -> usize {
+    pub(super) fn channel_count(&self) -> usize {
         self.channels.len()
     }
 
     /// Whether nothing is to be done on a channel any more, so that it can be closed.
-    pub(super) fn is_over(&self, channel: usize) -> bool {
+    pub(super) fn is_unused(&self, channel: usize) -> bool {
         self.channels[channel].role == Role::Unused
     }
 
@@ -180,7 +180,7 @@ impl<T: Publishable> ChannelScheduler<T> {
     pub(super) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
             || !self.suspects.is_empty()
-            || self.channels.iter().any(|channel| !channel.taken.is_empty())
+            || self.channels.iter().any(|channel| !channel.assigned.is_empty())
     }
 
     /// Whether a channel is the lane of a queue.
@@ -189,29 +189,27 @@ impl<T: Publishable> ChannelScheduler<T> {
     }
 
     /// Begins to write what has come together: on the ordinary channel with the least under way.
-    pub(super) fn begin(&mut self) {
+    pub(super) fn begin_round(&mut self) {
         let load = |channel: usize| self.channels[channel].load.messages();
-        let ordinary = (0..self.channels.len()).filter(|at| self.channels[*at].role == Role::Ordinary);
-        self.turn = ordinary.min_by_key(|at| (load(*at), *at != self.turn)).unwrap_or(self.turn);
+        let ordinary = (0..self.channels.len()).filter(|index| self.channels[*index].role == Role::Ordinary);
+        self.preferred_channel = ordinary
+            .min_by_key(|index| (load(*index), *index != self.preferred_channel))
+            .unwrap_or(self.preferred_channel);
     }
 
     /// What is to be done next; nothing where all that waits has to wait on.
-    pub(super) fn next(
-        &mut self,
-        now: Instant,
-        standing: impl Fn(usize) -> ChannelStatus,
-    ) -> Option<Step<T>> {
+    pub(super) fn next(&mut self, now: Instant, status: impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         let wants_connection =
-            self.suspects.front().is_some_and(|next| next.suspicion() == Isolation::Connection);
-        if self.is_alone || (wants_connection && !self.is_quiet(now)) {
+            self.suspects.front().is_some_and(|next| next.isolation() == Isolation::Connection);
+        if self.is_isolating || (wants_connection && !self.is_quiet(now)) {
             return None;
         }
-        let step = self.next_suspect(now, &standing);
+        let step = self.next_suspect(now, &status);
         if step.is_some() || wants_connection {
             return step;
         }
-        let step = (0..self.channels.len()).find_map(|at| self.next_taken(at, now, &standing));
-        step.or_else(|| self.next_waiting(now, &standing))
+        let step = (0..self.channels.len()).find_map(|index| self.next_assigned(index, now, &status));
+        step.or_else(|| self.next_waiting(now, &status))
     }
 
     /// Whether nothing is under way that a connection could still break of.
@@ -220,13 +218,13 @@ impl<T: Publishable> ChannelScheduler<T> {
             || self.channels.iter().all(|channel| channel.load.messages() == 0)
     }
 
-    fn next_suspect(&mut self, now: Instant, standing: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
+    fn next_suspect(&mut self, now: Instant, status: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         let suspect = self.suspects.front()?;
         let probe = self.channels.iter().position(|channel| channel.role == Role::Probe)?;
-        match standing(probe) {
+        match status(probe) {
             ChannelStatus::Open if self.channels[probe].load.messages() == 0 => {
-                self.channels[probe].load.take(&suspect.cargo());
-                self.is_alone = suspect.suspicion() == Isolation::Connection;
+                self.channels[probe].load.add(&suspect.footprint());
+                self.is_isolating = suspect.isolation() == Isolation::Connection;
                 self.written = now;
                 self.suspects.pop_front().map(|suspect| Step::Write(probe, suspect))
             }
@@ -236,36 +234,36 @@ impl<T: Publishable> ChannelScheduler<T> {
     }
 
     /// What a channel has taken, where it fits beside what is under way.
-    fn next_taken(
+    fn next_assigned(
         &mut self,
-        at: usize,
+        index: usize,
         now: Instant,
-        standing: &impl Fn(usize) -> ChannelStatus,
+        status: &impl Fn(usize) -> ChannelStatus,
     ) -> Option<Step<T>> {
-        let channel = &mut self.channels[at];
-        let cargo = channel.taken.front()?.cargo();
-        match standing(at) {
-            ChannelStatus::Open if channel.load.fits(&cargo) => {
-                channel.load.take(&cargo);
+        let channel = &mut self.channels[index];
+        let footprint = channel.assigned.front()?.footprint();
+        match status(index) {
+            ChannelStatus::Open if channel.load.fits(&footprint) => {
+                channel.load.add(&footprint);
                 self.written = now;
-                channel.taken.pop_front().map(|message| Step::Write(at, message))
+                channel.assigned.pop_front().map(|message| Step::Write(index, message))
             }
-            ChannelStatus::Closed => Some(Step::Open(at)),
+            ChannelStatus::Closed => Some(Step::Open(index)),
             _ => None,
         }
     }
 
-    fn next_waiting(&mut self, now: Instant, standing: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
+    fn next_waiting(&mut self, now: Instant, status: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         while !self.waiting.is_empty() {
-            let channel = self.free_channel(standing)?;
-            if standing(channel) == ChannelStatus::Closed {
+            let channel = self.free_channel(status)?;
+            if status(channel) == ChannelStatus::Closed {
                 return Some(Step::Open(channel));
             }
             match self.waiting.pop_front()? {
-                Batch::One(message) => self.channels[channel].taken.push_back(message),
-                Batch::Many(messages) => self.channels[channel].taken = messages,
+                Batch::One(message) => self.channels[channel].assigned.push_back(message),
+                Batch::Many(messages) => self.channels[channel].assigned = messages,
             }
-            if let Some(step) = self.next_taken(channel, now, standing) {
+            if let Some(step) = self.next_assigned(channel, now, status) {
                 return Some(step);
             }
         }
@@ -273,66 +271,66 @@ impl<T: Publishable> ChannelScheduler<T> {
     }
 
     /// The ordinary channel that takes the next call. While it is being opened, that is another one.
-    fn free_channel(&self, standing: &impl Fn(usize) -> ChannelStatus) -> Option<usize> {
-        let mut in_turn = (self.turn..self.channels.len()).chain(0..self.turn);
-        in_turn.find(|at| self.channels[*at].is_free() && standing(*at) != ChannelStatus::Busy)
+    fn free_channel(&self, status: &impl Fn(usize) -> ChannelStatus) -> Option<usize> {
+        let mut in_turn = (self.preferred_channel..self.channels.len()).chain(0..self.preferred_channel);
+        in_turn.find(|index| self.channels[*index].is_free() && status(*index) != ChannelStatus::Busy)
     }
 
     /// A message has its confirm.
-    pub(super) fn confirmed(&mut self, at: usize, cargo: &Footprint) {
-        self.channels[at].load.give_back(cargo);
-        if self.channels[at].load.messages() == 0 {
-            self.landed(at);
+    pub(super) fn on_confirm(&mut self, index: usize, footprint: &Footprint) {
+        self.channels[index].load.remove(footprint);
+        if self.channels[index].load.messages() == 0 {
+            self.on_drained(index);
         }
     }
 
     /// Nothing is under way on a channel any more.
-    fn landed(&mut self, at: usize) {
-        let channel = &mut self.channels[at];
+    fn on_drained(&mut self, index: usize) {
+        let channel = &mut self.channels[index];
         let was_late = std::mem::take(&mut channel.late);
         match channel.role {
-            Role::Probe => self.is_alone = false,
-            Role::Lane if !was_late && channel.taken.is_empty() => self.close_lane(at),
+            Role::Probe => self.is_isolating = false,
+            Role::Lane if !was_late && channel.assigned.is_empty() => self.close_lane(index),
             _ => {}
         }
     }
 
     /// A channel came to its end with these in doubt, which are to be written again: first, in their order, and suspects one
     /// at a time.
-    pub(super) fn died(&mut self, at: usize, in_doubt: Vec<T>) {
-        self.channels[at].load = ChannelLoad::default();
-        let is_lane = self.channels[at].role == Role::Lane;
+    pub(super) fn on_channel_closed(&mut self, index: usize, in_doubt: Vec<T>) {
+        self.channels[index].load = ChannelLoad::default();
+        let is_lane = self.channels[index].role == Role::Lane;
         let mut others = VecDeque::new();
         for message in in_doubt.into_iter().rev() {
             match self.lanes.get(message.queue()) {
-                _ if message.suspicion() != Isolation::None => self.suspects.push_front(message),
+                _ if message.isolation() != Isolation::None => self.suspects.push_front(message),
                 // What is left of its call may be there.
-                Some(lane) => self.channels[*lane].taken.push_front(message),
+                Some(lane) => self.channels[*lane].assigned.push_front(message),
                 None if is_lane => others.push_front(message),
-                None => self.channels[at].taken.push_front(message),
+                None => self.channels[index].assigned.push_front(message),
             }
         }
         if !others.is_empty() {
             self.waiting.push_front(Batch::Many(others));
         }
-        self.landed(at);
+        self.on_drained(index);
     }
 
     /// Forgets what waits and is over.
-    pub(super) fn forget(&mut self, is_over: impl Fn(&T) -> bool) {
+    pub(super) fn remove_waiting(&mut self, is_over: impl Fn(&T) -> bool) {
         self.suspects.retain(|message| !is_over(message));
-        self.waiting.retain_mut(|row| match row {
+        self.waiting.retain_mut(|batch| match batch {
             Batch::One(message) => !is_over(message),
             Batch::Many(messages) => {
                 messages.retain(|message| !is_over(message));
                 !messages.is_empty()
             }
         });
-        for at in 0..self.channels.len() {
-            let had_some = !self.channels[at].taken.is_empty();
-            self.channels[at].taken.retain(|message| !is_over(message));
-            if had_some && self.channels[at].is_idle() {
-                self.landed(at);
+        for index in 0..self.channels.len() {
+            let had_some = !self.channels[index].assigned.is_empty();
+            self.channels[index].assigned.retain(|message| !is_over(message));
+            if had_some && self.channels[index].is_idle() {
+                self.on_drained(index);
             }
         }
     }

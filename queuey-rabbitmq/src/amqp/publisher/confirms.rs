@@ -50,166 +50,175 @@ enum ConfirmState {
 
 #[derive(Debug)]
 struct Publish<T> {
-    what: T,
+    value: T,
     /// Counts up, so that the order of the publishes is known.
     number: u64,
     confirm: ConfirmState,
     returned: bool,
-    told: bool,
+    reported: bool,
 }
 
 /// The publishes of one channel that are not settled, each in a place of its own.
 #[derive(Debug)]
 pub(super) struct ConfirmTracker<T> {
-    places: Vec<Option<Publish<T>>>,
+    slots: Vec<Option<Publish<T>>>,
     free: Vec<usize>,
     published: u64,
-    open: usize,
+    pending: usize,
     /// How many are known to be returned and have no confirm.
-    doubts: usize,
+    unconfirmed_returns: usize,
     /// The places about which something is new, or was new while there was doubt.
-    news: Vec<usize>,
+    changed: Vec<usize>,
 }
 
 impl<T> ConfirmTracker<T> {
     pub(super) fn new() -> Self {
         ConfirmTracker {
-            places: Vec::new(),
+            slots: Vec::new(),
             free: Vec::new(),
             published: 0,
-            open: 0,
-            doubts: 0,
-            news: Vec::new(),
+            pending: 0,
+            unconfirmed_returns: 0,
+            changed: Vec::new(),
         }
     }
 
     /// Adds a publish, and gives its place.
-    pub(super) fn push(&mut self, what: T) -> usize {
+    pub(super) fn push(&mut self, value: T) -> usize {
         let publish = Publish {
-            what,
+            value,
             number: self.published,
             confirm: ConfirmState::Pending,
             returned: false,
-            told: false,
+            reported: false,
         };
         self.published += 1;
-        self.open += 1;
+        self.pending += 1;
         match self.free.pop() {
-            Some(place) => {
-                self.places[place] = Some(publish);
-                place
+            Some(index) => {
+                self.slots[index] = Some(publish);
+                index
             }
             None => {
-                self.places.push(Some(publish));
-                self.places.len() - 1
+                self.slots.push(Some(publish));
+                self.slots.len() - 1
             }
         }
     }
 
     /// How many have no confirm.
-    pub(super) fn open(&self) -> usize {
-        self.open
+    pub(super) fn pending(&self) -> usize {
+        self.pending
     }
 
     /// The publish at a place whose confirm has not been seen.
-    pub(super) fn at(&mut self, place: usize) -> Option<&mut T> {
-        let publish = self.places.get_mut(place)?.as_mut()?;
-        (publish.confirm == ConfirmState::Pending).then_some(&mut publish.what)
+    pub(super) fn pending_mut(&mut self, index: usize) -> Option<&mut T> {
+        let publish = self.slots.get_mut(index)?.as_mut()?;
+        (publish.confirm == ConfirmState::Pending).then_some(&mut publish.value)
     }
 
     /// Those that have no confirm.
-    pub(super) fn all_open(&mut self) -> impl Iterator<Item = &mut T> {
-        let open =
-            self.places.iter_mut().flatten().filter(|publish| publish.confirm == ConfirmState::Pending);
-        open.map(|publish| &mut publish.what)
+    pub(super) fn all_pending(&mut self) -> impl Iterator<Item = &mut T> {
+        let pending =
+            self.slots.iter_mut().flatten().filter(|publish| publish.confirm == ConfirmState::Pending);
+        pending.map(|publish| &mut publish.value)
     }
 
     /// Those that may have arrived or not: without a confirm, and where none will come.
     pub(super) fn all_in_doubt(&mut self) -> impl Iterator<Item = &mut T> {
         let is_in_doubt =
             |publish: &&mut Publish<T>| matches!(publish.confirm, ConfirmState::Pending | ConfirmState::Lost);
-        self.places.iter_mut().flatten().filter(is_in_doubt).map(|publish| &mut publish.what)
+        self.slots.iter_mut().flatten().filter(is_in_doubt).map(|publish| &mut publish.value)
     }
 
-    /// Notes what a look at the confirm of [`at`](Self::at) showed; `is` finds the publish of a return.
-    pub(super) fn see<R>(&mut self, place: usize, seen: ConfirmPoll<R>, is: impl Fn(&T, &R) -> bool) {
-        let (confirm, returned) = match seen {
+    /// Notes what a look at the confirm of [`pending_mut`](Self::pending_mut) showed; `matches_return` finds the publish of a return.
+    pub(super) fn record_poll<R>(
+        &mut self,
+        index: usize,
+        polled: ConfirmPoll<R>,
+        matches_return: impl Fn(&T, &R) -> bool,
+    ) {
+        let (confirm, returned) = match polled {
             ConfirmPoll::Pending => return,
             ConfirmPoll::Confirmed { acked: true, returned } => (ConfirmState::Acked, returned),
             ConfirmPoll::Confirmed { acked: false, returned } => (ConfirmState::Nacked, returned),
             ConfirmPoll::Lost => (ConfirmState::Lost, None),
         };
-        let Some(publish) = &mut self.places[place] else { return };
+        let Some(publish) = &mut self.slots[index] else { return };
         publish.confirm = confirm;
-        self.open -= 1;
-        self.doubts -= usize::from(publish.returned && confirm != ConfirmState::Lost);
-        self.news.push(place);
+        self.pending -= 1;
+        self.unconfirmed_returns -= usize::from(publish.returned && confirm != ConfirmState::Lost);
+        self.changed.push(index);
         if let Some(returned) = returned {
-            self.is_returned(|what| is(what, &returned));
+            self.mark_returned(|value| matches_return(value, &returned));
         }
     }
 
-    fn is_returned(&mut self, is: impl Fn(&T) -> bool) {
+    fn mark_returned(&mut self, matches_return: impl Fn(&T) -> bool) {
         // Messages that others made may look the same: each return is that of another one.
-        let is_it = |publish: &Publish<T>| !publish.returned && is(&publish.what);
+        let is_it = |publish: &Publish<T>| !publish.returned && matches_return(&publish.value);
         let found = |publish: &Option<Publish<T>>| publish.as_ref().is_some_and(is_it);
-        if let Some(place) = self.places.iter().position(found)
-            && let Some(publish) = &mut self.places[place]
+        if let Some(index) = self.slots.iter().position(found)
+            && let Some(publish) = &mut self.slots[index]
         {
-            self.doubts += usize::from(matches!(publish.confirm, ConfirmState::Pending | ConfirmState::Lost));
+            self.unconfirmed_returns +=
+                usize::from(matches!(publish.confirm, ConfirmState::Pending | ConfirmState::Lost));
             publish.returned = true;
-            self.news.push(place);
+            self.changed.push(index);
         }
     }
 
     /// Tells the verdicts that are certain and were not told yet, once nobody is awake any more. Gives what is settled, with
     /// its place, which is free.
-    pub(super) fn tell(
+    pub(super) fn report_outcomes(
         &mut self,
-        mut tell: impl FnMut(&mut T, PublishOutcome),
+        mut report_outcome: impl FnMut(&mut T, PublishOutcome),
         mut settled: impl FnMut(usize, T),
     ) {
-        let (doubt, mut news) = (self.doubts > 0, std::mem::take(&mut self.news));
-        news.retain(|place| {
-            let Some(publish) = &mut self.places[*place] else { return false };
-            let verdict = publish.verdict(doubt);
-            if let Some(verdict) = verdict
-                && !std::mem::replace(&mut publish.told, true)
+        let (doubt, mut changed) = (self.unconfirmed_returns > 0, std::mem::take(&mut self.changed));
+        changed.retain(|index| {
+            let Some(publish) = &mut self.slots[*index] else { return false };
+            let outcome = publish.outcome(doubt);
+            if let Some(outcome) = outcome
+                && !std::mem::replace(&mut publish.reported, true)
             {
-                tell(&mut publish.what, verdict);
+                report_outcome(&mut publish.value, outcome);
             }
             let has_confirm = matches!(publish.confirm, ConfirmState::Acked | ConfirmState::Nacked);
-            if publish.told
+            if publish.reported
                 && has_confirm
-                && let Some(publish) = self.places[*place].take()
+                && let Some(publish) = self.slots[*index].take()
             {
-                self.free.push(*place);
-                settled(*place, publish.what);
+                self.free.push(*index);
+                settled(*index, publish.value);
             }
             // Looked at again when the doubt is over.
-            verdict.is_none() && has_confirm
+            outcome.is_none() && has_confirm
         });
-        self.news = news;
+        self.changed = changed;
     }
 
     /// Tells all verdicts that were not told yet, where no open confirm will be looked at any more. Gives what is left, in
     /// the order of the publishes.
-    pub(super) fn end(self, mut tell: impl FnMut(&mut T, PublishOutcome)) -> impl Iterator<Item = T> {
-        let doubt = self.doubts > 0;
-        let mut left: Vec<_> = self.places.into_iter().flatten().collect();
+    pub(super) fn finish(
+        self,
+        mut report_outcome: impl FnMut(&mut T, PublishOutcome),
+    ) -> impl Iterator<Item = T> {
+        let doubt = self.unconfirmed_returns > 0;
+        let mut left: Vec<_> = self.slots.into_iter().flatten().collect();
         left.sort_unstable_by_key(|publish| Reverse(publish.number));
         std::iter::from_fn(move || left.pop()).map(move |mut publish| {
-            if !publish.told {
-                let verdict = publish.verdict(doubt).unwrap_or(PublishOutcome::Unknown);
-                tell(&mut publish.what, verdict);
+            if !publish.reported {
+                let outcome = publish.outcome(doubt).unwrap_or(PublishOutcome::Unknown);
+                report_outcome(&mut publish.value, outcome);
             }
-            publish.what
+            publish.value
         })
     }
 }
 
 impl<T> Publish<T> {
-    fn verdict(&self, doubt: bool) -> Option<PublishOutcome> {
+    fn outcome(&self, doubt: bool) -> Option<PublishOutcome> {
         match self.confirm {
             _ if self.returned => Some(PublishOutcome::Returned),
             ConfirmState::Nacked => Some(PublishOutcome::Refused),

@@ -5,7 +5,7 @@
 //! told to the one it concerns. Which message goes where is decided by the [`channel_scheduler`], which does no I/O.
 //!
 //! ```text
-//! publish ── request ──▶ intake ──▶ writer ◀──▶ schedule: ordinary channels, lanes of late queues, one for suspects
+//! publish ────▶ request queue ────▶ writer ◀──▶ scheduler: ordinary channels, lanes of late queues, one for suspects
 //!                                     │ window, one for each channel: under way
 //!                                     ▼
 //!                                 the broker     the channel died: what is in doubt is written again, same id
@@ -30,9 +30,9 @@ use writer::PublishWriter;
 
 impl Publisher {
     /// Starts the writer; it ends when the last clone of the publisher is gone.
-    pub(crate) fn start(link: &ConnectionHandle, channels: u16) -> Self {
-        let intake = Arc::new(RequestQueue::new());
-        tokio::spawn(PublishWriter::new(link.clone(), intake.clone(), channels).write_all());
-        Publisher::new(intake, link.clone())
+    pub(crate) fn start(connection: &ConnectionHandle, channels: u16) -> Self {
+        let request_queue = Arc::new(RequestQueue::new());
+        tokio::spawn(PublishWriter::new(connection.clone(), request_queue.clone(), channels).run());
+        Publisher::new(request_queue, connection.clone())
     }
 }

@@ -39,45 +39,45 @@ type SharedReply = Arc<Mutex<ReplyState>>;
 pub(super) struct PublishRequest {
     pub(super) message: Arc<Message>,
     /// Whether the writer is to see to it that the caller does not wait for too long.
-    pub(super) is_limited: bool,
+    pub(super) has_timeout: bool,
     /// Since when it waits, where that is so.
-    pub(super) began: Option<WaitStart>,
+    pub(super) wait_start: Option<WaitStart>,
     /// A channel died with it, and it may be why.
-    pub(super) suspicion: Isolation,
+    pub(super) isolation: Isolation,
     /// How many connections it has been alone on when they broke.
-    pub(super) breaks: u32,
+    pub(super) connection_losses: u32,
     /// It was written before, and may be there, whatever becomes of it now.
     pub(super) in_doubt: bool,
-    slip: SharedReply,
+    reply: SharedReply,
 }
 
 /// The caller's side: the answer, once it is there. Dropped, it gives the request up, unless that was handed over already.
 pub(super) struct PublishFuture(SharedReply);
 
-/// Asks for a message to be published. Where the caller's patience `is_limited`, the writer sees to it.
-pub(super) fn ask(message: Message, is_limited: bool) -> (PublishRequest, PublishFuture) {
-    let slip = SharedReply::new(Mutex::new(ReplyState { stage: Stage::Queued, answer: None, waker: None }));
-    let asked = PublishFuture(slip.clone());
+/// Asks for a message to be published. Where the caller's patience `has_timeout`, the writer sees to it.
+pub(super) fn new_request(message: Message, has_timeout: bool) -> (PublishRequest, PublishFuture) {
+    let reply = SharedReply::new(Mutex::new(ReplyState { stage: Stage::Queued, answer: None, waker: None }));
+    let future = PublishFuture(reply.clone());
     let request = PublishRequest {
         message: Arc::new(message),
-        is_limited,
-        began: None,
-        suspicion: Isolation::None,
-        breaks: 0,
+        has_timeout,
+        wait_start: None,
+        isolation: Isolation::None,
+        connection_losses: 0,
         in_doubt: false,
-        slip,
+        reply,
     };
-    (request, asked)
+    (request, future)
 }
 
-fn lock(slip: &SharedReply) -> MutexGuard<'_, ReplyState> {
-    slip.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(reply: &SharedReply) -> MutexGuard<'_, ReplyState> {
+    reply.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl PublishRequest {
     /// Claims the request for the wire; from then on the message may be there. False where nobody waits for it any more.
-    pub(super) fn hand_over(&self) -> bool {
-        let mut shared = lock(&self.slip);
+    pub(super) fn mark_sent(&self) -> bool {
+        let mut shared = lock(&self.reply);
         if shared.stage == Stage::Queued {
             shared.stage = Stage::Sent;
         }
@@ -85,13 +85,13 @@ impl PublishRequest {
     }
 
     /// Whether nobody waits for the answer any more.
-    pub(super) fn is_over(&self) -> bool {
-        lock(&self.slip).stage == Stage::Finished
+    pub(super) fn is_finished(&self) -> bool {
+        lock(&self.reply).stage == Stage::Finished
     }
 
     /// Answers the caller; only the first answer counts.
-    pub(super) fn answer(&self, result: Result<()>) {
-        let mut shared = lock(&self.slip);
+    pub(super) fn complete(&self, result: Result<()>) {
+        let mut shared = lock(&self.reply);
         if shared.stage == Stage::Finished {
             return;
         }
@@ -106,8 +106,8 @@ impl PublishRequest {
     /// Answers the caller that the message was not sent or not taken now. Where it was written before, that leaves it in
     /// doubt.
     pub(super) fn fail(&self, error: Error) {
-        let in_doubt = Error::Unconfirmed { job_id: self.message.job_id };
-        self.answer(Err(if self.in_doubt { in_doubt } else { error }));
+        let in_doubt = Error::Unconfirmed { job_id: self.message.id };
+        self.complete(Err(if self.in_doubt { in_doubt } else { error }));
     }
 }
 
@@ -123,19 +123,19 @@ impl Publishable for PublishRequest {
         self.message.queue()
     }
 
-    fn cargo(&self) -> Footprint {
-        let Message { job_id, body, .. } = &*self.message;
-        Footprint { job_id: *job_id, bytes: body.len(), is_foreign: self.message.is_foreign() }
+    fn footprint(&self) -> Footprint {
+        let Message { id, body, .. } = &*self.message;
+        Footprint { id: *id, bytes: body.len(), is_foreign: self.message.is_foreign() }
     }
 
-    fn suspicion(&self) -> Isolation {
-        self.suspicion
+    fn isolation(&self) -> Isolation {
+        self.isolation
     }
 }
 
 impl PublishFuture {
     /// Takes the request back. False where it was handed over, so that the message may be there.
-    pub(super) fn give_up(&self) -> bool {
+    pub(super) fn try_cancel(&self) -> bool {
         let mut shared = lock(&self.0);
         let was_waiting = shared.stage == Stage::Queued;
         if was_waiting {
@@ -176,7 +176,7 @@ impl Drop for PublishFuture {
 pub(super) struct WaitStart {
     at: Instant,
     /// For how long the broker had taken messages by then.
-    open_for: Duration,
+    unblocked_time: Duration,
 }
 
 /// Clock for the timeouts of requests. `publish_timeout` counts only while the broker accepts publishes;
@@ -185,9 +185,9 @@ pub(super) struct WaitStart {
 pub(super) struct PublishTimeout {
     publish_timeout: Duration,
     blocked_timeout: Option<Duration>,
-    open_for: Duration,
+    unblocked_time: Duration,
     blocked_since: Option<Instant>,
-    told: Instant,
+    updated_at: Instant,
 }
 
 impl PublishTimeout {
@@ -195,33 +195,33 @@ impl PublishTimeout {
         PublishTimeout {
             publish_timeout,
             blocked_timeout,
-            open_for: Duration::ZERO,
+            unblocked_time: Duration::ZERO,
             blocked_since: None,
-            told: now,
+            updated_at: now,
         }
     }
 
     /// Takes in whether the broker takes no messages at present.
-    pub(super) fn tell(&mut self, now: Instant, blocked: bool) {
+    pub(super) fn update(&mut self, now: Instant, blocked: bool) {
         if self.blocked_since.is_none() {
-            self.open_for += now.saturating_duration_since(self.told);
+            self.unblocked_time += now.saturating_duration_since(self.updated_at);
         }
-        self.told = now;
+        self.updated_at = now;
         self.blocked_since = blocked.then(|| self.blocked_since.unwrap_or(now));
     }
 
     /// A caller begins to wait.
-    pub(super) fn begin(&self, now: Instant) -> WaitStart {
-        WaitStart { at: now, open_for: self.open_for }
+    pub(super) fn start(&self, now: Instant) -> WaitStart {
+        WaitStart { at: now, unblocked_time: self.unblocked_time }
     }
 
     /// Whether a caller has waited for long enough.
-    pub(super) fn is_over(&self, began: WaitStart) -> bool {
+    pub(super) fn has_expired(&self, wait_start: WaitStart) -> bool {
         match self.blocked_since {
-            Some(since) => self
-                .blocked_timeout
-                .is_some_and(|limit| self.told.saturating_duration_since(since.max(began.at)) >= limit),
-            None => self.open_for.saturating_sub(began.open_for) >= self.publish_timeout,
+            Some(since) => self.blocked_timeout.is_some_and(|limit| {
+                self.updated_at.saturating_duration_since(since.max(wait_start.at)) >= limit
+            }),
+            None => self.unblocked_time.saturating_sub(wait_start.unblocked_time) >= self.publish_timeout,
         }
     }
 }
@@ -231,56 +231,56 @@ mod tests {
     use super::*;
     use queuey_core::Envelope;
 
-    fn asked() -> (PublishRequest, PublishFuture) {
+    fn future() -> (PublishRequest, PublishFuture) {
         let envelope = Envelope::raw("job", "q", Default::default());
-        ask(Message::job(&envelope, "q", true).expect("a message"), false)
+        new_request(Message::job(&envelope, "q", true).expect("a message"), false)
     }
 
     #[test]
     fn what_was_taken_back_is_never_written() {
-        let (request, asked) = asked();
-        assert!(asked.give_up());
-        assert!(!request.hand_over() && request.is_over());
+        let (request, future) = future();
+        assert!(future.try_cancel());
+        assert!(!request.mark_sent() && request.is_finished());
     }
 
     #[test]
     fn what_was_handed_over_can_not_be_taken_back() {
-        let (request, asked) = asked();
-        assert!(request.hand_over());
-        assert!(!asked.give_up());
-        assert!(request.hand_over(), "it may be written again after a loss");
+        let (request, future) = future();
+        assert!(request.mark_sent());
+        assert!(!future.try_cancel());
+        assert!(request.mark_sent(), "it may be written again after a loss");
     }
 
     #[test]
     fn a_caller_that_goes_away_takes_its_request_back() {
         for written in [false, true] {
-            let (request, asked) = asked();
-            assert!(!written || request.hand_over());
-            drop(asked);
-            assert!(request.is_over() && !request.hand_over());
+            let (request, future) = future();
+            assert!(!written || request.mark_sent());
+            drop(future);
+            assert!(request.is_finished() && !request.mark_sent());
         }
     }
 
     #[test]
     fn what_was_written_before_is_never_said_not_to_be_there() {
         for in_doubt in [false, true] {
-            let (mut request, asked) = asked();
+            let (mut request, future) = future();
             request.in_doubt = in_doubt;
             request.fail(Error::NotConnected);
-            let answer = asked.take().expect("an answer");
+            let answer = future.take().expect("an answer");
             assert_eq!(matches!(answer, Err(Error::Unconfirmed { .. })), in_doubt, "{answer:?}");
         }
     }
 
     #[test]
     fn the_first_answer_counts_and_a_request_that_is_dropped_has_one() {
-        let (request, asked) = asked();
-        request.answer(Ok(()));
-        request.answer(Err(Error::NotConnected));
-        assert!(asked.take().expect("an answer").is_ok());
-        let (request, asked) = self::asked();
+        let (request, future) = future();
+        request.complete(Ok(()));
+        request.complete(Err(Error::NotConnected));
+        assert!(future.take().expect("an answer").is_ok());
+        let (request, future) = self::future();
         drop(request);
-        assert!(matches!(asked.take(), Some(Err(Error::ShutDown))));
+        assert!(matches!(future.take(), Some(Err(Error::ShutDown))));
     }
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -288,29 +288,29 @@ mod tests {
     #[test]
     fn only_the_time_in_which_the_broker_takes_messages_counts_and_an_alarm_has_its_own() {
         let start = Instant::now();
-        let mut patience = PublishTimeout::new(10 * SECOND, Some(5 * SECOND), start);
-        let first = patience.begin(start);
-        patience.tell(start + 9 * SECOND, true);
-        assert!(!patience.is_over(first));
-        patience.tell(start + 13 * SECOND, false);
-        assert!(!patience.is_over(first), "four seconds of alarm are not too long");
-        patience.tell(start + 14 * SECOND, true);
-        let second = patience.begin(start + 16 * SECOND);
-        patience.tell(start + 19 * SECOND, true);
-        assert!(patience.is_over(first) && !patience.is_over(second));
-        patience.tell(start + 21 * SECOND, true);
-        assert!(patience.is_over(second));
+        let mut publish_timer = PublishTimeout::new(10 * SECOND, Some(5 * SECOND), start);
+        let first = publish_timer.start(start);
+        publish_timer.update(start + 9 * SECOND, true);
+        assert!(!publish_timer.has_expired(first));
+        publish_timer.update(start + 13 * SECOND, false);
+        assert!(!publish_timer.has_expired(first), "four seconds of alarm are not too long");
+        publish_timer.update(start + 14 * SECOND, true);
+        let second = publish_timer.start(start + 16 * SECOND);
+        publish_timer.update(start + 19 * SECOND, true);
+        assert!(publish_timer.has_expired(first) && !publish_timer.has_expired(second));
+        publish_timer.update(start + 21 * SECOND, true);
+        assert!(publish_timer.has_expired(second));
     }
 
     #[test]
     fn an_alarm_can_be_waited_out_or_end_a_call_at_once() {
         let start = Instant::now();
         for (timeout, over) in [(None, false), (Some(Duration::ZERO), true)] {
-            let mut patience = PublishTimeout::new(SECOND, timeout, start);
-            patience.tell(start, true);
-            let began = patience.begin(start);
-            patience.tell(start + Duration::from_secs(3600), true);
-            assert_eq!(patience.is_over(began), over);
+            let mut publish_timer = PublishTimeout::new(SECOND, timeout, start);
+            publish_timer.update(start, true);
+            let wait_start = publish_timer.start(start);
+            publish_timer.update(start + Duration::from_secs(3600), true);
+            assert_eq!(publish_timer.has_expired(wait_start), over);
         }
     }
 }

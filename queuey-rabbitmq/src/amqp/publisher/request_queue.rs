@@ -11,20 +11,20 @@ use queuey_core::{Error, Result};
 
 use super::{
     channel_scheduler::Batch,
-    request::{PublishRequest, ask},
+    request::{PublishRequest, new_request},
 };
 use crate::amqp::{connection::ConnectionHandle, message::Message};
 
 /// Publishes over the channels of one link.
 #[derive(Clone)]
 pub(crate) struct Publisher {
-    door: Arc<RequestSender>,
-    link: ConnectionHandle,
+    sender: Arc<RequestSender>,
+    connection: ConnectionHandle,
 }
 
 impl Publisher {
-    pub(super) fn new(intake: Arc<RequestQueue>, link: ConnectionHandle) -> Self {
-        Publisher { door: Arc::new(RequestSender(intake)), link }
+    pub(super) fn new(request_queue: Arc<RequestQueue>, connection: ConnectionHandle) -> Self {
+        Publisher { sender: Arc::new(RequestSender(request_queue)), connection }
     }
 
     /// Publishes a message, with the patience of a producer.
@@ -35,45 +35,45 @@ impl Publisher {
     /// there; else what the broker said.
     pub(crate) fn publish(&self, message: Message) -> impl Future<Output = Result<()>> + Send + use<'_> {
         // The message is put away at once: a future that holds it would be a large one, and be moved about.
-        let (request, asked) = ask(message, true);
+        let (request, future) = new_request(message, true);
         async move {
-            self.door.0.put(Batch::One(request));
-            asked.await.map_err(|error| self.explain(error))
+            self.sender.0.push(Batch::One(request));
+            future.await.map_err(|error| self.with_close_reason(error))
         }
     }
 
-    /// Publishes a message, and gives up when `enough` resolves, with its reason where nothing was sent.
+    /// Publishes a message, and gives up when `cancel` resolves, with its reason where nothing was sent.
     pub(crate) async fn publish_until(
         &self,
         message: Message,
-        enough: impl Future<Output = Error>,
+        cancel: impl Future<Output = Error>,
     ) -> Result<()> {
-        let (job_id, (request, mut asked)) = (message.job_id, ask(message, false));
-        self.door.0.put(Batch::One(request));
+        let (job_id, (request, mut future)) = (message.id, new_request(message, false));
+        self.sender.0.push(Batch::One(request));
         tokio::select! {
             biased;
-            answer = &mut asked => return answer.map_err(|error| self.explain(error)),
-            reason = enough => if asked.give_up() { return Err(reason) },
+            answer = &mut future => return answer.map_err(|error| self.with_close_reason(error)),
+            reason = cancel => if future.try_cancel() { return Err(reason) },
         }
         // It was handed over: the answer may have come at this very moment.
-        asked.take().unwrap_or(Err(Error::Unconfirmed { job_id }))
+        future.take().unwrap_or(Err(Error::Unconfirmed { job_id }))
     }
 
     /// Publishes messages in their order, with the patience of a producer, and gives each its own result.
     pub(crate) async fn publish_many(&self, messages: Vec<Message>) -> Vec<Result<()>> {
-        let (requests, all_asked): (_, Vec<_>) =
-            messages.into_iter().map(|message| ask(message, true)).unzip();
-        self.door.0.put(Batch::Many(requests));
-        let mut results = Vec::with_capacity(all_asked.len());
-        for asked in all_asked {
-            results.push(asked.await.map_err(|error| self.explain(error)));
+        let (requests, futures): (_, Vec<_>) =
+            messages.into_iter().map(|message| new_request(message, true)).unzip();
+        self.sender.0.push(Batch::Many(requests));
+        let mut results = Vec::with_capacity(futures.len());
+        for future in futures {
+            results.push(future.await.map_err(|error| self.with_close_reason(error)));
         }
         results
     }
 
     /// Without a writer, the link knows why there is none.
-    fn explain(&self, error: Error) -> Error {
-        if matches!(error, Error::ShutDown) { self.link.end() } else { error }
+    fn with_close_reason(&self, error: Error) -> Error {
+        if matches!(error, Error::ShutDown) { self.connection.close_reason() } else { error }
     }
 }
 
@@ -81,7 +81,7 @@ impl Publisher {
 #[derive(Default)]
 pub(super) struct RequestQueue {
     /// `None` once there is no writer any more.
-    rows: Mutex<Option<Vec<Batch<PublishRequest>>>>,
+    batches: Mutex<Option<Vec<Batch<PublishRequest>>>>,
     /// Nobody can ask any more.
     is_closed: AtomicBool,
     /// The writer's task.
@@ -90,21 +90,21 @@ pub(super) struct RequestQueue {
 
 impl RequestQueue {
     pub(super) fn new() -> Self {
-        RequestQueue { rows: Mutex::new(Some(Vec::new())), ..Self::default() }
+        RequestQueue { batches: Mutex::new(Some(Vec::new())), ..Self::default() }
     }
 
     /// Without a writer the request is answered by being dropped.
-    fn put(&self, row: Batch<PublishRequest>) {
-        if let Some(rows) = &mut *self.lock() {
-            rows.push(row);
+    fn push(&self, batch: Batch<PublishRequest>) {
+        if let Some(batches) = &mut *self.lock() {
+            batches.push(batch);
             self.task.wake();
         }
     }
 
     /// Moves what is there into `into`, which is empty.
     pub(super) fn take(&self, into: &mut Vec<Batch<PublishRequest>>) {
-        if let Some(rows) = &mut *self.lock() {
-            std::mem::swap(rows, into);
+        if let Some(batches) = &mut *self.lock() {
+            std::mem::swap(batches, into);
         }
     }
 
@@ -113,13 +113,13 @@ impl RequestQueue {
     }
 
     /// There is no writer any more.
-    pub(super) fn end(&self) {
-        let rows = self.lock().take();
-        drop(rows);
+    pub(super) fn close(&self) {
+        let batches = self.lock().take();
+        drop(batches);
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Vec<Batch<PublishRequest>>>> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

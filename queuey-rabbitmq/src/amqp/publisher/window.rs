@@ -40,7 +40,7 @@ pub(super) struct PublishWindow {
     publishes: ConfirmTracker<Publish>,
     /// By the places of the publishes.
     confirms: Vec<(ConfirmFuture, WakeHandle)>,
-    awake: WakeSet,
+    wake_set: WakeSet,
     woken: Vec<usize>,
     /// What the channel died of.
     error: Option<lapin::Error>,
@@ -55,17 +55,17 @@ pub(super) struct UnconfirmedPublishes {
     /// What the channel died of, where it did.
     pub(super) error: Option<lapin::Error>,
     /// Whether no other message was under way on the channel.
-    pub(super) sole: bool,
+    pub(super) was_alone_on_channel: bool,
 }
 
 impl PublishWindow {
     /// `task` is woken when there is something to look at.
     pub(super) fn new(task: &Arc<AtomicWaker>) -> Self {
-        let (publishes, awake) = (ConfirmTracker::new(), WakeSet::new(task));
+        let (publishes, wake_set) = (ConfirmTracker::new(), WakeSet::new(task));
         PublishWindow {
             publishes,
             confirms: Vec::new(),
-            awake,
+            wake_set,
             woken: Vec::new(),
             error: None,
             refused: false,
@@ -83,47 +83,47 @@ impl PublishWindow {
     ) {
         let publishing = publish(channel.clone(), request.message.clone());
         let _large = (request.message.body.len() > LARGE_BODY_BYTES).then(|| live.large_publishes.clone());
-        let place = self.publishes.push(Publish { request, since, _large });
-        match self.confirms.get_mut(place) {
-            Some((confirming, alarm)) => {
+        let index = self.publishes.push(Publish { request, since, _large });
+        match self.confirms.get_mut(index) {
+            Some((confirming, wake_handle)) => {
                 confirming.set(publishing);
-                alarm.ring();
+                wake_handle.mark_woken();
             }
             None => {
-                let alarm = self.awake.alarm(place);
-                alarm.ring();
-                self.confirms.push((ReusableBoxFuture::new(publishing), alarm));
+                let wake_handle = self.wake_set.wake_handle(index);
+                wake_handle.mark_woken();
+                self.confirms.push((ReusableBoxFuture::new(publishing), wake_handle));
             }
         }
     }
 
     /// Looks at the confirms that were woken, and answers the callers for whom it is certain what to. Gives what is settled
     /// to `settled`; true where there was anything to look at.
-    pub(super) fn look(&mut self, mut settled: impl FnMut(Footprint)) -> bool {
+    pub(super) fn poll_confirms(&mut self, mut settled: impl FnMut(Footprint)) -> bool {
         let mut any = false;
         loop {
-            self.awake.take(&mut self.woken);
+            self.wake_set.take(&mut self.woken);
             if self.woken.is_empty() {
                 break;
             }
             any = true;
             let mut woken = std::mem::take(&mut self.woken);
-            woken.drain(..).for_each(|place| self.look_at(place));
+            woken.drain(..).for_each(|index| self.poll_confirm(index));
             self.woken = woken;
         }
         if any {
-            self.publishes.tell(tell, |_, publish| settled(publish.request.cargo()));
+            self.publishes.report_outcomes(report_outcome, |_, publish| settled(publish.request.footprint()));
         }
         any
     }
 
-    fn look_at(&mut self, place: usize) {
-        let (confirming, alarm) = &mut self.confirms[place];
-        alarm.set();
-        if self.publishes.at(place).is_none() {
+    fn poll_confirm(&mut self, index: usize) {
+        let (confirming, wake_handle) = &mut self.confirms[index];
+        wake_handle.rearm();
+        if self.publishes.pending_mut(index).is_none() {
             return;
         }
-        let seen = match confirming.poll(&mut Context::from_waker(&alarm.waker)) {
+        let polled = match confirming.poll(&mut Context::from_waker(&wake_handle.waker)) {
             Poll::Pending => ConfirmPoll::Pending,
             Poll::Ready(Ok(confirmation)) => {
                 self.refused |= !confirmation.is_ack();
@@ -131,13 +131,15 @@ impl PublishWindow {
             }
             Poll::Ready(Err(error)) => {
                 // What is published while a channel dies is only told that it is closed.
-                if self.error.as_ref().is_none_or(|known| is_reason(&error) && !is_reason(known)) {
+                if self.error.as_ref().is_none_or(|known| is_broker_error(&error) && !is_broker_error(known))
+                {
                     self.error = Some(error);
                 }
                 ConfirmPoll::Lost
             }
         };
-        self.publishes.see(place, seen, |publish, returned| publish.request.message.is(returned));
+        self.publishes
+            .record_poll(index, polled, |publish, returned| publish.request.message.matches_return(returned));
     }
 
     /// Whether the broker has refused a message since this was asked last.
@@ -147,7 +149,7 @@ impl PublishWindow {
 
     /// Whether nothing is under way.
     pub(super) fn is_idle(&self) -> bool {
-        self.publishes.open() == 0
+        self.publishes.pending() == 0
     }
 
     /// Whether the channel died.
@@ -157,58 +159,61 @@ impl PublishWindow {
 
     /// For how long the oldest confirm has been waited for.
     pub(super) fn longest_wait(&mut self, now: Instant) -> Duration {
-        let oldest = self.publishes.all_open().map(|publish| publish.since).min();
+        let oldest = self.publishes.all_pending().map(|publish| publish.since).min();
         oldest.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
 
     /// Begins to wait anew for all that is under way.
-    pub(super) fn wait_anew(&mut self, now: Instant) {
-        self.publishes.all_open().for_each(|publish| publish.since = now);
+    pub(super) fn restart_timers(&mut self, now: Instant) {
+        self.publishes.all_pending().for_each(|publish| publish.since = now);
     }
 
     /// The queues whose confirms have been waited for as long.
     pub(super) fn late_queues(&mut self, now: Instant, wait: Duration) -> HashSet<ShortString> {
-        let late =
-            self.publishes.all_open().filter(|publish| now.saturating_duration_since(publish.since) >= wait);
+        let late = self
+            .publishes
+            .all_pending()
+            .filter(|publish| now.saturating_duration_since(publish.since) >= wait);
         late.map(|publish| publish.request.message.queue().clone()).collect()
     }
 
     /// How many were written so lately that their connection may break of them.
-    pub(super) fn young(&mut self, now: Instant) -> usize {
-        let is_young =
+    pub(super) fn count_recent(&mut self, now: Instant) -> usize {
+        let is_recent =
             |publish: &&mut Publish| now.saturating_duration_since(publish.since) < ATTRIBUTION_PERIOD;
-        self.publishes.all_in_doubt().filter(is_young).count()
+        self.publishes.all_in_doubt().filter(is_recent).count()
     }
 
     /// The requests that have no confirm.
     pub(super) fn requests(&mut self) -> impl Iterator<Item = &PublishRequest> {
-        self.publishes.all_open().map(|publish| &publish.request)
+        self.publishes.all_pending().map(|publish| &publish.request)
     }
 
     /// Ends it; the channel must be given up where it is not idle.
-    pub(super) fn end(self) -> UnconfirmedPublishes {
-        let mut in_doubt: Vec<_> = self.publishes.end(tell).map(|publish| publish.request).collect();
-        let sole = in_doubt.len() == 1;
-        in_doubt.retain(|request| !request.is_over());
+    pub(super) fn finish(self) -> UnconfirmedPublishes {
+        let mut in_doubt: Vec<_> =
+            self.publishes.finish(report_outcome).map(|publish| publish.request).collect();
+        let was_alone_on_channel = in_doubt.len() == 1;
+        in_doubt.retain(|request| !request.is_finished());
         in_doubt.iter_mut().for_each(|request| request.in_doubt = true);
-        UnconfirmedPublishes { in_doubt, error: self.error, sole }
+        UnconfirmedPublishes { in_doubt, error: self.error, was_alone_on_channel }
     }
 }
 
-fn tell(publish: &mut Publish, verdict: PublishOutcome) {
+fn report_outcome(publish: &mut Publish, outcome: PublishOutcome) {
     let request = &publish.request;
-    match verdict {
-        PublishOutcome::Arrived => request.answer(Ok(())),
-        PublishOutcome::Returned => request.answer(Err(request.message.unroutable())),
+    match outcome {
+        PublishOutcome::Arrived => request.complete(Ok(())),
+        PublishOutcome::Returned => request.complete(Err(request.message.unroutable())),
         PublishOutcome::Refused => {
-            request.fail(Error::Refused { queue: request.message.queue().to_string() })
+            request.fail(Error::Refused { queue: request.message.queue().to_string() });
         }
         PublishOutcome::Unknown => {}
     }
 }
 
 /// Whether the broker gave the reason.
-fn is_reason(error: &lapin::Error) -> bool {
+fn is_broker_error(error: &lapin::Error) -> bool {
     matches!(error.kind(), lapin::ErrorKind::ProtocolError(_))
 }
 
@@ -231,12 +236,12 @@ struct WokenList {
 
 /// Wakes the task for one place, which is listed once however often that happens.
 struct WakeHandle {
-    bell: Arc<WakeState>,
+    state: Arc<WakeState>,
     waker: Waker,
 }
 
 struct WakeState {
-    place: usize,
+    index: usize,
     is_listed: AtomicBool,
     shared: Arc<WokenList>,
 }
@@ -247,9 +252,9 @@ impl WakeSet {
     }
 
     /// The alarm of a place, for as many publishes as there are in it, one after the other.
-    fn alarm(&self, place: usize) -> WakeHandle {
-        let bell = Arc::new(WakeState { place, is_listed: AtomicBool::new(false), shared: self.0.clone() });
-        WakeHandle { waker: bell.clone().into(), bell }
+    fn wake_handle(&self, index: usize) -> WakeHandle {
+        let state = Arc::new(WakeState { index, is_listed: AtomicBool::new(false), shared: self.0.clone() });
+        WakeHandle { waker: state.clone().into(), state }
     }
 
     /// Moves the places that were woken into `into`, which is empty.
@@ -260,20 +265,20 @@ impl WakeSet {
 
 impl WakeHandle {
     /// Lists the place, as if it was woken.
-    fn ring(&self) {
-        self.bell.ring();
+    fn mark_woken(&self) {
+        self.state.mark_woken();
     }
 
     /// What wakes the place from now on lists it again. Called before the look, so that nothing is missed.
-    fn set(&self) {
-        self.bell.is_listed.store(false, SeqCst);
+    fn rearm(&self) {
+        self.state.is_listed.store(false, SeqCst);
     }
 }
 
 impl WakeState {
-    fn ring(&self) {
+    fn mark_woken(&self) {
         if !self.is_listed.swap(true, SeqCst) {
-            self.shared.woken.lock().unwrap_or_else(PoisonError::into_inner).push(self.place);
+            self.shared.woken.lock().unwrap_or_else(PoisonError::into_inner).push(self.index);
             self.shared.task.wake();
         }
     }
@@ -281,11 +286,11 @@ impl WakeState {
 
 impl Wake for WakeState {
     fn wake(self: Arc<Self>) {
-        self.ring();
+        self.mark_woken();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.ring();
+        self.mark_woken();
     }
 }
 
@@ -295,19 +300,19 @@ mod tests {
 
     #[test]
     fn a_place_is_listed_once_until_it_is_looked_at() {
-        let awake = WakeSet::new(&Arc::default());
-        let (first, second) = (awake.alarm(0), awake.alarm(1));
+        let wake_set = WakeSet::new(&Arc::default());
+        let (first, second) = (wake_set.wake_handle(0), wake_set.wake_handle(1));
         let mut woken = Vec::new();
         second.waker.wake_by_ref();
         first.waker.wake_by_ref();
         second.waker.wake_by_ref();
-        awake.take(&mut woken);
+        wake_set.take(&mut woken);
         assert_eq!(woken, [1, 0]);
         woken.clear();
         first.waker.wake_by_ref();
-        second.set();
+        second.rearm();
         second.waker.wake_by_ref();
-        awake.take(&mut woken);
+        wake_set.take(&mut woken);
         assert_eq!(woken, [1], "the first was not looked at since");
     }
 }

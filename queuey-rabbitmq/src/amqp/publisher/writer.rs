@@ -26,7 +26,7 @@ use crate::{
         channels::Channel,
         connection::{ConnectionHandle, LiveConnection},
     },
-    error::{Refusal, once_more, said},
+    error::{Refusal, clone_reason, describe},
 };
 
 /// How often it is looked at who has waited for too long.
@@ -45,13 +45,16 @@ struct ConfirmChannel {
     channel: Channel,
     live: Arc<LiveConnection>,
     /// Another channel may do better.
-    is_worn: bool,
+    needs_replacement: bool,
 }
 
 impl ConfirmChannel {
-    fn is_good(&self) -> bool {
+    fn is_usable(&self) -> bool {
         let LiveConnection { lost, replaced, .. } = &*self.live;
-        !self.is_worn && self.channel.status().connected() && !lost.is_cancelled() && !replaced.is_cancelled()
+        !self.needs_replacement
+            && self.channel.status().connected()
+            && !lost.is_cancelled()
+            && !replaced.is_cancelled()
     }
 }
 
@@ -59,35 +62,40 @@ type OpenChannelFuture = Pin<Box<dyn Future<Output = Result<ConfirmChannel>> + S
 
 /// A place for a channel, over all the channels that it has.
 struct ChannelSlot {
-    open: Option<ConfirmChannel>,
+    current: Option<ConfirmChannel>,
     opening: Option<OpenChannelFuture>,
     window: PublishWindow,
     /// When its channel was replaced for refusing messages.
-    renewed: Option<Instant>,
+    replaced_at: Option<Instant>,
 }
 
 impl ChannelSlot {
-    fn new(intake: &RequestQueue) -> Self {
-        ChannelSlot { open: None, opening: None, window: PublishWindow::new(&intake.task), renewed: None }
+    fn new(request_queue: &RequestQueue) -> Self {
+        ChannelSlot {
+            current: None,
+            opening: None,
+            window: PublishWindow::new(&request_queue.task),
+            replaced_at: None,
+        }
     }
 
     /// Has another channel take the place of one on which messages are refused, now and then.
-    fn renew(&mut self, now: Instant) {
+    fn request_replacement(&mut self, now: Instant) {
         let is_time = |before: Instant| now.saturating_duration_since(before) >= MIN_REPLACEMENT_INTERVAL;
-        if let Some(open) = &mut self.open
-            && self.renewed.is_none_or(is_time)
+        if let Some(current) = &mut self.current
+            && self.replaced_at.is_none_or(is_time)
         {
-            (open.is_worn, self.renewed) = (true, Some(now));
+            (current.needs_replacement, self.replaced_at) = (true, Some(now));
         }
     }
 
     /// How it stands while the link takes messages, or does not.
-    fn standing(&self, takes_messages: bool) -> ChannelStatus {
-        let is_good = || self.open.as_ref().is_some_and(ConfirmChannel::is_good);
+    fn status(&self, accepts_publishes: bool) -> ChannelStatus {
+        let is_usable = || self.current.as_ref().is_some_and(ConfirmChannel::is_usable);
         match () {
             () if self.opening.is_some() => ChannelStatus::Busy,
-            () if !self.window.is_broken() && is_good() => {
-                if takes_messages {
+            () if !self.window.is_broken() && is_usable() => {
+                if accepts_publishes {
                     ChannelStatus::Open
                 } else {
                     ChannelStatus::Closed
@@ -100,67 +108,67 @@ impl ChannelSlot {
     }
 
     /// Takes the channel that was opened, unless another one still has something under way.
-    fn opened(&mut self, new: ConfirmChannel) {
-        let is_same = self.open.as_ref().is_some_and(|old| old.channel.is(&new.channel));
+    fn install(&mut self, new: ConfirmChannel) {
+        let is_same = self.current.as_ref().is_some_and(|old| old.channel.ptr_eq(&new.channel));
         if is_same || self.window.is_idle() {
-            self.open = Some(new);
+            self.current = Some(new);
         }
     }
 }
 
 /// Publishes what is asked for, as far as there is room.
 pub(super) struct PublishWriter {
-    link: ConnectionHandle,
-    intake: Arc<RequestQueue>,
-    schedule: ChannelScheduler<PublishRequest>,
+    connection: ConnectionHandle,
+    request_queue: Arc<RequestQueue>,
+    scheduler: ChannelScheduler<PublishRequest>,
     /// By their number in the schedule.
-    lines: Vec<ChannelSlot>,
-    patience: PublishTimeout,
+    slots: Vec<ChannelSlot>,
+    publish_timer: PublishTimeout,
     tick: Interval,
     /// Until when nobody tries to write, and what the broker said.
     forbidden: Option<(Instant, Refusal)>,
     /// The connection that broke last, and whether a message was alone on it.
     broken: Option<(Weak<LiveConnection>, bool)>,
     /// Kept for their allocations.
-    rows: Vec<Batch<PublishRequest>>,
-    standings: Vec<ChannelStatus>,
+    batches: Vec<Batch<PublishRequest>>,
+    statuses: Vec<ChannelStatus>,
 }
 
 impl PublishWriter {
-    pub(super) fn new(link: ConnectionHandle, intake: Arc<RequestQueue>, channels: u16) -> Self {
+    pub(super) fn new(connection: ConnectionHandle, request_queue: Arc<RequestQueue>, channels: u16) -> Self {
         let mut tick = tokio::time::interval(TIMEOUT_POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let now = Instant::now();
-        let (publish_timeout, blocked_timeout) = link.timeouts();
+        let (publish_timeout, blocked_timeout) = connection.timeouts();
         PublishWriter {
-            link,
-            intake,
-            schedule: ChannelScheduler::new(channels.into(), now),
-            lines: Vec::new(),
-            patience: PublishTimeout::new(publish_timeout, blocked_timeout, now),
+            connection,
+            request_queue,
+            scheduler: ChannelScheduler::new(channels.into(), now),
+            slots: Vec::new(),
+            publish_timer: PublishTimeout::new(publish_timeout, blocked_timeout, now),
             tick,
             forbidden: None,
             broken: None,
-            rows: Vec::new(),
-            standings: Vec::new(),
+            batches: Vec::new(),
+            statuses: Vec::new(),
         }
     }
 
     /// Writes until nobody can ask any more.
-    pub(super) async fn write_all(mut self) {
+    pub(super) async fn run(mut self) {
         poll_fn(|cx| self.poll(cx)).await;
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.intake.task.register(cx.waker());
+        self.request_queue.task.register(cx.waker());
         for _ in 0..MAX_ROUNDS_PER_POLL {
             let now = Instant::now();
-            self.take_in(now);
-            let looked = self.look(now);
+            self.accept_requests(now);
+            let polled = self.poll_confirms(now);
             let opened = self.poll_openings(cx);
             let written = self.write(now);
-            if !(looked || opened || written) {
-                return self.rest(cx, now);
+            if !(polled || opened || written) {
+                return self.poll_idle(cx, now);
             }
         }
         cx.waker().wake_by_ref();
@@ -168,56 +176,56 @@ impl PublishWriter {
     }
 
     /// Nothing more can be done at this moment.
-    fn rest(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
-        if self.schedule.is_idle() {
-            if self.intake.is_closed() {
+    fn poll_idle(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
+        if self.scheduler.is_idle() {
+            if self.request_queue.is_closed() {
                 return Poll::Ready(());
             }
-            if !self.schedule.has_lanes() {
+            if !self.scheduler.has_lanes() {
                 return Poll::Pending;
             }
         }
         while self.tick.poll_tick(cx).is_ready() {
-            self.look_at_the_clock(now);
+            self.on_timer(now);
             cx.waker().wake_by_ref();
         }
         Poll::Pending
     }
 
-    fn take_in(&mut self, now: Instant) {
-        self.intake.take(&mut self.rows);
-        if self.rows.is_empty() {
+    fn accept_requests(&mut self, now: Instant) {
+        self.request_queue.take(&mut self.batches);
+        if self.batches.is_empty() {
             return;
         }
-        self.patience.tell(now, self.link.is_blocked());
+        self.publish_timer.update(now, self.connection.is_blocked());
         self.forbidden.take_if(|(until, _)| *until <= now);
-        for mut row in self.rows.drain(..) {
-            for request in row.iter_mut() {
-                request.began = request.is_limited.then(|| self.patience.begin(now));
+        for mut batch in self.batches.drain(..) {
+            for request in batch.iter_mut() {
+                request.wait_start = request.has_timeout.then(|| self.publish_timer.start(now));
                 if let Some((_, refusal)) = &self.forbidden {
-                    request.answer(Err(refusal.access_refused()));
+                    request.complete(Err(refusal.access_refused()));
                 }
             }
             if self.forbidden.is_none() {
-                self.schedule.ask(row);
+                self.scheduler.push(batch);
             }
         }
     }
 
     /// Looks at the confirms; true where there were any.
-    fn look(&mut self, now: Instant) -> bool {
+    fn poll_confirms(&mut self, now: Instant) -> bool {
         let mut any = false;
-        for at in 0..self.lines.len() {
-            let (schedule, line) = (&mut self.schedule, &mut self.lines[at]);
-            any |= line.window.look(|cargo| schedule.confirmed(at, &cargo));
-            if line.window.take_refused() {
-                line.renew(now);
+        for index in 0..self.slots.len() {
+            let (scheduler, slot) = (&mut self.scheduler, &mut self.slots[index]);
+            any |= slot.window.poll_confirms(|footprint| scheduler.on_confirm(index, &footprint));
+            if slot.window.take_refused() {
+                slot.request_replacement(now);
             }
-            if line.window.is_broken() && line.window.is_idle() {
-                self.bury(at, now);
+            if slot.window.is_broken() && slot.window.is_idle() {
+                self.on_channel_closed(index, now);
             }
-            if self.schedule.is_over(at) {
-                self.lines[at].open = None;
+            if self.scheduler.is_unused(index) {
+                self.slots[index].current = None;
             }
         }
         any
@@ -226,15 +234,15 @@ impl PublishWriter {
     /// True where a channel was opened, or never will be.
     fn poll_openings(&mut self, cx: &mut Context<'_>) -> bool {
         let mut any = false;
-        for at in 0..self.lines.len() {
-            let line = &mut self.lines[at];
-            let Some(opening) = &mut line.opening else { continue };
+        for index in 0..self.slots.len() {
+            let slot = &mut self.slots[index];
+            let Some(opening) = &mut slot.opening else { continue };
             let Poll::Ready(opened) = opening.as_mut().poll(cx) else { continue };
-            (line.opening, any) = (None, true);
+            (slot.opening, any) = (None, true);
             match opened {
-                Ok(open) => line.opened(open),
-                Err(error) => self.schedule.forget(|request| {
-                    request.fail(once_more(&error));
+                Ok(current) => slot.install(current),
+                Err(error) => self.scheduler.remove_waiting(|request| {
+                    request.fail(clone_reason(&error));
                     true
                 }),
             }
@@ -244,35 +252,37 @@ impl PublishWriter {
 
     /// Writes what waits and has room; true where there was any.
     fn write(&mut self, now: Instant) -> bool {
-        if !self.schedule.has_waiting() {
+        if !self.scheduler.has_waiting() {
             return false;
         }
-        self.lines.resize_with(self.schedule.channels(), || ChannelSlot::new(&self.intake));
-        let takes_messages = self.link.is_open();
-        self.standings.clear();
-        self.standings.extend(self.lines.iter().map(|line| line.standing(takes_messages)));
-        self.schedule.begin();
+        self.slots.resize_with(self.scheduler.channel_count(), || ChannelSlot::new(&self.request_queue));
+        let accepts_publishes = self.connection.accepts_publishes();
+        self.statuses.clear();
+        self.statuses.extend(self.slots.iter().map(|slot| slot.status(accepts_publishes)));
+        self.scheduler.begin_round();
         let mut any = false;
-        while let Some(step) = self.schedule.next(now, |at| self.standings[at]) {
+        while let Some(step) = self.scheduler.next(now, |index| self.statuses[index]) {
             any = true;
             match step {
-                Step::Write(at, request) => self.publish(at, request, now),
-                Step::Open(at) => {
-                    self.lines[at].opening =
-                        Some(Box::pin(open(self.link.clone(), self.lines[at].open.clone())));
-                    self.standings[at] = ChannelStatus::Busy;
+                Step::Write(index, request) => self.publish(index, request, now),
+                Step::Open(index) => {
+                    self.slots[index].opening = Some(Box::pin(open_channel(
+                        self.connection.clone(),
+                        self.slots[index].current.clone(),
+                    )));
+                    self.statuses[index] = ChannelStatus::Busy;
                 }
             }
         }
         any
     }
 
-    fn publish(&mut self, at: usize, request: PublishRequest, now: Instant) {
-        let ChannelSlot { open, window, .. } = &mut self.lines[at];
-        match open {
-            Some(on) if request.hand_over() => window.publish(&on.live, &on.channel, request, now),
+    fn publish(&mut self, index: usize, request: PublishRequest, now: Instant) {
+        let ChannelSlot { current, window, .. } = &mut self.slots[index];
+        match current {
+            Some(on) if request.mark_sent() => window.publish(&on.live, &on.channel, request, now),
             // Nobody waits for it any more.
-            _ => self.schedule.confirmed(at, &request.cargo()),
+            _ => self.scheduler.on_confirm(index, &request.footprint()),
         }
     }
 }
@@ -280,29 +290,32 @@ impl PublishWriter {
 impl Drop for PublishWriter {
     /// Without its task nobody would answer.
     fn drop(&mut self) {
-        self.intake.end();
+        self.request_queue.close();
     }
 }
 
 /// The channel at hand where it is good, else a new one; waits for a connection that takes messages.
-async fn open(link: ConnectionHandle, at_hand: Option<ConfirmChannel>) -> Result<ConfirmChannel> {
+async fn open_channel(
+    connection: ConnectionHandle,
+    existing: Option<ConfirmChannel>,
+) -> Result<ConfirmChannel> {
     loop {
-        let live = link.ready().await?;
-        if let Some(open) = at_hand.as_ref().filter(|open| open.is_good()) {
-            return Ok(open.clone());
+        let live = connection.ready().await?;
+        if let Some(current) = existing.as_ref().filter(|current| current.is_usable()) {
+            return Ok(current.clone());
         }
-        match with_confirms(&live).await {
-            Ok(channel) => return Ok(ConfirmChannel { channel, live, is_worn: false }),
+        match open_with_confirms(&live).await {
+            Ok(channel) => return Ok(ConfirmChannel { channel, live, needs_replacement: false }),
             // The connection broke under it; wait for the next one.
             Err(error) => {
-                debug!(error = said(&error), "no channel to publish on");
+                debug!(error = describe(&error), "no channel to publish on");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
     }
 }
 
-async fn with_confirms(live: &LiveConnection) -> lapin::Result<Channel> {
+async fn open_with_confirms(live: &LiveConnection) -> lapin::Result<Channel> {
     let channel = live.channel().await?;
     channel.confirm_select(ConfirmSelectOptions::default()).await?;
     Ok(channel)

@@ -11,7 +11,7 @@ use queuey_core::{Error, Result};
 
 use crate::{
     amqp::connection::{Dialler, LiveConnection},
-    browse::{level, refused},
+    browse::{level, operator_error},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
     topology::is_delay_level,
 };
@@ -27,7 +27,7 @@ pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> 
             Err(Error::NoQueue(_)) => Ok(true),
             Err(error) => Err(error),
         };
-        let deleted = if let Ok(true) = is_free { try_to(&live, &queue, options).await } else { Ok(()) };
+        let deleted = if let Ok(true) = is_free { try_delete(&live, &queue, options).await } else { Ok(()) };
         live.close().await;
         if !is_free? {
             return Err(Error::InUse { queue: queue.to_string() });
@@ -41,12 +41,12 @@ pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> 
             Some(Refusal { code: PRECONDITION_FAILED, .. }) => {
                 return Err(Error::InUse { queue: queue.to_string() });
             }
-            _ => return Err(refused(&error, &queue)),
+            _ => return Err(operator_error(&error, &queue)),
         }
     }
 }
 
-async fn try_to(
+async fn try_delete(
     live: &Arc<LiveConnection>,
     queue: &ShortString,
     options: QueueDeleteOptions,

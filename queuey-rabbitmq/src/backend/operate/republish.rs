@@ -28,15 +28,15 @@ const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl RabbitMqBackend {
     /// Begins a pass over a queue, from which nothing is dropped for it.
-    pub(super) async fn pass(&self, queue: &str) -> Result<QueueBrowser> {
+    pub(super) async fn open_browser(&self, queue: &str) -> Result<QueueBrowser> {
         let dialler = self.dialler("scan");
-        let mut pass = QueueBrowser::begin(&dialler, queue).await?;
-        let returns = pass.returns().await?;
+        let mut browser = QueueBrowser::open(&dialler, queue).await?;
+        let returns = browser.first_delivery_count().await?;
         if returns < REPUBLISH_AT_DELIVERY_COUNT || !queue.ends_with(&self.options().dead_suffix) {
-            return Ok(pass);
+            return Ok(browser);
         }
-        let renewed = self.put_anew(&mut pass, queue).await;
-        pass.end().await;
+        let renewed = self.republish_all(&mut browser, queue).await;
+        browser.end().await;
         match renewed {
             Ok(count) => {
                 info!(queue, count, "dead letters put anew, for each look counts towards a delivery limit");
@@ -52,33 +52,34 @@ impl RabbitMqBackend {
                 return Err(Error::AccessRefused { what });
             }
         }
-        QueueBrowser::begin(&dialler, queue).await
+        QueueBrowser::open(&dialler, queue).await
     }
 
     /// Puts all messages of a pass on their queue again, in their order, and gives how many there were. The first goes alone: where the
     /// broker takes none at present, no more than that is there twice later.
-    async fn put_anew(&self, pass: &mut QueueBrowser, queue: &str) -> Result<usize> {
+    async fn republish_all(&self, browser: &mut QueueBrowser, queue: &str) -> Result<usize> {
         let mut count = 0;
         loop {
-            let most = if count == 0 { 1 } else { REPUBLISH_BATCH_SIZE };
-            let (mut some, mut bytes) = (Vec::new(), 0);
-            while some.len() < most
+            let max = if count == 0 { 1 } else { REPUBLISH_BATCH_SIZE };
+            let (mut batch, mut bytes) = (Vec::new(), 0);
+            while batch.len() < max
                 && bytes < MAX_WINDOW_BYTES
-                && let Some(read) = pass.read().await?
+                && let Some(read) = browser.read().await?
             {
                 bytes += read.message.body.len() as u64;
-                some.push(read);
+                batch.push(read);
             }
-            if some.is_empty() {
+            if batch.is_empty() {
                 return Ok(count);
             }
-            let putting = self.publish_made(some.iter().map(|read| put(queue, &read.message)));
+            let putting = self.publish_encoded(batch.iter().map(|read| put(queue, &read.message)));
             let late = |_| failure(format!("the broker did not take messages within {REPUBLISH_TIMEOUT:?}"));
             let results = timeout(REPUBLISH_TIMEOUT, putting).await.map_err(late)?;
-            let there = some.iter().zip(&results).filter(|(_, put)| put.is_ok()).map(|(read, _)| read.number);
-            let there: Vec<u64> = there.collect();
-            pass.remove(&there).await?;
-            count += there.len();
+            let confirmed =
+                batch.iter().zip(&results).filter(|(_, put)| put.is_ok()).map(|(read, _)| read.number);
+            let confirmed: Vec<u64> = confirmed.collect();
+            browser.remove(&confirmed).await?;
+            count += confirmed.len();
             results.into_iter().collect::<Result<()>>()?;
         }
     }

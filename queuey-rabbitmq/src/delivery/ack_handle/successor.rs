@@ -10,12 +10,12 @@ use queuey_core::{Error, Result};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, debug, info};
 
-use super::{AckHandle, SettleFailure, at};
+use super::{AckHandle, SettleFailure, sleep_until};
 use crate::{
     amqp::acks::AckMethod,
     delivery::{services::Successor, source::DeliverySource, transience::Transience},
     error::with_sources,
-    message::warn_of,
+    message::warn_about_message,
     topology::DEFAULT_ACK_TIMEOUT,
 };
 
@@ -31,26 +31,36 @@ const CONFIRM_GRACE: Duration = Duration::from_millis(200);
 /// A settlement that takes longer leaves its place in the prefetch to others, as far as there is room for that.
 const SLOW_SETTLEMENT_THRESHOLD: Duration = Duration::from_secs(1);
 
+/// Pause after the first failed publish of a successor. It doubles with each failure.
 const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Maximum pause between two publishes of a successor.
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 impl AckHandle {
     /// Publishes what takes the delivery's place, as often as it takes while the delivery lives, and ends it.
-    pub(crate) async fn succeed(&self, successor: Successor) -> Result<(), SettleFailure> {
-        let custody = self.clone();
-        self.see_through(|abandoned| async move { custody.carry(&successor, abandoned).await }).await
+    pub(crate) async fn publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
+        let ack_handle = self.clone();
+        self.spawn_settlement(
+            |abandoned| async move { ack_handle.run_with_retry(&successor, abandoned).await },
+        )
+        .await
     }
 
     /// Publishes what takes the delivery's place, and ends it; without patience, for the delivery can be run instead.
-    pub(crate) async fn succeed_once(&self, successor: Successor) -> Result<(), SettleFailure> {
-        let custody = self.clone();
-        self.see_through(|abandoned| async move { custody.carry_once(&successor, abandoned).await }).await
+    pub(crate) async fn try_publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
+        let ack_handle = self.clone();
+        self.spawn_settlement(|abandoned| async move { ack_handle.run_once(&successor, abandoned).await })
+            .await
     }
 
-    async fn carry(self, successor: &Successor, abandoned: CancellationToken) -> Result<(), SettleFailure> {
+    async fn run_with_retry(
+        self,
+        successor: &Successor,
+        abandoned: CancellationToken,
+    ) -> Result<(), SettleFailure> {
         if self.is_lost() {
-            return Err(self.0.loss());
+            return Err(self.0.lost_error());
         }
         let half = self.0.source.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT) / 2;
         // None where the limit is beyond all clocks.
@@ -61,33 +71,33 @@ impl AckHandle {
             .map(|half_time| half_time.max(Instant::now() + MIN_RETRY_PERIOD.min(half)));
         let published = tokio::select! {
             biased;
-            published = persist_beside(&self.0.source, successor) => published,
-            () = self.lost_for_good() => return Err(self.0.loss()),
-            () = at(deadline) => return Err(self.hand_back(successor).await),
-            () = grace(abandoned) => return Err(self.0.loss()),
+            published = publish_tracking_slow(&self.0.source, successor) => published,
+            () = self.lost_after_grace() => return Err(self.0.lost_error()),
+            () = sleep_until(deadline) => return Err(self.requeue_after_timeout(successor).await),
+            () = abandoned_after_grace(abandoned) => return Err(self.0.lost_error()),
         };
         self.after_publish(published).await
     }
 
-    async fn carry_once(
+    async fn run_once(
         self,
         successor: &Successor,
         abandoned: CancellationToken,
     ) -> Result<(), SettleFailure> {
-        let desk = &self.0.source.desk;
+        let services = &self.0.source.services;
         let publishing = async {
-            desk.provoke().await;
+            services.probe_for_alarm().await;
             if self.is_lost() {
                 // The broker delivers the message again: a copy would be one more.
                 return Err(Error::NotConnected);
             }
-            desk.publish(successor, desk.patience_for_a_copy()).await
+            services.publish(successor, services.republish_timeout()).await
         };
         let published = tokio::select! {
             biased;
             published = publishing => published,
-            () = self.lost_for_good() => return Err(self.0.loss()),
-            () = grace(abandoned) => return Err(self.0.loss()),
+            () = self.lost_after_grace() => return Err(self.0.lost_error()),
+            () = abandoned_after_grace(abandoned) => return Err(self.0.lost_error()),
         };
         self.after_publish(published).await
     }
@@ -95,110 +105,114 @@ impl AckHandle {
     /// Acknowledges the delivery if its successor was published. If not, the delivery may be settled in another way, unless it is lost.
     async fn after_publish(&self, published: Result<()>) -> Result<(), SettleFailure> {
         match published {
-            Ok(()) => self.acknowledge_succeeded().await,
-            Err(_) if self.is_lost() => Err(self.0.loss()),
+            Ok(()) => self.ack_replaced().await,
+            Err(_) if self.is_lost() => Err(self.0.lost_error()),
             Err(error) => Err(SettleFailure::Permanent(error)),
         }
     }
 
     /// Acknowledges the delivery after the broker has confirmed its successor. If the acknowledgement can't be written, the message
     /// comes again; `Ok` says that this process acknowledges it then.
-    async fn acknowledge_succeeded(&self) -> Result<(), SettleFailure> {
+    async fn ack_replaced(&self) -> Result<(), SettleFailure> {
         let is_remembered = self.0.remember();
-        match self.end(AckMethod::Ack).await {
+        match self.settle(AckMethod::Ack).await {
             Err(_) if is_remembered => Ok(()),
-            ended => ended,
+            settled => settled,
         }
     }
 
     /// Resolves when the delivery is lost and the confirm of its successor has had time to come.
-    async fn lost_for_good(&self) {
+    async fn lost_after_grace(&self) {
         self.lost().await;
         tokio::time::sleep(CONFIRM_GRACE).await;
     }
 
     /// Runs a settlement in a task of its own, so that a worker that is cut off does not part a successor that is confirmed
     /// from the acknowledgement of its original.
-    async fn see_through<F>(&self, start: impl FnOnce(CancellationToken) -> F) -> Result<(), SettleFailure>
+    async fn spawn_settlement<F>(
+        &self,
+        start: impl FnOnce(CancellationToken) -> F,
+    ) -> Result<(), SettleFailure>
     where
         F: Future<Output = Result<(), SettleFailure>> + Send + 'static,
     {
         let abandoned = CancellationToken::new();
         let _guard = abandoned.clone().drop_guard();
-        let settling = self.0.source.settling.spawn(start(abandoned).in_current_span());
-        settling.await.unwrap_or(Err(SettleFailure::Lost(Error::ShutDown)))
+        let settle_tasks = self.0.source.settle_tasks.spawn(start(abandoned).in_current_span());
+        settle_tasks.await.unwrap_or(Err(SettleFailure::Lost(Error::ShutDown)))
     }
 
-    async fn hand_back(&self, successor: &Successor) -> SettleFailure {
-        warn_of!(
+    async fn requeue_after_timeout(&self, successor: &Successor) -> SettleFailure {
+        warn_about_message!(
             successor.message(),
             &self.0.source.config.name,
             "a delivery could not be settled in half the time the broker gives: handed back"
         );
-        match self.end(AckMethod::NackRequeue).await {
-            Ok(()) => self.0.loss(),
+        match self.settle(AckMethod::NackRequeue).await {
+            Ok(()) => self.0.lost_error(),
             Err(failed) => failed,
         }
     }
 }
 
 /// Resolves a while after nobody waits for a settlement any more.
-async fn grace(abandoned: CancellationToken) {
+async fn abandoned_after_grace(abandoned: CancellationToken) {
     abandoned.cancelled().await;
     tokio::time::sleep(ABANDONED_GRACE).await;
 }
 
 /// Publishes until it works or never can. When that takes its time, the subscription is told.
-async fn persist_beside(source: &DeliverySource, successor: &Successor) -> Result<()> {
-    let mut persisting = pin!(persist(source, successor));
-    match tokio::time::timeout(SLOW_SETTLEMENT_THRESHOLD, persisting.as_mut()).await {
+async fn publish_tracking_slow(source: &DeliverySource, successor: &Successor) -> Result<()> {
+    let mut publishing = pin!(publish_with_retry(source, successor));
+    match tokio::time::timeout(SLOW_SETTLEMENT_THRESHOLD, publishing.as_mut()).await {
         Ok(published) => published,
         Err(_) => {
-            let _late = source.late.enter();
-            persisting.await
+            let _slow = source.slow_settlements.enter();
+            publishing.await
         }
     }
 }
 
 /// Publishes until it works or never can. Each publish is waited for as long as its connection lives, so that an alarm
 /// leaves no row of copies.
-async fn persist(source: &DeliverySource, successor: &Successor) -> Result<()> {
+async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> Result<()> {
     let (queue, mut pause) = (source.config.name.as_str(), FIRST_RETRY_PAUSE);
-    let (mut troubled, mut waits) = (false, None);
+    let (mut has_failed, mut blocked_guard) = (false, None);
     loop {
-        let error = match source.desk.publish(successor, std::future::pending()).await {
+        let error = match source.services.publish(successor, std::future::pending()).await {
             Ok(()) => {
-                if troubled {
+                if has_failed {
                     info!(queue = source.config.name, "a delivery is settled after trouble");
                 }
                 return Ok(());
             }
             Err(error) => error,
         };
-        let outlook = Transience::of(&error);
-        if outlook == Transience::Permanent {
+        let transience = Transience::of(&error);
+        if transience == Transience::Permanent {
             return Err(error);
         }
-        let said = with_sources(&error);
+        let description = with_sources(&error);
         // An operator may have mended the one, and meet the next.
-        waits =
-            (outlook == Transience::NeedsOperator).then(|| source.desk.held_up.wait(queue, &said)).or(waits);
-        if !std::mem::replace(&mut troubled, true) {
-            match outlook {
+        blocked_guard = (transience == Transience::NeedsOperator)
+            .then(|| source.services.blocked_settlements.enter(queue, &description))
+            .or(blocked_guard);
+        if !std::mem::replace(&mut has_failed, true) {
+            match transience {
                 Transience::NeedsOperator => {
-                    warn_of!(
+                    warn_about_message!(
                         successor.message(),
                         queue,
-                        error = said,
+                        error = description,
                         "a delivery can't be settled now: trying on"
                     );
                 }
                 // That the connection is troubled is said once, for all.
-                _ => debug!(queue, error = said, "a delivery can't be settled now: trying on"),
+                _ => debug!(queue, error = description, "a delivery can't be settled now: trying on"),
             }
         }
         if matches!((successor, &error), (Successor::DeadLetter(_), Error::Unroutable { .. })) {
-            source.desk.make_dead_queue(queue).await;
+            source.services.recreate_dead_queue(queue).await;
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(MAX_RETRY_PAUSE);

@@ -7,7 +7,7 @@ use super::*;
 use AckMethod::{Ack, NackRequeue, Reject, RejectRequeue};
 
 fn run(tag: u64) -> Frame {
-    Frame { tag, end: Ack, multiple: true }
+    Frame { tag, method: Ack, multiple: true }
 }
 
 fn one(tag: u64) -> Frame {
@@ -76,7 +76,7 @@ fn a_run_is_one_frame_and_all_else_is_one_by_one() {
     for (what, flushes) in table {
         let mut outstanding = Outstanding::new();
         for (ended, frames) in *flushes {
-            assert_eq!(outstanding.end(ended.iter().copied(), false), *frames, "{what}");
+            assert_eq!(outstanding.frames_for(ended.iter().copied(), false), *frames, "{what}");
         }
     }
 }
@@ -90,7 +90,7 @@ struct Broker {
 
 impl Broker {
     fn take(&mut self, frame: Frame) -> Result<(), String> {
-        let Frame { tag, end, multiple } = frame;
+        let Frame { tag, method, multiple } = frame;
         if !self.out.contains(&tag) {
             return Err(format!("406 unknown delivery tag {tag}"));
         }
@@ -100,7 +100,7 @@ impl Broker {
         };
         for tag in covered {
             self.out.remove(&tag);
-            self.settled.insert(tag, end);
+            self.settled.insert(tag, method);
         }
         Ok(())
     }
@@ -134,16 +134,16 @@ proptest! {
         endings in endings(),
         flushes in prop::collection::vec(1..30_usize, 1..40),
         backwards in any::<bool>(),
-        may_wait in any::<bool>(),
+        may_postpone in any::<bool>(),
     ) {
         let mut broker = Broker { out: endings.iter().map(|(tag, _)| *tag).collect(), ..Broker::default() };
-        let ended: Vec<_> = endings.iter().filter_map(|&(tag, end)| Some((tag, end?))).collect();
+        let ended: Vec<_> = endings.iter().filter_map(|&(tag, method)| Some((tag, method?))).collect();
         let (mut outstanding, mut rest, mut asked) = (Outstanding::new(), &ended[..], BTreeMap::new());
         for size in flushes.into_iter().cycle() {
             let flush;
             (flush, rest) = rest.split_at(size.min(rest.len()));
             asked.extend(flush.iter().copied());
-            let mut frames = outstanding.end(flush.iter().copied(), may_wait && !rest.is_empty());
+            let mut frames = outstanding.frames_for(flush.iter().copied(), may_postpone && !rest.is_empty());
             if backwards {
                 frames.reverse();
             }
@@ -151,16 +151,16 @@ proptest! {
                 broker.take(frame).map_err(TestCaseError::fail)?;
             }
             // Not one that has not ended, and none left over but those that wait for one flush.
-            let left: BTreeSet<u64> = outstanding.left.iter().copied().collect();
-            prop_assert!(left.iter().all(|tag| asked[tag] == Ack && flush.contains(&(*tag, Ack))));
-            let expected = asked.iter().filter(|(tag, _)| !left.contains(tag)).map(|(tag, end)| (*tag, *end));
+            let postponed: BTreeSet<u64> = outstanding.postponed.iter().copied().collect();
+            prop_assert!(postponed.iter().all(|tag| asked[tag] == Ack && flush.contains(&(*tag, Ack))));
+            let expected = asked.iter().filter(|(tag, _)| !postponed.contains(tag)).map(|(tag, method)| (*tag, *method));
             prop_assert_eq!(&broker.settled, &expected.collect::<BTreeMap<_, _>>());
             prop_assert!(outstanding.ranges.len() <= 20 + endings.len() - ended.len());
             if rest.is_empty() {
                 break;
             }
         }
-        let never_seen = endings.iter().filter(|(_, end)| end.is_none()).map(|(tag, _)| *tag);
+        let never_seen = endings.iter().filter(|(_, method)| method.is_none()).map(|(tag, _)| *tag);
         prop_assert_eq!(broker.out, never_seen.collect());
     }
 
@@ -168,9 +168,9 @@ proptest! {
     fn in_order_a_flush_is_one_frame(sizes in prop::collection::vec(1..50_u64, 1..50)) {
         let (mut outstanding, mut next) = (Outstanding::new(), 1);
         for size in sizes {
-            let frames = outstanding.end((next..next + size).map(|tag| (tag, Ack)), true);
+            let frames = outstanding.frames_for((next..next + size).map(|tag| (tag, Ack)), true);
             next += size;
-            prop_assert_eq!(frames, [Frame { tag: next - 1, end: Ack, multiple: size > 1 }]);
+            prop_assert_eq!(frames, [Frame { tag: next - 1, method: Ack, multiple: size > 1 }]);
         }
     }
 }

@@ -14,31 +14,36 @@ const MAX_LANES: usize = 16;
 
 impl<T: Publishable> ChannelScheduler<T> {
     /// Confirms of these queues are late on a channel. True where it became their lane.
-    pub(crate) fn late(&mut self, at: usize, queues: &HashSet<ShortString>, now: Instant) -> bool {
-        let channel = &mut self.channels[at];
-        (channel.late, channel.calm_since) = (true, now);
+    pub(crate) fn on_late_confirms(
+        &mut self,
+        index: usize,
+        queues: &HashSet<ShortString>,
+        now: Instant,
+    ) -> bool {
+        let channel = &mut self.channels[index];
+        (channel.late, channel.last_late_at) = (true, now);
         let lanes = self.channels.iter().filter(|channel| channel.role == Role::Lane).count();
-        let role = self.channels[at].role;
+        let role = self.channels[index].role;
         // What a channel dies of, it dies of at once.
-        self.is_alone &= role != Role::Probe;
+        self.is_isolating &= role != Role::Probe;
         if role == Role::Lane || lanes >= MAX_LANES {
             return false;
         }
-        self.channels[at].role = Role::Lane;
+        self.channels[index].role = Role::Lane;
         for queue in queues {
-            self.lanes.entry(queue.clone()).or_insert(at);
+            self.lanes.entry(queue.clone()).or_insert(index);
         }
-        self.add(role, now);
+        self.add_channel(role, now);
         // What waits for those queues waits there, and what waits there for others goes on.
-        let taken = std::mem::take(&mut self.channels[at].taken);
+        let assigned = std::mem::take(&mut self.channels[index].assigned);
         let waiting = std::mem::take(&mut self.waiting);
-        let others = self.sort_into_lanes(taken);
+        let others = self.sort_into_lanes(assigned);
         self.waiting.extend((!others.is_empty()).then_some(Batch::Many(others)));
-        waiting.into_iter().for_each(|row| self.ask(row));
+        waiting.into_iter().for_each(|batch| self.push(batch));
         true
     }
 
-    fn add(&mut self, role: Role, now: Instant) {
+    fn add_channel(&mut self, role: Role, now: Instant) {
         let channel = ChannelState::new(role, now);
         match self.channels.iter().position(|channel| channel.role == Role::Unused) {
             Some(place) => self.channels[place] = channel,
@@ -51,28 +56,28 @@ impl<T: Publishable> ChannelScheduler<T> {
         let mut others = VecDeque::new();
         for message in messages {
             match self.lanes.get(message.queue()) {
-                Some(lane) => self.channels[*lane].taken.push_back(message),
+                Some(lane) => self.channels[*lane].assigned.push_back(message),
                 None => others.push_back(message),
             }
         }
         others
     }
 
-    /// Time has passed. A lane on which no confirm was late for `calm` is not needed any more.
-    pub(crate) fn tick(&mut self, now: Instant, calm: Duration) {
-        for at in 0..self.channels.len() {
-            let channel = &self.channels[at];
-            if channel.role == Role::Lane && now.saturating_duration_since(channel.calm_since) >= calm {
-                self.close_lane(at);
+    /// Time has passed. A lane on which no confirm was late for `cooldown` is not needed any more.
+    pub(crate) fn tick(&mut self, now: Instant, cooldown: Duration) {
+        for index in 0..self.channels.len() {
+            let channel = &self.channels[index];
+            if channel.role == Role::Lane && now.saturating_duration_since(channel.last_late_at) >= cooldown {
+                self.close_lane(index);
             }
         }
     }
 
     /// What comes for its queues from now on goes the common way again.
-    pub(super) fn close_lane(&mut self, at: usize) {
-        self.lanes.retain(|_, lane| *lane != at);
-        if self.channels[at].is_idle() {
-            self.channels[at].role = Role::Unused;
+    pub(super) fn close_lane(&mut self, index: usize) {
+        self.lanes.retain(|_, lane| *lane != index);
+        if self.channels[index].is_idle() {
+            self.channels[index].role = Role::Unused;
         }
     }
 }

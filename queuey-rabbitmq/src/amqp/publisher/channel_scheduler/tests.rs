@@ -15,19 +15,19 @@ struct Sent {
     /// Which call it belongs to.
     call: usize,
     queue: ShortString,
-    cargo: Footprint,
-    suspicion: Isolation,
+    footprint: Footprint,
+    isolation: Isolation,
 }
 
 impl Publishable for Sent {
     fn queue(&self) -> &ShortString {
         &self.queue
     }
-    fn cargo(&self) -> Footprint {
-        self.cargo
+    fn footprint(&self) -> Footprint {
+        self.footprint
     }
-    fn suspicion(&self) -> Isolation {
-        self.suspicion
+    fn isolation(&self) -> Isolation {
+        self.isolation
     }
 }
 
@@ -48,7 +48,7 @@ enum Event {
     /// A channel dies; what was under way on it is under suspicion.
     Dies {
         which: usize,
-        suspicion: Isolation,
+        isolation: Isolation,
     },
     IsGivenUp {
         which: usize,
@@ -61,7 +61,7 @@ enum Event {
 fn event() -> impl Strategy<Value = Event> {
     use Isolation::{Channel, Connection, None};
     let bytes = prop_oneof![9 => 0..2_000_usize, 1 => 60_000..90_000_usize];
-    let suspicion = prop_oneof![3 => Just(None), 1 => Just(Channel), 1 => Just(Connection)];
+    let isolation = prop_oneof![3 => Just(None), 1 => Just(Channel), 1 => Just(Connection)];
     prop_oneof![
         6 => (0..4_usize, prop::collection::vec(bytes, 1..4))
             .prop_map(|(queue, bytes)| Event::Asks { queue, bytes }),
@@ -69,7 +69,7 @@ fn event() -> impl Strategy<Value = Event> {
             .prop_map(|(queue, many)| Event::Asks { queue, bytes: vec![100; many] }),
         8 => any::<usize>().prop_map(|which| Event::Confirms { which }),
         1 => any::<usize>().prop_map(|which| Event::SlowGuard { which }),
-        1 => (any::<usize>(), suspicion).prop_map(|(which, suspicion)| Event::Dies { which, suspicion }),
+        1 => (any::<usize>(), isolation).prop_map(|(which, isolation)| Event::Dies { which, isolation }),
         1 => any::<usize>().prop_map(|which| Event::IsGivenUp { which }),
         1 => (0..3_000_u64).prop_map(|ms| Event::Passes { ms }),
     ]
@@ -79,7 +79,7 @@ fn event() -> impl Strategy<Value = Event> {
 type UnderWay = (usize, Sent, Instant);
 
 struct Model {
-    schedule: ChannelScheduler<Sent>,
+    scheduler: ChannelScheduler<Sent>,
     now: Instant,
     open: HashSet<usize>,
     /// Asked for and not written.
@@ -89,7 +89,7 @@ struct Model {
     lanes: HashMap<ShortString, usize>,
     /// The calls of which something was in doubt: what was written before may come after the rest.
     in_doubt: HashSet<usize>,
-    asked: usize,
+    future: usize,
     calls: usize,
     done: usize,
 }
@@ -98,14 +98,14 @@ impl Model {
     fn new(channels: usize) -> Self {
         let now = Instant::now();
         Model {
-            schedule: ChannelScheduler::new(channels, now),
+            scheduler: ChannelScheduler::new(channels, now),
             now,
             open: HashSet::new(),
             waiting: Vec::new(),
             under_way: Vec::new(),
             lanes: HashMap::new(),
             in_doubt: HashSet::new(),
-            asked: 0,
+            future: 0,
             calls: 0,
             done: 0,
         }
@@ -116,10 +116,10 @@ impl Model {
             Event::Asks { queue, bytes } => self.ask(*queue, bytes),
             Event::Confirms { which } => self.confirm(*which),
             Event::SlowGuard { which } => self.be_late(*which),
-            Event::Dies { which, suspicion } => self.die(*which, *suspicion),
+            Event::Dies { which, isolation } => self.die(*which, *isolation),
             Event::IsGivenUp { which } => {
                 if let Some(number) = pick(&self.waiting, *which).map(|sent| sent.number) {
-                    self.schedule.forget(|sent| sent.number == number);
+                    self.scheduler.remove_waiting(|sent| sent.number == number);
                     self.waiting.retain(|sent| sent.number != number);
                     self.done += 1;
                 }
@@ -131,21 +131,21 @@ impl Model {
 
     fn pass(&mut self, time: Duration) {
         self.now += time;
-        self.schedule.tick(self.now, 30 * SECOND);
+        self.scheduler.tick(self.now, 30 * SECOND);
     }
 
     fn ask(&mut self, queue: usize, bytes: &[usize]) {
         let queue = ShortString::from(format!("q{queue}"));
         let mut all = VecDeque::new();
         for bytes in bytes {
-            let cargo = Footprint { job_id: Uuid::now_v7(), bytes: *bytes, is_foreign: false };
-            let (number, call) = (self.asked, self.calls);
-            all.push_back(Sent { number, call, queue: queue.clone(), cargo, suspicion: Isolation::None });
-            self.asked += 1;
+            let footprint = Footprint { id: Uuid::now_v7(), bytes: *bytes, is_foreign: false };
+            let (number, call) = (self.future, self.calls);
+            all.push_back(Sent { number, call, queue: queue.clone(), footprint, isolation: Isolation::None });
+            self.future += 1;
         }
         self.calls += 1;
         self.waiting.extend(all.iter().cloned());
-        self.schedule.ask(if all.len() == 1 {
+        self.scheduler.push(if all.len() == 1 {
             Batch::One(all.remove(0).expect("one"))
         } else {
             Batch::Many(all)
@@ -154,95 +154,95 @@ impl Model {
 
     fn confirm(&mut self, which: usize) {
         if !self.under_way.is_empty() {
-            let (at, sent, _) = self.under_way.remove(which % self.under_way.len());
-            self.schedule.confirmed(at, &sent.cargo);
+            let (index, sent, _) = self.under_way.remove(which % self.under_way.len());
+            self.scheduler.on_confirm(index, &sent.footprint);
             self.done += 1;
         }
     }
 
     fn be_late(&mut self, which: usize) {
-        let Some((at, ..)) = pick(&self.under_way, which).cloned() else { return };
+        let Some((index, ..)) = pick(&self.under_way, which).cloned() else { return };
         self.pass(SECOND);
         let queues =
-            self.under_way.iter().filter(|(on, ..)| *on == at).map(|(_, sent, _)| sent.queue.clone());
-        self.lanes.retain(|queue, _| self.schedule.lanes.contains_key(queue));
-        self.schedule.late(at, &queues.collect(), self.now);
-        let asked = self.asked;
-        for queue in self.schedule.lanes.keys() {
-            self.lanes.entry(queue.clone()).or_insert(asked);
+            self.under_way.iter().filter(|(on, ..)| *on == index).map(|(_, sent, _)| sent.queue.clone());
+        self.lanes.retain(|queue, _| self.scheduler.lanes.contains_key(queue));
+        self.scheduler.on_late_confirms(index, &queues.collect(), self.now);
+        let future = self.future;
+        for queue in self.scheduler.lanes.keys() {
+            self.lanes.entry(queue.clone()).or_insert(future);
         }
     }
 
-    fn die(&mut self, which: usize, suspicion: Isolation) {
-        let Some((at, ..)) = pick(&self.under_way, which).cloned() else { return };
+    fn die(&mut self, which: usize, isolation: Isolation) {
+        let Some((index, ..)) = pick(&self.under_way, which).cloned() else { return };
         let (mut in_doubt, others) = std::mem::take(&mut self.under_way)
             .into_iter()
-            .partition::<Vec<UnderWay>, _>(|(on, ..)| *on == at);
+            .partition::<Vec<UnderWay>, _>(|(on, ..)| *on == index);
         self.under_way = others;
         in_doubt.sort_by_key(|(_, sent, _)| sent.number);
-        let again: Vec<_> = in_doubt
+        let to_republish: Vec<_> = in_doubt
             .into_iter()
-            .map(|(_, sent, _)| Sent { suspicion: sent.suspicion.max(suspicion), ..sent })
+            .map(|(_, sent, _)| Sent { isolation: sent.isolation.max(isolation), ..sent })
             .collect();
-        self.in_doubt.extend(again.iter().map(|sent| sent.call));
-        self.waiting.extend(again.iter().cloned());
-        self.open.remove(&at);
-        self.schedule.died(at, again);
+        self.in_doubt.extend(to_republish.iter().map(|sent| sent.call));
+        self.waiting.extend(to_republish.iter().cloned());
+        self.open.remove(&index);
+        self.scheduler.on_channel_closed(index, to_republish);
     }
 
     fn write(&mut self) {
-        self.lanes.retain(|queue, _| self.schedule.lanes.contains_key(queue));
-        self.schedule.begin();
-        let standing = |open: &HashSet<usize>, at| {
-            if open.contains(&at) { ChannelStatus::Open } else { ChannelStatus::Closed }
+        self.lanes.retain(|queue, _| self.scheduler.lanes.contains_key(queue));
+        self.scheduler.begin_round();
+        let status = |open: &HashSet<usize>, index| {
+            if open.contains(&index) { ChannelStatus::Open } else { ChannelStatus::Closed }
         };
-        while let Some(step) = self.schedule.next(self.now, |at| standing(&self.open, at)) {
+        while let Some(step) = self.scheduler.next(self.now, |index| status(&self.open, index)) {
             match step {
-                Step::Open(at) => assert!(self.open.insert(at), "it is open"),
-                Step::Write(at, sent) => self.check_and_write(at, sent),
+                Step::Open(index) => assert!(self.open.insert(index), "it is open"),
+                Step::Write(index, sent) => self.check_and_write(index, sent),
             }
         }
     }
 
-    fn check_and_write(&mut self, at: usize, sent: Sent) {
+    fn check_and_write(&mut self, index: usize, sent: Sent) {
         let place = self.waiting.iter().position(|waiting| *waiting == sent);
         self.waiting.remove(place.unwrap_or_else(|| panic!("{sent:?} was written twice, or given up")));
-        let beside: Vec<_> = self.under_way.iter().filter(|(on, ..)| *on == at).collect();
+        let beside: Vec<_> = self.under_way.iter().filter(|(on, ..)| *on == index).collect();
         assert!(beside.len() < super::super::load::MAX_IN_FLIGHT_MESSAGES);
-        let is_young = |(_, _, since): &&UnderWay| self.now - *since < ATTRIBUTION_PERIOD;
-        match sent.suspicion {
+        let is_recent = |(_, _, since): &&UnderWay| self.now - *since < ATTRIBUTION_PERIOD;
+        match sent.isolation {
             Isolation::None => {
-                let suspect = |one: &&UnderWay| one.1.suspicion != Isolation::None && is_young(one);
+                let suspect = |one: &&UnderWay| one.1.isolation != Isolation::None && is_recent(one);
                 assert!(!beside.iter().any(suspect), "beside a suspect");
                 // Those of one call for one queue keep their order.
                 let before = |other: &Sent| {
                     other.call == sent.call
                         && other.number < sent.number
-                        && other.suspicion == Isolation::None
+                        && other.isolation == Isolation::None
                 };
                 let keeps_order = !self.in_doubt.contains(&sent.call);
                 assert!(!keeps_order || !self.waiting.iter().any(before), "out of order: {sent:?}");
-                let lanes = &self.schedule.lanes;
+                let lanes = &self.scheduler.lanes;
                 match lanes.get(&sent.queue) {
                     // What had been taken before goes on where it was.
                     Some(lane) if sent.number >= self.lanes[&sent.queue] => {
-                        assert_eq!(at, *lane, "beside its lane");
+                        assert_eq!(index, *lane, "beside its lane");
                     }
                     Some(_) => {}
-                    None => assert!(!lanes.values().any(|lane| *lane == at), "in the lane of another"),
+                    None => assert!(!lanes.values().any(|lane| *lane == index), "in the lane of another"),
                 }
             }
             Isolation::Channel => assert!(beside.is_empty(), "a suspect beside others"),
-            Isolation::Connection => assert!(!self.under_way.iter().any(|one| is_young(&one)), "not alone"),
+            Isolation::Connection => assert!(!self.under_way.iter().any(|one| is_recent(&one)), "not alone"),
         }
-        let alone = |(_, other, _): &&UnderWay| other.suspicion == Isolation::Connection;
-        assert!(!self.under_way.iter().filter(is_young).any(|one| alone(&one)), "beside one that is alone");
-        self.under_way.push((at, sent, self.now));
+        let alone = |(_, other, _): &&UnderWay| other.isolation == Isolation::Connection;
+        assert!(!self.under_way.iter().filter(is_recent).any(|one| alone(&one)), "beside one that is alone");
+        self.under_way.push((index, sent, self.now));
     }
 
     /// All is confirmed, and time passes: then all is written.
     fn finish(&mut self) {
-        for _ in 0..100 + 3 * self.asked {
+        for _ in 0..100 + 3 * self.future {
             if self.waiting.is_empty() && self.under_way.is_empty() {
                 return;
             }
@@ -269,13 +269,13 @@ proptest! {
         let mut model = Model::new(channels);
         events.iter().for_each(|event| model.happen(event));
         model.finish();
-        prop_assert_eq!(model.done, model.asked);
-        prop_assert!(model.schedule.is_idle());
+        prop_assert_eq!(model.done, model.future);
+        prop_assert!(model.scheduler.is_idle());
         for _ in 0..3 {
             model.pass(30 * SECOND);
         }
-        prop_assert!(!model.schedule.has_lanes(), "a lane is left");
-        prop_assert_eq!(model.schedule.channels.iter().filter(|one| one.role == Role::Ordinary).count(), channels);
+        prop_assert!(!model.scheduler.has_lanes(), "a lane is left");
+        prop_assert_eq!(model.scheduler.channels.iter().filter(|one| one.role == Role::Ordinary).count(), channels);
     }
 }
 
@@ -286,7 +286,7 @@ fn the_channels_take_turns_and_a_lone_caller_stays_on_one() {
     for _ in 0..64 {
         model.happen(&Event::Asks { queue: 0, bytes: vec![10] });
     }
-    let on = |at: usize| model.under_way.iter().filter(|(on, ..)| *on == at).count();
+    let on = |index: usize| model.under_way.iter().filter(|(on, ..)| *on == index).count();
     assert_eq!((on(1), on(2)), (32, 32));
     let mut model = Model::new(2);
     for _ in 0..10 {
@@ -302,9 +302,9 @@ fn what_is_left_of_a_call_goes_before_all_that_comes_after_a_lane_is_closed() {
     let mut model = Model::new(1);
     model.happen(&Event::Asks { queue: 0, bytes: vec![10; 500] });
     model.happen(&Event::SlowGuard { which: 0 });
-    assert!(model.schedule.has_lanes());
+    assert!(model.scheduler.has_lanes());
     model.pass(30 * SECOND);
-    assert!(model.schedule.lanes.is_empty());
+    assert!(model.scheduler.lanes.is_empty());
     model.happen(&Event::Asks { queue: 0, bytes: vec![10; 3] });
     model.finish();
 }

@@ -52,7 +52,7 @@ struct World {
     resolved: HashMap<usize, Option<usize>>,
     /// Resolved last, and not woken for.
     to_wake: Option<usize>,
-    awake: Vec<usize>,
+    wake_set: Vec<usize>,
 }
 
 impl World {
@@ -64,7 +64,7 @@ impl World {
             self.to_return.push_back(number);
         }
         // Each is looked at once when it is published.
-        self.awake.push(number);
+        self.wake_set.push(number);
         number
     }
 
@@ -75,7 +75,7 @@ impl World {
                 self.confirm_at(which.index(self.unconfirmed.len()));
             }
             Event::ConfirmState(_) => {}
-            Event::Wake => self.awake.extend(self.to_wake.take()),
+            Event::Wake => self.wake_set.extend(self.to_wake.take()),
         }
     }
 
@@ -83,9 +83,9 @@ impl World {
         self.waiting.extend(self.to_return.pop_front());
     }
 
-    fn confirm_at(&mut self, place: usize) {
+    fn confirm_at(&mut self, index: usize) {
         self.happen(Event::Wake);
-        let number = self.unconfirmed.remove(place);
+        let number = self.unconfirmed.remove(index);
         while self.to_return.contains(&number) {
             self.send_return();
         }
@@ -93,7 +93,7 @@ impl World {
         self.to_wake = Some(number);
     }
 
-    fn see(&mut self, number: usize) -> ConfirmPoll<usize> {
+    fn record_poll(&mut self, number: usize) -> ConfirmPoll<usize> {
         match self.resolved.remove(&number) {
             Some(returned) => ConfirmPoll::Confirmed { acked: true, returned },
             None => ConfirmPoll::Pending,
@@ -106,29 +106,34 @@ impl World {
 struct Told(HashMap<usize, PublishOutcome>);
 
 impl Told {
-    fn tell(&mut self, number: usize, verdict: PublishOutcome) {
-        assert_eq!(self.0.insert(number, verdict), None, "{number} was told twice");
+    fn report_outcome(&mut self, number: usize, outcome: PublishOutcome) {
+        assert_eq!(self.0.insert(number, outcome), None, "{number} was told twice");
     }
 }
 
 /// Looks at all that are awake, until nobody is.
-fn look(world: &mut World, matching: &mut ConfirmTracker<usize>, told: &mut Told, during: Vec<Vec<Event>>) {
+fn poll_confirms(
+    world: &mut World,
+    matching: &mut ConfirmTracker<usize>,
+    reported: &mut Told,
+    during: Vec<Vec<Event>>,
+) {
     let mut during = during.into_iter();
     loop {
-        let awake = std::mem::take(&mut world.awake);
-        if awake.is_empty() {
+        let wake_set = std::mem::take(&mut world.wake_set);
+        if wake_set.is_empty() {
             break;
         }
-        for number in awake {
+        for number in wake_set {
             during.next().into_iter().flatten().for_each(|event| world.happen(event));
-            if let Some(place) =
-                (0..world.missing.len()).find(|place| matching.at(*place) == Some(&mut { number }))
+            if let Some(index) =
+                (0..world.missing.len()).find(|index| matching.pending_mut(*index) == Some(&mut { number }))
             {
-                matching.see(place, world.see(number), |number, returned| number == returned);
+                matching.record_poll(index, world.record_poll(number), |number, returned| number == returned);
             }
         }
     }
-    matching.tell(|number, verdict| told.tell(*number, verdict), |_, _| ());
+    matching.report_outcomes(|number, outcome| reported.report_outcome(*number, outcome), |_, _| ());
 }
 
 proptest! {
@@ -139,25 +144,25 @@ proptest! {
         rounds in prop::collection::vec(round(), 1..8),
         dies in any::<bool>(),
     ) {
-        let (mut world, mut matching, mut told) = (World::default(), ConfirmTracker::new(), Told::default());
+        let (mut world, mut matching, mut reported) = (World::default(), ConfirmTracker::new(), Told::default());
         for Round { missing, before, during } in rounds {
             for missing in missing {
                 matching.push(world.publish(missing));
             }
             before.into_iter().for_each(|event| world.happen(event));
-            look(&mut world, &mut matching, &mut told, during);
+            poll_confirms(&mut world, &mut matching, &mut reported, during);
         }
         while !dies && !world.unconfirmed.is_empty() {
             world.confirm_at(0);
         }
         world.happen(Event::Wake);
-        look(&mut world, &mut matching, &mut told, Vec::new());
-        prop_assert!(dies || matching.open() == 0);
-        let left: HashSet<_> = matching.end(|number, verdict| told.tell(*number, verdict)).collect();
-        prop_assert_eq!(told.0.len(), world.missing.len());
+        poll_confirms(&mut world, &mut matching, &mut reported, Vec::new());
+        prop_assert!(dies || matching.pending() == 0);
+        let left: HashSet<_> = matching.finish(|number, outcome| reported.report_outcome(*number, outcome)).collect();
+        prop_assert_eq!(reported.0.len(), world.missing.len());
         prop_assert!(dies || left.is_empty(), "kept for ever: {:?}", left);
         for (number, missing) in world.missing.iter().enumerate() {
-            match told.0[&number] {
+            match reported.0[&number] {
                 PublishOutcome::Arrived => prop_assert!(!missing, "{number} was returned"),
                 PublishOutcome::Returned => prop_assert!(missing, "{number} was not returned"),
                 PublishOutcome::Unknown => prop_assert!(dies, "{number} is known"),
@@ -168,16 +173,16 @@ proptest! {
 }
 
 /// Notes what looks at places show, and gives what is told then.
-fn told(
+fn reported(
     matching: &mut ConfirmTracker<usize>,
     shows: Vec<(usize, ConfirmPoll<usize>)>,
 ) -> Vec<(usize, PublishOutcome)> {
-    for (place, seen) in shows {
-        matching.see(place, seen, |number, returned| number == returned);
+    for (index, polled) in shows {
+        matching.record_poll(index, polled, |number, returned| number == returned);
     }
-    let mut told = Vec::new();
-    matching.tell(|number, verdict| told.push((*number, verdict)), |_, _| ());
-    told
+    let mut reported = Vec::new();
+    matching.report_outcomes(|number, outcome| reported.push((*number, outcome)), |_, _| ());
+    reported
 }
 
 fn three() -> ConfirmTracker<usize> {
@@ -192,29 +197,29 @@ const NACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: false, return
 #[test]
 fn a_slow_confirm_holds_nobody() {
     let mut matching = three();
-    let all = told(&mut matching, vec![(0, ACKED), (2, NACKED)]);
+    let all = reported(&mut matching, vec![(0, ACKED), (2, NACKED)]);
     assert_eq!(all, [(0, PublishOutcome::Arrived), (2, PublishOutcome::Refused)]);
-    assert_eq!(told(&mut matching, vec![(1, ACKED)]), [(1, PublishOutcome::Arrived)]);
-    assert_eq!(matching.end(|_, _| ()).count(), 0);
+    assert_eq!(reported(&mut matching, vec![(1, ACKED)]), [(1, PublishOutcome::Arrived)]);
+    assert_eq!(matching.finish(|_, _| ()).count(), 0);
 }
 
 #[test]
 fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
     let mut matching = three();
     let carrying = ConfirmPoll::Confirmed { acked: true, returned: Some(1) };
-    assert_eq!(told(&mut matching, vec![(0, carrying)]), [(1, PublishOutcome::Returned)]);
-    assert_eq!(told(&mut matching, vec![]), []);
-    assert_eq!(told(&mut matching, vec![(1, ACKED)]), [(0, PublishOutcome::Arrived)]);
-    assert_eq!(told(&mut matching, vec![(2, ConfirmPoll::Lost)]), []);
-    let mut told = Vec::new();
-    assert_eq!(matching.end(|number, verdict| told.push((*number, verdict))).collect::<Vec<_>>(), [2]);
-    assert_eq!(told, [(2, PublishOutcome::Unknown)]);
+    assert_eq!(reported(&mut matching, vec![(0, carrying)]), [(1, PublishOutcome::Returned)]);
+    assert_eq!(reported(&mut matching, vec![]), []);
+    assert_eq!(reported(&mut matching, vec![(1, ACKED)]), [(0, PublishOutcome::Arrived)]);
+    assert_eq!(reported(&mut matching, vec![(2, ConfirmPoll::Lost)]), []);
+    let mut reported = Vec::new();
+    assert_eq!(matching.finish(|number, outcome| reported.push((*number, outcome))).collect::<Vec<_>>(), [2]);
+    assert_eq!(reported, [(2, PublishOutcome::Unknown)]);
 }
 
 #[test]
 fn a_place_is_used_again_and_the_order_is_that_of_the_publishes() {
     let mut matching = three();
-    told(&mut matching, vec![(0, ACKED)]);
+    reported(&mut matching, vec![(0, ACKED)]);
     assert_eq!(matching.push(3), 0);
-    assert_eq!(matching.end(|_, _| ()).collect::<Vec<_>>(), [1, 2, 3]);
+    assert_eq!(matching.finish(|_, _| ()).collect::<Vec<_>>(), [1, 2, 3]);
 }

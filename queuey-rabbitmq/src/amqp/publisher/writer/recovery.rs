@@ -11,11 +11,11 @@ use tracing::warn;
 use super::{ChannelSlot, ConfirmChannel, PublishWriter};
 use crate::{
     amqp::publisher::{
-        channel_failure::{Attribution, blame},
+        channel_failure::{Attribution, attribute_failure},
         request::PublishRequest,
         window::PublishWindow,
     },
-    error::once_more,
+    error::clone_reason,
 };
 
 /// A confirm that takes longer than this is late.
@@ -26,13 +26,14 @@ const ACCESS_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 impl PublishWriter {
     /// A channel died, and nothing more will be heard of what was under way.
-    pub(super) fn bury(&mut self, at: usize, now: Instant) {
-        let alone = self.was_alone(at, now);
-        let Attribution { again, forbidden } = blame(self.take_window(at).end(), alone);
-        self.schedule.died(at, again);
+    pub(super) fn on_channel_closed(&mut self, index: usize, now: Instant) {
+        let alone = self.was_alone(index, now);
+        let Attribution { to_republish, forbidden } =
+            attribute_failure(self.take_window(index).finish(), alone);
+        self.scheduler.on_channel_closed(index, to_republish);
         if let Some(refusal) = forbidden {
             warn!(said = refusal.text, "the broker lets this user publish nothing");
-            self.schedule.forget(|request| {
+            self.scheduler.remove_waiting(|request| {
                 request.fail(refusal.access_refused());
                 true
             });
@@ -42,39 +43,42 @@ impl PublishWriter {
 
     /// Whether a message was alone on the connection of this line when that broke. All of its lines die at once, and are
     /// buried one after the other: what the first of them saw holds.
-    fn was_alone(&mut self, at: usize, now: Instant) -> bool {
-        let Some(ConfirmChannel { live, .. }) = self.lines[at].open.clone() else { return false };
+    fn was_alone(&mut self, index: usize, now: Instant) -> bool {
+        let Some(ConfirmChannel { live, .. }) = self.slots[index].current.clone() else { return false };
         if let Some((_, alone)) =
             self.broken.as_ref().filter(|(broken, _)| broken.as_ptr() == Arc::as_ptr(&live))
         {
             return *alone;
         }
-        let on_it =
-            |line: &&mut ChannelSlot| line.open.as_ref().is_some_and(|open| Arc::ptr_eq(&open.live, &live));
-        let young: usize = self.lines.iter_mut().filter(on_it).map(|line| line.window.young(now)).sum();
+        let on_it = |slot: &&mut ChannelSlot| {
+            slot.current.as_ref().is_some_and(|current| Arc::ptr_eq(&current.live, &live))
+        };
+        let count_recent: usize =
+            self.slots.iter_mut().filter(on_it).map(|slot| slot.window.count_recent(now)).sum();
         if !live.is_connected() {
-            self.broken = Some((Arc::downgrade(&live), young == 1));
+            self.broken = Some((Arc::downgrade(&live), count_recent == 1));
         }
-        young == 1
+        count_recent == 1
     }
 
     /// Takes what is under way, and gives its channel up: no other window may be on it.
-    fn take_window(&mut self, at: usize) -> PublishWindow {
-        let line = std::mem::replace(&mut self.lines[at], ChannelSlot::new(&self.intake));
-        line.window
+    fn take_window(&mut self, index: usize) -> PublishWindow {
+        let slot = std::mem::replace(&mut self.slots[index], ChannelSlot::new(&self.request_queue));
+        slot.window
     }
 
-    pub(super) fn look_at_the_clock(&mut self, now: Instant) {
-        self.patience.tell(now, self.link.is_blocked());
-        self.give_up();
-        let (takes_messages, timeout) = (self.link.is_open(), self.link.timeouts().0);
-        for at in 0..self.lines.len() {
-            let ChannelSlot { open, window, .. } = &mut self.lines[at];
+    pub(super) fn on_timer(&mut self, now: Instant) {
+        self.publish_timer.update(now, self.connection.is_blocked());
+        self.expire_requests();
+        let (accepts_publishes, timeout) =
+            (self.connection.accepts_publishes(), self.connection.timeouts().0);
+        for index in 0..self.slots.len() {
+            let ChannelSlot { current, window, .. } = &mut self.slots[index];
             // A connection that was replaced ends once nobody holds it.
-            open.take_if(|open| window.is_idle() && !open.is_good());
-            if !takes_messages {
+            current.take_if(|current| window.is_idle() && !current.is_usable());
+            if !accepts_publishes {
                 // Another channel would be no better.
-                window.wait_anew(now);
+                window.restart_timers(now);
                 continue;
             }
             let (waited, late) = (window.longest_wait(now), LATE_CONFIRM_THRESHOLD.min(timeout));
@@ -82,7 +86,7 @@ impl PublishWriter {
                 continue;
             }
             let queues = window.late_queues(now, late);
-            if self.schedule.late(at, &queues, now) {
+            if self.scheduler.on_late_confirms(index, &queues, now) {
                 let queues: Vec<_> = queues.iter().map(lapin::types::ShortString::as_str).collect();
                 warn!(
                     ?queues,
@@ -90,26 +94,28 @@ impl PublishWriter {
                 );
             } else if waited >= timeout {
                 // A confirm will not come any more.
-                let left = self.take_window(at).end();
-                self.schedule.died(at, left.in_doubt);
+                let left = self.take_window(index).finish();
+                self.scheduler.on_channel_closed(index, left.in_doubt);
             }
         }
-        self.schedule.tick(now, timeout);
+        self.scheduler.tick(now, timeout);
     }
 
     /// Answers those who have waited for long enough, and forgets those who wait no more.
-    fn give_up(&mut self) {
-        let (patience, reason) = (&self.patience, self.link.reason());
-        let is_over = |request: &PublishRequest| request.began.is_some_and(|began| patience.is_over(began));
-        self.schedule.forget(|request| {
+    fn expire_requests(&mut self) {
+        let (publish_timer, reason) = (&self.publish_timer, self.connection.timeout_reason());
+        let is_over = |request: &PublishRequest| {
+            request.wait_start.is_some_and(|wait_start| publish_timer.has_expired(wait_start))
+        };
+        self.scheduler.remove_waiting(|request| {
             if is_over(request) {
-                request.fail(once_more(&reason));
+                request.fail(clone_reason(&reason));
             }
-            request.is_over()
+            request.is_finished()
         });
-        let under_way = self.lines.iter_mut().flat_map(|line| line.window.requests());
-        for request in under_way.filter(|request| is_over(request)) {
-            request.answer(Err(Error::Unconfirmed { job_id: request.message.job_id }));
+        let in_flight = self.slots.iter_mut().flat_map(|slot| slot.window.requests());
+        for request in in_flight.filter(|request| is_over(request)) {
+            request.complete(Err(Error::Unconfirmed { job_id: request.message.id }));
         }
     }
 }
