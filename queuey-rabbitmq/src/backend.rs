@@ -16,6 +16,7 @@ use queuey_core::{
 use tokio::sync::OnceCell;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+mod declare;
 mod batch;
 mod health;
 mod operate;
@@ -33,7 +34,7 @@ use crate::{
     error::{failure, with_sources},
     options::RabbitMqOptions,
     schedules::{schedules, take_seat},
-    topology::{StartupDeclare, Topology},
+    topology::Topology,
 };
 
 /// How long what was settled may take to reach the broker before the backend closes.
@@ -147,47 +148,10 @@ impl Shared {
         connection
     }
 
-    async fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.ensure_open()?;
-        self.context.topology.check(configs)?;
-        match self.consuming.get() {
-            Some(connection) => self.startup_declare(connection, configs).declare(connection.live()).await,
-            // A declare on a connection that the broker does not read from would wait for as long as that lasts.
-            None => {
-                self.startup_declare(&self.services.connection, configs)
-                    .declare(self.services.connection.ready())
-                    .await
-            }
-        }?;
-        configs.iter().for_each(|config| self.context.topology.remember(config));
-        Ok(())
-    }
-
-    async fn prepare_holds(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.ensure_open()?;
-        for config in configs {
-            self.declared_config(&config.name)?;
-        }
-        self.startup_declare(&self.services.connection, configs).check_delay_permissions().await
-    }
-
-    async fn prepare_schedules(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.ensure_open()?;
-        self.startup_declare(&self.services.connection, configs).declare_schedules().await
-    }
-
     async fn take_seat(&self, config: &QueueConfig) -> Result<Seated> {
         self.ensure_open()?;
         self.declared_config(&config.name)?;
         take_seat(&self.services.connection, &self.context, config).await
-    }
-
-    fn startup_declare<'a>(
-        &'a self,
-        connection: &'a ConnectionHandle,
-        configs: &'a [QueueConfig],
-    ) -> StartupDeclare<'a> {
-        StartupDeclare { connection, topology: &self.context.topology, configs }
     }
 
     /// A message that can't be made is an error when it is polled.
