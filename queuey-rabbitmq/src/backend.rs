@@ -16,26 +16,29 @@ use queuey_core::{
 use tokio::sync::OnceCell;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-mod rows;
+mod declare;
+mod batch;
 mod health;
+mod operate;
 
 use crate::{
-    connection::{Context, Dialler, Failed, Last, Link, Reporter},
+    amqp::{
+        connection::{ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress},
+        message::{Message, short_name},
+    },
     consumer::Consumers,
+    context::BackendContext,
     control::{is_marked, join_control, prepare_control},
-    delivery::{Desk, Target},
+    delay::DelayRequest,
+    delivery::{ConsumeTarget, SettleServices},
     error::{failure, with_sources},
-    hold::{Holds, Wait},
-    message::Message,
     options::RabbitMqOptions,
-    publisher::Publisher,
     schedules::{schedules, take_seat},
-    starting::Starting,
-    topology::{Topology, short},
+    topology::Topology,
 };
 
 /// How long what was settled may take to reach the broker before the backend closes.
-const LAST_FLUSH: Duration = Duration::from_millis(100);
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// RabbitMQ, from 3.10 to 4.3, as a [`Backend`]. A clone shares the connections; they end with the last clone, or when
 /// it is closed.
@@ -53,17 +56,17 @@ const LAST_FLUSH: Duration = Duration::from_millis(100);
 pub struct RabbitMqBackend(Arc<Shared>);
 
 struct Shared {
-    context: Context,
+    context: BackendContext,
     dialler: Dialler,
-    desk: Arc<Desk>,
+    services: Arc<SettleServices>,
     /// The connection for consuming, made when it is first needed: a broker that throttles those who publish stops
     /// reading from them, and acknowledgements must not be stuck behind that.
-    consuming: OnceCell<Link>,
+    consuming: OnceCell<ConnectionHandle>,
     /// Why it can't be had, where it was asked for in vain.
-    not_consuming: Mutex<Option<Reconnecting>>,
+    consume_connect_failure: Mutex<Option<Reconnecting>>,
     consumers: Consumers,
     /// Ends all tasks when the last clone is gone.
-    _closes: DropGuard,
+    _close_guard: DropGuard,
 }
 
 impl RabbitMqBackend {
@@ -90,146 +93,97 @@ impl RabbitMqBackend {
             name: options.connection_name.clone(),
             timeout: options.connect_timeout,
             heartbeat: options.heartbeat_seconds(),
-            last: Last::default(),
-            failed: Failed::default(),
+            last: LastAddress::default(),
+            failed: FailedAddresses::default(),
         };
         let options = Arc::new(options);
         let closed = CancellationToken::new();
-        let context = Context {
+        let context = BackendContext {
             topology: Arc::new(Topology::new(options.clone())),
-            reporter: Reporter::new(options.clone()),
+            reporter: EventReporter::new(options.clone()),
             closed: closed.clone(),
             options,
         };
-        let closes = closed.drop_guard();
-        let link = Link::open("publish", context.clone(), dialler.named("publish")).await?;
-        let desk = Arc::new(Desk::new(context.clone(), link));
+        let close_guard = closed.drop_guard();
+        let connection =
+            ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish")).await?;
+        let services = Arc::new(SettleServices::new(context.clone(), connection));
         let (consuming, consumers) = (OnceCell::new(), Consumers::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             context,
             dialler,
-            desk,
+            services,
             consuming,
-            not_consuming: Mutex::default(),
+            consume_connect_failure: Mutex::default(),
             consumers,
-            _closes: closes,
+            _close_guard: close_guard,
         })))
     }
-}
 
-/// What operating a broker takes.
-impl RabbitMqBackend {
-    pub(crate) fn dialler(&self, purpose: &str) -> Dialler {
-        self.0.dialler.named(purpose)
-    }
-
-    pub(crate) fn link(&self) -> &Link {
-        &self.0.desk.link
-    }
-
-    /// The connection over which can be asked whatever becomes of the one that publishes.
-    pub(crate) async fn asking(&self) -> Result<&Link> {
-        self.0.consuming().await
-    }
-
-    pub(crate) fn publisher(&self) -> &Publisher {
-        &self.0.desk.publisher
-    }
-
-    pub(crate) fn options(&self) -> &RabbitMqOptions {
-        &self.0.context.options
-    }
-
-    pub(crate) fn topology(&self) -> &Topology {
-        &self.0.context.topology
-    }
-
-    pub(crate) fn holds(&self) -> &Holds {
-        &self.0.desk.holds
-    }
-
-    /// Whether what goes to a queue is to outlive a restart, as far as is known here.
-    pub(crate) fn is_durable(&self, queue: &str) -> bool {
-        self.0.context.topology.known(queue).is_none_or(|config| config.durable)
+    /// Gives up where the broker does not answer for as long as a publish may take.
+    async fn with_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            answered = request => answered,
+            late = self.0.services.connection.caller_timeout() => Err(late),
+        }
     }
 }
 
 impl Shared {
-    fn open(&self) -> Result<()> {
+    fn ensure_open(&self) -> Result<()> {
         if self.context.closed.is_cancelled() { Err(Error::ShutDown) } else { Ok(()) }
     }
 
-    async fn consuming(&self) -> Result<&Link> {
-        let open = || Link::open("consume", self.context.clone(), self.dialler.named("consume"));
-        let link = self.consuming.get_or_try_init(open).await;
-        let mut why = self.not_consuming.lock().unwrap_or_else(PoisonError::into_inner);
-        *why = link.as_ref().err().map(|error| {
+    async fn consume_connection(&self) -> Result<&ConnectionHandle> {
+        let open = || {
+            ConnectionHandle::open("consume", self.context.for_connection(), self.dialler.named("consume"))
+        };
+        let connection = self.consuming.get_or_try_init(open).await;
+        let mut why = self.consume_connect_failure.lock().unwrap_or_else(PoisonError::into_inner);
+        *why = connection.as_ref().err().map(|error| {
             let (since, attempts) =
                 why.as_ref().map_or((SystemTime::now(), 0), |why| (why.since, why.attempts));
             Reconnecting::new(since, attempts.saturating_add(1), with_sources(error))
         });
-        link
-    }
-
-    async fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
-        self.context.topology.check(configs)?;
-        match self.consuming.get() {
-            Some(link) => self.starting(link, configs).declare(link.live()).await,
-            // A declare on a connection that the broker does not read from would wait for as long as that lasts.
-            None => self.starting(&self.desk.link, configs).declare(self.desk.link.ready()).await,
-        }?;
-        configs.iter().for_each(|config| self.context.topology.remember(config));
-        Ok(())
-    }
-
-    async fn prepare_holds(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
-        for config in configs {
-            self.known(&config.name)?;
-        }
-        self.starting(&self.desk.link, configs).try_holds().await
-    }
-
-    async fn prepare_schedules(&self, configs: &[QueueConfig]) -> Result<()> {
-        self.open()?;
-        self.starting(&self.desk.link, configs).declare_schedules().await
+        connection
     }
 
     async fn take_seat(&self, config: &QueueConfig) -> Result<Seated> {
-        self.open()?;
-        self.known(&config.name)?;
-        take_seat(&self.desk.link, &self.context, config).await
-    }
-
-    fn starting<'a>(&'a self, link: &'a Link, configs: &'a [QueueConfig]) -> Starting<'a> {
-        Starting { link, topology: &self.context.topology, configs }
+        self.ensure_open()?;
+        self.declared_config(&config.name)?;
+        take_seat(&self.services.connection, &self.context, config).await
     }
 
     /// A message that can't be made is an error when it is polled.
     fn publish(&self, envelope: &Envelope) -> impl Future<Output = Result<()>> + Send + use<'_> {
-        let publishing = self.message(envelope).map(|message| self.desk.publisher.publish(message));
+        let publishing = self.encode(envelope).map(|message| self.services.publisher.publish(message));
         async move { publishing?.await }
     }
 
-    fn message(&self, envelope: &Envelope) -> Result<Message> {
-        self.open()?;
+    fn encode(&self, envelope: &Envelope) -> Result<Message> {
+        self.ensure_open()?;
         envelope.check()?;
-        let durable = self.context.topology.known(&envelope.queue).is_none_or(|config| config.durable);
+        let durable =
+            self.context.topology.declared_config(&envelope.queue).is_none_or(|config| config.durable);
         Message::job(envelope, &envelope.queue, durable)
     }
 
-    async fn hold(&self, envelope: &Envelope, delay: Duration, granularity: Duration) -> Result<()> {
-        self.open()?;
+    async fn publish_delayed(
+        &self,
+        envelope: &Envelope,
+        delay: Duration,
+        granularity: Duration,
+    ) -> Result<()> {
+        self.ensure_open()?;
         envelope.check()?;
-        let config = self.known(&envelope.queue)?;
+        let config = self.declared_config(&envelope.queue)?;
         let message = Message::job(envelope, &config.name, config.durable)?;
-        let wait = Wait { config, delay, granularity, may_be_longer: false };
-        self.desk.holds.hold(&message, &wait, self.desk.link.patience()).await
+        let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
+        self.services.delay_queues.publish(&message, &wait, self.services.connection.caller_timeout()).await
     }
 
-    fn known(&self, queue: &str) -> Result<Arc<QueueConfig>> {
-        self.context.topology.known(queue).ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
+    fn declared_config(&self, queue: &str) -> Result<Arc<QueueConfig>> {
+        self.context.topology.declared_config(queue).ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
     }
 
     async fn consume(
@@ -238,11 +192,12 @@ impl Shared {
         old: Option<&str>,
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
-        self.open()?;
-        self.known(&config.name)?;
-        let link = self.consuming().await?;
-        let target = Target { config: Arc::new(config.clone()), old: old.map(short).transpose()? };
-        self.consumers.open(&self.desk, link, target, stop).await
+        self.ensure_open()?;
+        self.declared_config(&config.name)?;
+        let connection = self.consume_connection().await?;
+        let target =
+            ConsumeTarget { config: Arc::new(config.clone()), old_queue: old.map(short_name).transpose()? };
+        self.consumers.open(&self.services, connection, target, stop).await
     }
 }
 
@@ -260,12 +215,14 @@ impl Backend for RabbitMqBackend {
         match delay {
             None => Box::pin(self.0.publish(envelope)),
             Some(delay) if delay.is_zero() => Box::pin(async move {
-                self.0.open()?;
+                self.0.ensure_open()?;
                 envelope.check()?;
-                self.0.known(&envelope.queue)?;
+                self.0.declared_config(&envelope.queue)?;
                 self.0.publish(envelope).await
             }),
-            Some(delay) => Box::pin(self.0.hold(envelope, delay, self.0.context.options.retry_granularity)),
+            Some(delay) => {
+                Box::pin(self.0.publish_delayed(envelope, delay, self.0.context.options.retry_granularity))
+            }
         }
     }
 
@@ -274,7 +231,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.0.hold(envelope, delay, self.0.context.options.deferred_granularity))
+        Box::pin(self.0.publish_delayed(envelope, delay, self.0.context.options.deferred_granularity))
     }
 
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
@@ -321,30 +278,36 @@ impl Backend for RabbitMqBackend {
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            schedules(&self.0.desk.link, queue).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            schedules(&self.0.services.connection, queue).await
         }))
     }
 
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            prepare_control(&*self.0.desk.link.ready().await?, &self.0.context, log).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            prepare_control(&*self.0.services.connection.ready().await?, &self.0.context, log).await
         }))
     }
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            join_control(self.0.consuming().await?, &self.0.desk.link, &self.0.context, log).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            join_control(
+                self.0.consume_connection().await?,
+                &self.0.services.connection,
+                &self.0.context,
+                log,
+            )
+            .await
         }))
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.in_time(async move {
-            self.0.open()?;
-            is_marked(&self.0.desk.link, queue).await
+        Box::pin(self.with_timeout(async move {
+            self.0.ensure_open()?;
+            is_marked(&self.0.services.connection, queue).await
         }))
     }
 
@@ -359,11 +322,11 @@ impl Backend for RabbitMqBackend {
     fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async {
             // What was acknowledged a moment ago may not be written yet.
-            let _ = tokio::time::timeout(LAST_FLUSH, self.0.consumers.flush_all()).await;
+            let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, self.0.consumers.flush_all()).await;
             self.0.context.closed.cancel();
-            self.0.desk.link.closed().await;
-            if let Some(link) = self.0.consuming.get() {
-                link.closed().await;
+            self.0.services.connection.closed().await;
+            if let Some(connection) = self.0.consuming.get() {
+                connection.closed().await;
             }
             Ok(())
         })
@@ -373,7 +336,7 @@ impl Backend for RabbitMqBackend {
 impl fmt::Debug for RabbitMqBackend {
     /// Shows host and port of each address, for the rest may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let broker = format_args!("{}", self.0.dialler.shown());
+        let broker = format_args!("{}", self.0.dialler.display_host());
         f.debug_struct("RabbitMqBackend")
             .field("broker", &broker)
             .field("options", &self.0.context.options)

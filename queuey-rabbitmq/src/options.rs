@@ -12,6 +12,7 @@ use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
     error::failure,
+    event::ConnectionEvent,
     reconnect::{BackoffPolicy, ReconnectPolicy},
 };
 
@@ -56,58 +57,8 @@ pub enum Holds {
     Replicated,
 }
 
-/// What happens to the connections, for [`RabbitMqOptions::on_event`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ConnectionEvent {
-    /// A connection was lost.
-    ConnectionLost,
-    /// A lost connection is dialled again.
-    Reconnecting {
-        /// Which attempt this is, from 1.
-        attempt: u32,
-    },
-    /// A lost connection is back, with all that was on it.
-    Recovered {
-        /// How long it was gone.
-        downtime: Duration,
-    },
-    /// The policy has given a connection up; what needs it fails from now on.
-    GaveUp,
-    /// The broker takes no messages.
-    Blocked {
-        /// What it gave as the reason.
-        reason: String,
-    },
-    /// The broker takes messages again.
-    Unblocked,
-    /// A subscription has ended: its queue was deleted, or an acknowledgement took too long.
-    ConsumerCancelled {
-        /// Its queue.
-        queue: String,
-    },
-    /// Deliveries of a queue can't be settled until somebody changes something on the broker: a retry has no hold queue, a
-    /// dead letter is refused. They are kept, and tried again.
-    SettlingHeldUp {
-        /// Their queue.
-        queue: String,
-        /// What the broker says.
-        reason: String,
-    },
-    /// All deliveries of a queue that waited for an operator are settled, or went back.
-    SettlingResumed {
-        /// Their queue.
-        queue: String,
-    },
-    /// A subscription that had ended is back.
-    ConsumerResumed {
-        /// Its queue.
-        queue: String,
-    },
-}
-
 /// The shortest time in which a publish can be given up on.
-const SHORTEST_TIMEOUT: Duration = Duration::from_millis(100);
+const MIN_PUBLISH_TIMEOUT: Duration = Duration::from_millis(100);
 
 type OnEvent = Arc<dyn Fn(ConnectionEvent) + Send + Sync>;
 
@@ -335,10 +286,10 @@ impl RabbitMqOptions {
                 format!("a granularity of {coarsest:?} is longer than a hold queue can wait ({MAX_DELAY:?})");
             return Err(failure(why));
         }
-        if self.publish_timeout < SHORTEST_TIMEOUT {
+        if self.publish_timeout < MIN_PUBLISH_TIMEOUT {
             let given = self.publish_timeout;
             return Err(failure(format!(
-                "a publish_timeout of {given:?} is too short to tell a slow broker from a lost one: give it {SHORTEST_TIMEOUT:?} or more"
+                "a publish_timeout of {given:?} is too short to tell a slow broker from a lost one: give it {MIN_PUBLISH_TIMEOUT:?} or more"
             )));
         }
         let suffixes = [&self.dead_suffix, &self.deferred_suffix];
@@ -356,7 +307,7 @@ impl fmt::Debug for RabbitMqOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RabbitMqOptions")
             .field("connection_name", &self.connection_name)
-            .field("addresses", &self.addresses.iter().map(|url| shown(url)).collect::<Vec<_>>())
+            .field("addresses", &self.addresses.iter().map(|url| display_host(url)).collect::<Vec<_>>())
             .field("credentials", &self.credentials)
             .field("dead_suffix", &self.dead_suffix)
             .field("dead_letters", &self.dead_letters)
@@ -377,8 +328,9 @@ impl fmt::Debug for RabbitMqOptions {
     }
 }
 
-fn shown(url: &str) -> String {
-    Address::parse(url).map_or_else(|_| "an address that can't be used".to_owned(), |address| address.shown())
+fn display_host(url: &str) -> String {
+    Address::parse(url)
+        .map_or_else(|_| "an address that can't be used".to_owned(), |address| address.display_host())
 }
 
 #[cfg(test)]

@@ -1,24 +1,19 @@
 //! Subscriptions: a channel for each, and a fresh one each time it is begun again.
 
-use std::{
-    pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll, ready},
-};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures_util::{Stream, future::join_all};
-use queuey_core::{BoxFuture, Delivery, DeliveryStream, Result};
-use tokio::sync::mpsc;
+use futures_util::future::join_all;
+use queuey_core::{BoxFuture, DeliveryStream, Result};
 
-mod attach;
-mod ending;
+mod channel;
+mod end_reason;
 mod subscription;
 
 use crate::{
-    connection::Link,
-    delivery::{Desk, Target},
+    amqp::connection::ConnectionHandle,
+    delivery::{ConsumeTarget, SettleServices},
 };
-use subscription::{Item, Subscription};
+use subscription::Subscription;
 
 /// The subscriptions of a backend.
 #[derive(Default)]
@@ -28,16 +23,16 @@ impl Consumers {
     /// Subscribes to a queue, until `stop` resolves.
     pub(crate) async fn open(
         &self,
-        desk: &Arc<Desk>,
-        link: &Link,
-        target: Target,
+        services: &Arc<SettleServices>,
+        connection: &ConnectionHandle,
+        target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
-        let (subscription, received) = Subscription::open(desk, link, target, stop).await?;
+        let deliveries = Subscription::open(services, connection, target, stop).await?;
         let mut all = self.lock();
-        all.retain(|subscription| !subscription.is_over());
-        all.push(subscription.clone());
-        Ok(Box::pin(Deliveries { subscription, received }))
+        all.retain(|subscription| !subscription.is_finished());
+        all.push(deliveries.subscription.clone());
+        Ok(Box::pin(deliveries))
     }
 
     /// Resolves when all that was settled or handed back on a queue has reached the broker.
@@ -47,7 +42,7 @@ impl Consumers {
         for subscription in of_queue {
             subscription.flush().await;
         }
-        self.lock().retain(|subscription| !subscription.is_over());
+        self.lock().retain(|subscription| !subscription.is_finished());
     }
 
     /// The same for all queues.
@@ -59,9 +54,9 @@ impl Consumers {
     /// The queues that have a consumer attached, each once, sorted.
     pub(crate) fn consuming(&self) -> Vec<String> {
         let all = self.lock();
-        let attached = all.iter().filter(|subscription| subscription.is_attached());
+        let active = all.iter().filter(|subscription| subscription.is_consuming());
         let mut queues: Vec<String> =
-            attached.map(|subscription| subscription.target.queue().to_owned()).collect();
+            active.map(|subscription| subscription.target.queue().to_owned()).collect();
         queues.sort_unstable();
         queues.dedup();
         queues
@@ -75,39 +70,5 @@ impl Consumers {
 
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The stream of a subscription.
-struct Deliveries {
-    subscription: Arc<Subscription>,
-    received: mpsc::Receiver<Item>,
-}
-
-impl Stream for Deliveries {
-    type Item = Result<Box<dyn Delivery>>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        loop {
-            match ready!(self.received.poll_recv(cx)) {
-                // The broker hands it out again.
-                Some(Ok(delivery)) if delivery.is_lost() => delivery.hand_back_now(),
-                Some(Ok(delivery)) => return Poll::Ready(Some(Ok(Box::new(delivery)))),
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                None => return Poll::Ready(None),
-            }
-        }
-    }
-}
-
-impl Drop for Deliveries {
-    fn drop(&mut self) {
-        self.received.close();
-        while let Ok(item) = self.received.try_recv() {
-            if let Ok(delivery) = item {
-                delivery.hand_back_now();
-            }
-        }
-        self.subscription.dropped.cancel();
     }
 }

@@ -1,59 +1,62 @@
-//! A subscription over all its channels: what comes is passed on, what ends is begun again.
+//! A subscription to a queue: decodes the messages of its consumer, and forwards them to the stream of the worker.
 
 use std::{
-    pin::pin,
+    pin::{Pin, pin},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
-    time::{Duration, Instant},
+    task::{Context, Poll, ready},
+    time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use lapin::message::Delivery as Received;
-use queuey_core::{BoxFuture, Envelope, Error, Result};
+use queuey_core::{BoxFuture, Delivery, Envelope, Error, Result};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-mod again;
+mod supervise;
 
 use super::{
-    attach::{Attached, CANCEL_TIMEOUT},
-    ending::{Ending, Refused, after_failure, ending},
+    channel::ConsumerChannel,
+    end_reason::{EndReason, end_reason, end_reason_after_failed_ack},
 };
 use crate::{
-    connection::{HEALTHY, Link},
-    delivery::{Custody, Desk, MessageKey, RabbitMqDelivery, Source, Target},
-    error::{failure, said},
-    malformed::put_aside,
-    options::ConnectionEvent,
+    amqp::connection::ConnectionHandle,
+    delivery::{
+        AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices,
+        dead_letter_malformed,
+    },
+    error::{describe, failure},
+    event::ConnectionEvent,
     topology::DeclareError,
 };
 
 /// How many channels of a subscription may have deliveries in hand. Those of the earlier ones can't be settled now, and
 /// would keep the others from coming in: so there may be this many times the prefetch unsettled.
-const MOST_BESIDE: usize = 4;
-const BESIDE_PAUSE: Duration = Duration::from_secs(1);
+const MAX_CHANNELS: usize = 4;
+const CHANNEL_LIMIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many deliveries are passed on before it is looked again whether there is a reason to stop.
-const IN_A_ROW: usize = 32;
+const MAX_FORWARD_BATCH: usize = 32;
 
 /// What a stream gives out.
-pub(super) type Item = Result<RabbitMqDelivery>;
+type Item = Result<RabbitMqDelivery>;
 
 /// A subscription to a queue. It ends when its stream is dropped.
 pub(crate) struct Subscription {
-    pub(super) target: Target,
-    desk: Arc<Desk>,
-    link: Link,
-    attached: AtomicBool,
+    pub(super) target: ConsumeTarget,
+    services: Arc<SettleServices>,
+    connection: ConnectionHandle,
+    active: AtomicBool,
     /// Why it is not attached, where that is not the connection's fault.
     suspended: Mutex<Option<String>>,
     /// The channels it had, as far as something of them is left.
-    sources: Mutex<Vec<(Weak<Source>, CancellationToken)>>,
+    sources: Mutex<Vec<(Weak<DeliverySource>, CancellationToken)>>,
     /// Fires when the stream is dropped.
-    pub(super) dropped: CancellationToken,
+    dropped: CancellationToken,
     /// Fires when it has ended, and handed back what it had.
     ended: CancellationToken,
 }
@@ -65,43 +68,44 @@ impl Subscription {
     ///
     /// When the first subscribe fails: that is not tried again.
     pub(super) async fn open(
-        desk: &Arc<Desk>,
-        link: &Link,
-        target: Target,
+        services: &Arc<SettleServices>,
+        connection: &ConnectionHandle,
+        target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
-    ) -> Result<(Arc<Self>, mpsc::Receiver<Item>)> {
+    ) -> Result<SubscriptionStream> {
         let subscription = Arc::new(Subscription {
             target,
-            desk: desk.clone(),
-            link: link.clone(),
-            attached: AtomicBool::new(false),
+            services: services.clone(),
+            connection: connection.clone(),
+            active: AtomicBool::new(false),
             suspended: Mutex::default(),
             sources: Mutex::default(),
             dropped: CancellationToken::new(),
             ended: CancellationToken::new(),
         });
         let opening = async {
-            let live = link.live().await?;
-            Attached::open(desk, &subscription.target, live, &subscription.dropped)
+            let live = connection.live().await?;
+            ConsumerChannel::open(services, &subscription.target, live, &subscription.dropped)
                 .await
-                .map_err(|error| subscription.explain(error))
+                .map_err(|error| subscription.map_declare_error(error))
         };
-        let first = match tokio::time::timeout(desk.context.options.publish_timeout, opening).await {
-            Ok(attached) => attached?,
-            Err(_) => return Err(subscription.unsubscribed("the broker did not answer in time")),
+        let first = match tokio::time::timeout(services.context.options.publish_timeout, opening).await {
+            Ok(active) => active?,
+            Err(_) => return Err(subscription.subscribe_error("the broker did not answer in time")),
         };
         // Messages that are no jobs keep their room until they are put aside. What is subscribed beside them needs some as well.
-        let (items, received) = mpsc::channel(usize::from(subscription.target.config.prefetch) * MOST_BESIDE);
+        let (items, received) =
+            mpsc::channel(usize::from(subscription.target.config.prefetch) * MAX_CHANNELS);
         // At once, so that health says so when the caller looks.
-        subscription.attached.store(true, SeqCst);
+        subscription.active.store(true, SeqCst);
         tokio::spawn(subscription.clone().run(first, items, stop));
-        Ok((subscription, received))
+        Ok(SubscriptionStream { subscription, received })
     }
 
-    fn explain(&self, error: DeclareError) -> Error {
+    fn map_declare_error(&self, error: DeclareError) -> Error {
         match error {
-            DeclareError::Lost(error) => self.unsubscribed(&said(&error)),
-            DeclareError::Refused { missing: true, .. } if self.target.old.is_some() => {
+            DeclareError::Lost(error) => self.subscribe_error(&describe(&error)),
+            DeclareError::Refused { missing: true, .. } if self.target.old_queue.is_some() => {
                 Error::NoQueue(self.target.queue().to_owned())
             }
             DeclareError::Refused { missing: true, .. } => {
@@ -111,210 +115,126 @@ impl Subscription {
         }
     }
 
-    fn unsubscribed(&self, why: &str) -> Error {
+    fn subscribe_error(&self, why: &str) -> Error {
         failure(format!("could not subscribe to queue `{}`: {why}", self.target.queue()))
     }
 
-    async fn run(
-        self: Arc<Self>,
-        first: Attached,
-        items: mpsc::Sender<Item>,
-        mut stop: BoxFuture<'static, ()>,
-    ) {
-        let _ended = self.ended.clone().drop_guard();
-        let (mut attached, mut failures) = (first, 0);
-        loop {
-            self.note(&attached);
-            let since = Instant::now();
-            let ending = self.pump(&mut attached, &items, &mut stop).await;
-            self.attached.store(false, SeqCst);
-            if since.elapsed() >= HEALTHY {
-                failures = 0;
-            }
-            let reason = match ending {
-                Ending::Stopped => return self.pass_on_rest(attached, &items).await,
-                Ending::StreamDropped => return attached.cancel().await,
-                Ending::BackendClosed => {
-                    attached.source.lost.cancel();
-                    // The client library cancels a consumer that is dropped, over a connection that is about to go.
-                    return self.link.closed().await;
-                }
-                Ending::PublishingOver => {
-                    attached.cancel().await;
-                    if let Some(given_up) = self.ended_with(&self.desk.link).await {
-                        let _ = items.send(Err(given_up.into())).await;
-                    }
-                    return;
-                }
-                Ending::ConnectionLost => {
-                    attached.source.lost.cancel();
-                    None
-                }
-                Ending::Cancelled => {
-                    attached.release().await;
-                    Some("cancelled by the broker".to_owned())
-                }
-                Ending::ChannelDied(reason) => {
-                    attached.lose();
-                    Some(reason)
-                }
-                Ending::HeldUp => {
-                    debug!(
-                        queue = self.target.queue(),
-                        "settling takes its time: subscribed anew beside that"
-                    );
-                    // A broker that is silent is why. What it was sent may arrive yet, and would come twice if the deliveries were lost.
-                    let patience = self.desk.context.options.publish_timeout.max(CANCEL_TIMEOUT);
-                    let late = async {
-                        tokio::select! {
-                            () = tokio::time::sleep(patience) => {}
-                            () = self.stopped() => tokio::time::sleep(CANCEL_TIMEOUT).await,
-                        }
-                    };
-                    attached.cancel_before(late).await;
-                    match self.attach_beside().await {
-                        Ok(again) => {
-                            attached = again;
-                            self.attached.store(true, SeqCst);
-                            continue;
-                        }
-                        Err(reason) => Some(reason),
-                    }
-                }
-            };
-            if self.target.old.is_some() {
-                // It may be gone for good: whoever wants more of it looks again.
-                return;
-            }
-            match self.begin_again(reason, &mut failures, &mut stop).await {
-                Ok(again) => attached = again,
-                Err(given_up) => {
-                    if let Some(given_up) = given_up {
-                        // Where nobody takes it, nobody wants to know.
-                        let _ = items.send(Err(given_up.into())).await;
-                    }
-                    return;
-                }
-            }
-        }
-    }
-
     /// Passes on what comes until there is a reason to stop.
-    async fn pump(
+    async fn forward_until_end(
         &self,
-        attached: &mut Attached,
+        active: &mut ConsumerChannel,
         items: &mpsc::Sender<Item>,
         stop: &mut BoxFuture<'static, ()>,
-    ) -> Ending {
-        let mut publishing_over = pin!(self.desk.link.closed());
+    ) -> EndReason {
+        let mut publisher_closed = pin!(self.services.connection.closed());
         loop {
             let received = tokio::select! {
                 biased;
-                () = self.dropped.cancelled() => return Ending::StreamDropped,
-                () = &mut *stop => return Ending::Stopped,
-                () = self.desk.context.closed.cancelled() => return Ending::BackendClosed,
-                () = publishing_over.as_mut() => return Ending::PublishingOver,
-                () = attached.live.lost.cancelled() => return Ending::ConnectionLost,
-                () = attached.source.lost.cancelled() => return after_failure(attached).await,
-                () = self.held_up(&attached.source) => return Ending::HeldUp,
-                received = attached.consumer.next() => received,
+                () = self.dropped.cancelled() => return EndReason::StreamDropped,
+                () = &mut *stop => return EndReason::Stopped,
+                () = self.services.context.closed.cancelled() => return EndReason::BackendClosed,
+                () = publisher_closed.as_mut() => return EndReason::PublisherClosed,
+                () = active.live.lost.cancelled() => return EndReason::ConnectionLost,
+                () = active.source.lost.cancelled() => return end_reason_after_failed_ack(active).await,
+                () = self.needs_extra_channel(&active.source) => return EndReason::SlowSettlements,
+                received = active.consumer.next() => received,
             };
             // What came with it follows at once: to look at all that may end this takes longer than to pass one on.
-            let (mut next, mut left) = (Some(received), IN_A_ROW);
+            let (mut next, mut left) = (Some(received), MAX_FORWARD_BATCH);
             while let Some(received) = next {
                 match received {
-                    Some(Ok(received)) => self.pass_on(&attached.source, received, items).await,
-                    ended => return ending(attached, ended.and_then(Result::err).as_ref()),
+                    Some(Ok(received)) => self.forward(&active.source, received, items).await,
+                    ended => return end_reason(active, ended.and_then(Result::err).as_ref()),
                 }
                 left -= 1;
-                next = if left > 0 { attached.consumer.next().now_or_never() } else { None };
+                next = if left > 0 { active.consumer.next().now_or_never() } else { None };
             }
         }
     }
 
     /// Ends the subscription, and passes on all that came before the end.
-    async fn pass_on_rest(&self, mut attached: Attached, items: &mpsc::Sender<Item>) {
-        match attached.stop().await {
+    async fn stop_and_forward_rest(&self, mut active: ConsumerChannel, items: &mpsc::Sender<Item>) {
+        match active.stop().await {
             Some(rest) => {
                 for received in rest {
-                    self.pass_on(&attached.source, received, items).await;
+                    self.forward(&active.source, received, items).await;
                 }
             }
-            None => attached.lose(),
+            None => active.abandon(),
         }
     }
 
     /// Resolves when what can't be settled takes up the prefetch, and there may be another subscription beside it.
-    async fn held_up(&self, source: &Source) {
+    async fn needs_extra_channel(&self, source: &DeliverySource) {
         loop {
-            source.late.many().await;
-            let old = self.lock_sources().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
-            if old < MOST_BESIDE {
+            source.slow_settlements.congested().await;
+            let channels = self.lock_sources().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
+            if channels < MAX_CHANNELS {
                 return;
             }
-            tokio::time::sleep(BESIDE_PAUSE).await;
+            tokio::time::sleep(CHANNEL_LIMIT_POLL_INTERVAL).await;
         }
     }
 
-    async fn pass_on(&self, source: &Arc<Source>, received: Received, items: &mpsc::Sender<Item>) {
+    async fn forward(&self, source: &Arc<DeliverySource>, received: Received, items: &mpsc::Sender<Item>) {
         let envelope = Envelope::from_bytes(&received.data);
         let key = envelope.as_ref().ok().and_then(|envelope| MessageKey::of(&received.properties, envelope));
-        let custody = Custody::new(source.clone(), received.delivery_tag, key);
+        let ack_handle = AckHandle::new(source.clone(), received.delivery_tag, key);
         let envelope = match envelope {
             Ok(envelope) => envelope,
             Err(why) => {
                 // Not more of these than the prefetch: each keeps its delivery until there is room for its report.
                 let items = items.clone();
                 tokio::spawn(async move {
-                    let room = tokio::select! {
-                        room = items.reserve_owned() => room,
-                        () = custody.lost() => return,
+                    let permit = tokio::select! {
+                        permit = items.reserve_owned() => permit,
+                        () = ack_handle.lost() => return,
                     };
-                    let Ok(room) = room else { return custody.hand_back_now() };
-                    if let Some(error) = put_aside(custody, received, why).await {
-                        room.send(Err(error));
+                    let Ok(permit) = permit else { return ack_handle.requeue_now() };
+                    if let Some(error) = dead_letter_malformed(ack_handle, received, why).await {
+                        permit.send(Err(error));
                     }
                 });
                 return;
             }
         };
-        if key.is_some_and(|key| source.settled.contains(key, received.redelivered)) {
+        if key.is_some_and(|key| source.recently_settled.contains(key, received.redelivered)) {
             debug!(job_id = %envelope.job_id, queue = self.target.queue(), "a settled job came again: acknowledged");
             // If this acknowledgement is lost as well, the message comes once more.
-            let _ = custody.acknowledge();
+            let _ = ack_handle.ack();
             return;
         }
-        let delivery = RabbitMqDelivery::new(custody, envelope, &received);
-        if let Ok(room) = items.try_reserve() {
-            return room.send(Ok(delivery));
+        let delivery = RabbitMqDelivery::new(ack_handle, envelope, &received);
+        if let Ok(permit) = items.try_reserve() {
+            return permit.send(Ok(delivery));
         }
         tokio::select! {
             biased;
-            room = items.reserve() => match room {
-                Ok(room) => room.send(Ok(delivery)),
-                Err(_) => delivery.hand_back_now(),
+            permit = items.reserve() => match permit {
+                Ok(permit) => permit.send(Ok(delivery)),
+                Err(_) => delivery.requeue_now(),
             },
-            () = self.dropped.cancelled() => delivery.hand_back_now(),
-            () = source.lost.cancelled() => delivery.hand_back_now(),
+            () = self.dropped.cancelled() => delivery.requeue_now(),
+            () = source.lost.cancelled() => delivery.requeue_now(),
         }
     }
 
-    fn note(&self, attached: &Attached) {
+    fn track_channel(&self, active: &ConsumerChannel) {
         let mut sources = self.lock_sources();
         sources.retain(|(_, ended)| !ended.is_cancelled());
-        sources.push((Arc::downgrade(&attached.source), attached.ended.clone()));
+        sources.push((Arc::downgrade(&active.source), active.ended.clone()));
     }
 
-    fn suspend(&self, why: Option<String>) {
+    fn set_suspended(&self, why: Option<String>) {
         *self.lock_suspended() = why;
     }
 
-    fn tell(&self, event: ConnectionEvent, reason: &str) {
-        self.desk.context.reporter.tell("consumer", event, reason);
+    fn report(&self, event: ConnectionEvent, reason: &str) {
+        self.services.context.reporter.report("consumer", event, reason);
     }
 
-    pub(super) fn is_attached(&self) -> bool {
-        self.attached.load(SeqCst)
+    pub(super) fn is_consuming(&self) -> bool {
+        self.active.load(SeqCst)
     }
 
     pub(super) fn suspended(&self) -> Option<String> {
@@ -322,7 +242,7 @@ impl Subscription {
     }
 
     /// Whether nothing of it is left.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_finished(&self) -> bool {
         self.ended.is_cancelled() && self.lock_sources().iter().all(|(_, ended)| ended.is_cancelled())
     }
 
@@ -345,7 +265,41 @@ impl Subscription {
         self.suspended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<Source>, CancellationToken)>> {
+    fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<DeliverySource>, CancellationToken)>> {
         self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The stream of a subscription.
+pub(super) struct SubscriptionStream {
+    pub(super) subscription: Arc<Subscription>,
+    received: mpsc::Receiver<Item>,
+}
+
+impl Stream for SubscriptionStream {
+    type Item = Result<Box<dyn Delivery>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        loop {
+            match ready!(self.received.poll_recv(cx)) {
+                // The broker hands it out again.
+                Some(Ok(delivery)) if delivery.is_lost() => delivery.requeue_now(),
+                Some(Ok(delivery)) => return Poll::Ready(Some(Ok(Box::new(delivery)))),
+                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
+                None => return Poll::Ready(None),
+            }
+        }
+    }
+}
+
+impl Drop for SubscriptionStream {
+    fn drop(&mut self) {
+        self.received.close();
+        while let Ok(item) = self.received.try_recv() {
+            if let Ok(delivery) = item {
+                delivery.requeue_now();
+            }
+        }
+        self.subscription.dropped.cancel();
     }
 }

@@ -10,14 +10,11 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use crate::{message::Message, topology::short};
+use crate::{
+    amqp::message::{Message, short_name},
+    topology::headers::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK},
+};
 
-/// The schedule that a job was fired by.
-pub const HEADER_SCHEDULE: &str = "x-schedule";
-/// What it was fired for, in milliseconds since the Unix epoch.
-pub const HEADER_TICK: &str = "x-tick";
-/// The number of that firing among all that was told of the schedule.
-pub const HEADER_GENERATION: &str = "x-gen";
 const HEADER_RULE: &str = "x-rule";
 const HEADER_FIRED_BY: &str = "x-fired-by";
 const HEADER_UNKNOWN_SINCE: &str = "x-unknown-since";
@@ -56,7 +53,7 @@ pub(super) fn message(notice: &Notice, schedules: &str) -> Result<Message> {
         }
         Notice::Question { reply_to } => {
             let mut message = bare()?;
-            message.properties = message.properties.with_reply_to(short(reply_to)?);
+            message.properties = message.properties.with_reply_to(short_name(reply_to)?);
             message
         }
         _ => bare()?,

@@ -1,122 +1,28 @@
-//! Declares queues, remembers them, and declares them again on a new connection.
-
-use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+//! Declares queues, and declares them again on a new connection.
 
 use futures_util::{FutureExt, StreamExt, stream};
-use lapin::types::ShortString;
-use queuey_core::{__private::check_queues, Error, QueueConfig, QueueKind, Result};
-use tracing::{error, info, warn};
+use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
+use tracing::warn;
 
 use super::{
-    arguments::{QueueShape, control_shape, dead_shape, schedules_shape, work_shape},
-    levels::{LEVELS, has_levels, make_exchange, may_do_without_levels},
-    making::{DeclareError, look_for, make, open, refused},
-    names::{dead_queue_name, delay_level_name},
+    arguments::{QueueSpec, control_log_spec, dead_queue_spec, schedule_queue_spec, work_queue_spec},
+    levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
+    queue_declare::{DeclareError, declare_passive, declare_queue, ensure_channel, local_refusal},
+    registry::Topology,
 };
 use crate::{
-    channels::{Channel, Channels},
-    error::{Lasting, failure, with_sources},
-    options::{DeadLetters, RabbitMqOptions, TopologyMode},
+    amqp::{
+        channels::{Channel, Channels},
+        connection::Redeclare,
+    },
+    error::{RefusalDuration, failure, with_sources},
+    options::{DeadLetters, TopologyMode},
 };
 
 /// How many queues are declared at once. None waits for another: a broker may leave one without an answer for a minute.
-pub(crate) const AT_ONCE: usize = 32;
-
-/// The queues this backend knows, and what they are declared with.
-#[derive(Debug)]
-pub(crate) struct Topology {
-    pub(super) options: Arc<RabbitMqOptions>,
-    known: Mutex<BTreeMap<String, Known>>,
-    /// Queues whose drawback was logged.
-    weaker: Mutex<BTreeSet<ShortString>>,
-}
-
-#[derive(Debug, Clone)]
-struct Known {
-    config: Arc<QueueConfig>,
-    forbidden: Option<Forbidden>,
-}
-
-/// Why a queue is not declared any more, and for how long.
-#[derive(Debug, Clone)]
-pub(crate) struct Forbidden {
-    pub(crate) why: String,
-    pub(crate) lasts: Lasting,
-}
+pub(crate) const MAX_CONCURRENT_DECLARES: usize = 32;
 
 impl Topology {
-    pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
-        Topology { options, known: Mutex::default(), weaker: Mutex::default() }
-    }
-
-    /// Checks queues before anything is made of them.
-    pub(crate) fn check(&self, configs: &[QueueConfig]) -> Result<()> {
-        // Each by itself, for the first that is wrong is told.
-        check_queues(configs, self.options.names())?;
-        // What was declared earlier belongs to the same backend: no name may be taken by it either.
-        let mut all: BTreeMap<String, QueueConfig> =
-            self.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
-        all.extend(configs.iter().map(|config| (config.name.clone(), config.clone())));
-        for name in all.keys() {
-            let Some((owner, _)) = name.rsplit_once(".delay.") else { continue };
-            let is_level = |of: &&QueueConfig| {
-                has_levels(of, &self.options)
-                    && (0..LEVELS).any(|level| delay_level_name(owner, level) == *name)
-            };
-            if let Some(of) = all.get(owner).filter(is_level) {
-                let why = format!("that is the name of a delay level of queue `{}`", of.name);
-                return Err(Error::InvalidQueue { name: name.clone(), why });
-            }
-        }
-        check_queues(&all.into_values().collect::<Vec<_>>(), self.options.names())
-    }
-
-    /// How a queue was declared here; `None` for one that was not.
-    pub(crate) fn known(&self, queue: &str) -> Option<Arc<QueueConfig>> {
-        self.lock().get(queue).map(|known| known.config.clone())
-    }
-
-    /// Why a queue was given up on.
-    pub(crate) fn forbidden(&self, queue: &str) -> Option<Forbidden> {
-        self.lock().get(queue).and_then(|known| known.forbidden.clone())
-    }
-
-    /// The queues that were given up on, and why.
-    pub(crate) fn all_forbidden(&self) -> Vec<(String, String)> {
-        let known = self.lock();
-        known.iter().filter_map(|(name, known)| Some((name.clone(), known.forbidden.clone()?.why))).collect()
-    }
-
-    /// Remembers a queue that is there, so that it is declared again when it may not be.
-    pub(crate) fn remember(&self, config: &QueueConfig) {
-        match self.lock().entry(config.name.clone()) {
-            Entry::Occupied(mut known) => known.get_mut().forbidden = None,
-            Entry::Vacant(place) => {
-                warn_of_surprises(config, &self.options);
-                place.insert(Known { config: Arc::new(config.clone()), forbidden: None });
-            }
-        }
-    }
-
-    /// Gives a queue up. Whether that is news.
-    fn forbid(&self, queue: &str, forbidden: Forbidden) -> bool {
-        let mut known = self.lock();
-        let Some(known) = known.get_mut(queue) else { return true };
-        let is_news = known.forbidden.as_ref().is_none_or(|before| before.why != forbidden.why);
-        known.forbidden = Some(forbidden);
-        is_news
-    }
-
-    /// A queue that was given up on is served again.
-    pub(crate) fn allow(&self, queue: &str) {
-        if let Some(known) = self.lock().get_mut(queue) {
-            known.forbidden = None;
-        }
-    }
-
     /// Makes a queue and its dead-letter queue, or looks for them, as the mode says. Gives those that are missing, and not to be
     /// made.
     pub(crate) async fn declare(
@@ -125,9 +31,9 @@ impl Topology {
         config: &QueueConfig,
     ) -> Result<Vec<String>, DeclareError> {
         let (mut channel, mut missing) = (channels.take_spare(), Vec::new());
-        for shape in self.shapes(config).map_err(refused)? {
-            match self.declare_one(&mut channel, channels, &shape).await {
-                Err(DeclareError::Refused { missing: true, .. }) => missing.push(shape.name.to_string()),
+        for spec in self.specs(config).map_err(local_refusal)? {
+            match self.declare_one(&mut channel, channels, &spec).await {
+                Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
                 // It is there, and its node will be.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
                     warn!(queue = config.name, error = with_sources(&error), "gone on without it");
@@ -136,7 +42,7 @@ impl Topology {
             }
         }
         let is_asked = self.options.topology != TopologyMode::Assume && missing.is_empty();
-        if is_asked && self.known(&config.name).is_some() {
+        if is_asked && self.declared_config(&config.name).is_some() {
             self.bind_to_levels(&mut channel, channels, config).await?;
         }
         channels.keep_spare(channel);
@@ -145,15 +51,15 @@ impl Topology {
 
     /// Declares a queue again that was declared before, on the channel at hand. It can be served without its dead-letter queue:
     /// what is to go there waits.
-    pub(crate) async fn declare_again(
+    pub(crate) async fn redeclare_queue(
         &self,
         channel: &mut Option<Channel>,
         channels: &Channels,
         config: &QueueConfig,
     ) -> Result<(), DeclareError> {
-        for shape in self.shapes(config).map_err(refused)? {
-            match self.declare_one(channel, channels, &shape).await {
-                Err(DeclareError::Refused { error, .. }) if shape.name.as_str() != config.name => {
+        for spec in self.specs(config).map_err(local_refusal)? {
+            match self.declare_one(channel, channels, &spec).await {
+                Err(DeclareError::Refused { error, .. }) if spec.name.as_str() != config.name => {
                     let error = with_sources(&error);
                     warn!(
                         queue = config.name,
@@ -176,10 +82,10 @@ impl Topology {
         if !has_levels(config, &self.options) {
             return Ok(());
         }
-        match make_exchange(open(channel, channels).await?, &config.name, 0).await {
+        match declare_level_exchange(ensure_channel(channel, channels).await?, &config.name, 0).await {
             // Delayed jobs then wait in hold queues.
             Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. })
-                if may_do_without_levels(config, &self.options) =>
+                if can_fall_back_to_hold_queues(config, &self.options) =>
             {
                 Ok(())
             }
@@ -196,9 +102,11 @@ impl Topology {
     }
 
     /// What there must be for a queue, in the order in which it is made: what leads somewhere comes after that.
-    pub(super) fn shapes(&self, config: &QueueConfig) -> Result<Vec<QueueShape>> {
-        let (dead, work) =
-            (dead_shape(&config.name, config.kind, &self.options)?, work_shape(config, &self.options)?);
+    pub(super) fn specs(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
+        let (dead, work) = (
+            dead_queue_spec(&config.name, config.kind, &self.options)?,
+            work_queue_spec(config, &self.options)?,
+        );
         Ok(match (self.options.topology, self.options.dead_letters) {
             (TopologyMode::Assume, _) => vec![],
             (TopologyMode::Declare, DeadLetters::Declare) => vec![dead, work],
@@ -212,27 +120,27 @@ impl Topology {
         &self,
         channel: &mut Option<Channel>,
         channels: &Channels,
-        shape: &QueueShape,
+        spec: &QueueSpec,
     ) -> Result<(), DeclareError> {
-        let opened = open(channel, channels).await?;
+        let opened = ensure_channel(channel, channels).await?;
         if self.options.topology == TopologyMode::Verify {
-            return verify(opened, shape).await;
+            return verify(opened, spec).await;
         }
-        let refused = match (make(opened, shape).await, &shape.or) {
+        let refused = match (declare_queue(opened, spec).await, &spec.fallback) {
             (Err(refused @ DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }), Some(_)) => {
                 refused
             }
             (made, _) => return made,
         };
-        let Some(other) = &shape.or else { return Err(refused) };
-        match make(open(channel, channels).await?, other).await {
+        let Some(other) = &spec.fallback else { return Err(refused) };
+        match declare_queue(ensure_channel(channel, channels).await?, other).await {
             Err(DeclareError::Refused { .. }) => Err(refused),
             Ok(()) => {
                 if let Some(dead) = &other.dead_queue {
-                    make_any(open(channel, channels).await?, dead).await?;
+                    declare_or_accept(ensure_channel(channel, channels).await?, dead).await?;
                 }
                 if let Some(drawback) = other.drawback
-                    && lock(&self.weaker).insert(other.name.clone())
+                    && self.mark_drawback_logged(&other.name)
                 {
                     warn!(queue = other.name.as_str(), "{drawback}");
                 }
@@ -248,13 +156,21 @@ impl Topology {
         {
             return Ok(());
         }
-        let kind = self.known(queue).map_or(QueueKind::Classic, |config| config.kind);
-        self.declare_alone(channels, &dead_shape(queue, kind, &self.options).map_err(refused)?).await
+        let kind = self.declared_config(queue).map_or(QueueKind::Classic, |config| config.kind);
+        self.declare_on_spare_channel(
+            channels,
+            &dead_queue_spec(queue, kind, &self.options).map_err(local_refusal)?,
+        )
+        .await
     }
 
-    async fn declare_alone(&self, channels: &Channels, shape: &QueueShape) -> Result<(), DeclareError> {
+    async fn declare_on_spare_channel(
+        &self,
+        channels: &Channels,
+        spec: &QueueSpec,
+    ) -> Result<(), DeclareError> {
         let mut channel = channels.take_spare();
-        let declared = self.declare_one(&mut channel, channels, shape).await;
+        let declared = self.declare_one(&mut channel, channels, spec).await;
         channels.keep_spare(channel);
         declared
     }
@@ -268,17 +184,17 @@ impl Topology {
         if self.options.topology == TopologyMode::Assume {
             return Ok(());
         }
-        self.declare_alone(channels, &schedules_shape(config).map_err(refused)?).await
+        self.declare_on_spare_channel(channels, &schedule_queue_spec(config).map_err(local_refusal)?).await
     }
 
     /// Makes a control log, or looks for it where nothing is to be made.
     pub(crate) async fn declare_control(&self, channels: &Channels, log: &str) -> Result<(), DeclareError> {
-        let shape = control_shape(log).map_err(refused)?;
+        let spec = control_log_spec(log).map_err(local_refusal)?;
         let mut channel = None;
-        let opened = open(&mut channel, channels).await?;
+        let opened = ensure_channel(&mut channel, channels).await?;
         match self.options.topology {
-            TopologyMode::Declare => make(opened, &shape).await,
-            _ => look_for(opened, &shape).await,
+            TopologyMode::Declare => declare_queue(opened, &spec).await,
+            _ => declare_passive(opened, &spec).await,
         }
     }
 
@@ -287,60 +203,47 @@ impl Topology {
     /// # Errors
     ///
     /// When the connection breaks.
-    pub(crate) async fn replay(&self, channels: &Channels) -> Result<(), lapin::Error> {
+    async fn redeclare_all(&self, channels: &Channels) -> Result<(), lapin::Error> {
         if self.options.topology != TopologyMode::Declare {
             return Ok(());
         }
-        let asked = |known: &&Known| !known.forbidden.as_ref().is_some_and(|f| f.lasts == Lasting::ForEver);
-        let wanted: Vec<_> = self.lock().values().filter(asked).map(|known| known.config.clone()).collect();
-        let replayed = async |config: &QueueConfig| {
+        let wanted = self.queues_to_redeclare();
+        let redeclared = async |config: &QueueConfig| {
             let mut channel = channels.take_spare();
-            let declared = self.declare_again(&mut channel, channels, config).await;
+            let declared = self.redeclare_queue(&mut channel, channels, config).await;
             channels.keep_spare(channel);
             match declared {
-                Ok(()) => self.allow(&config.name),
+                Ok(()) => self.resume(&config.name),
                 Err(DeclareError::Lost(error)) => return Err(error),
-                Err(refused) => self.note_refusal(&config.name, &refused),
+                Err(refused) => self.record_refusal(&config.name, &refused),
             }
             Ok(())
         };
-        let declaring: Vec<_> = wanted.iter().map(|config| replayed(config).boxed()).collect();
+        let declaring: Vec<_> = wanted.iter().map(|config| redeclared(config).boxed()).collect();
         // All of them, also where the connection breaks: the one that broke it is left out next time.
-        let at_once = channels.for_declares(AT_ONCE);
-        let replayed: Vec<_> = stream::iter(declaring).buffer_unordered(at_once).collect().await;
+        let concurrency = channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
+        let redeclared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
         channels.close_spare();
-        replayed.into_iter().collect()
-    }
-
-    /// Tells of a declare that was refused after it had once been granted.
-    pub(crate) fn note_refusal(&self, queue: &str, refused: &DeclareError) {
-        let DeclareError::Refused { lasts, .. } = refused else { return };
-        let why = refused.why();
-        let forbidden = Forbidden { why: why.clone(), lasts: *lasts };
-        if *lasts == Lasting::ForNow || self.forbid(queue, forbidden) {
-            error!(queue, error = why, ?lasts, "queue can't be declared again: the others go on without it");
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        lock(&self.known)
+        redeclared.into_iter().collect()
     }
 }
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
+impl Redeclare for Topology {
+    fn redeclare<'a>(&'a self, channels: &'a Channels) -> BoxFuture<'a, lapin::Result<()>> {
+        Box::pin(self.redeclare_all(channels))
+    }
 }
 
 /// Checks that a queue exists.
 ///
 /// RabbitMQ 4.3 answers only users who have a permission on the queue, which a producer does not need. Without a
 /// permission the queue is assumed to exist.
-async fn verify(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareError> {
-    match look_for(channel, shape).await {
+async fn verify(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
+    match declare_passive(channel, spec).await {
         Err(DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. }) => {
             let error = with_sources(&error);
             warn!(
-                queue = shape.name.as_str(),
+                queue = spec.name.as_str(),
                 error, "cannot check whether the queue exists: assuming it does"
             );
             Ok(())
@@ -350,15 +253,15 @@ async fn verify(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareErro
 }
 
 /// Makes a queue, or accepts the one that exists, whatever its arguments are.
-async fn make_any(channel: &Channel, shape: &QueueShape) -> Result<(), DeclareError> {
-    match make(channel, shape).await {
+async fn declare_or_accept(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
+    match declare_queue(channel, spec).await {
         Err(DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => Ok(()),
         made => made,
     }
 }
 
 /// An error where queues are missing that are not to be made.
-pub(crate) fn none_missing(missing: &[String]) -> Result<(), DeclareError> {
+pub(crate) fn ensure_none_missing(missing: &[String]) -> Result<(), DeclareError> {
     if missing.is_empty() {
         return Ok(());
     }
@@ -366,35 +269,5 @@ pub(crate) fn none_missing(missing: &[String]) -> Result<(), DeclareError> {
         "queues are missing on the broker, which this backend was told not to make: {}",
         missing.join(", ")
     );
-    Err(DeclareError::Refused { error: failure(what), lasts: Lasting::ForNow, missing: true })
-}
-
-/// Says once what its owner should know of a queue.
-fn warn_of_surprises(config: &QueueConfig, options: &RabbitMqOptions) {
-    let queue = config.name.as_str();
-    if options.dead_letters == DeadLetters::Reject {
-        warn!(
-            queue,
-            "dead letters are rejected: without a dead-letter policy for this queue the broker drops them"
-        );
-    }
-    if config.kind == QueueKind::Quorum {
-        info!(
-            queue,
-            "quorum queue: a deferral comes back ahead of the backlog on RabbitMQ 4.3, two for one on 4.0, and in its turn on 3.x"
-        );
-        if config.ack_timeout.is_some() {
-            info!(
-                queue,
-                "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
-            );
-        }
-        if options.topology != TopologyMode::Declare {
-            let dead = dead_queue_name(queue, &options.dead_suffix);
-            warn!(
-                queue,
-                "the delivery limit of a quorum queue that is not declared here can't be seen: it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
-            );
-        }
-    }
+    Err(DeclareError::Refused { error: failure(what), lasts: RefusalDuration::ForNow, missing: true })
 }

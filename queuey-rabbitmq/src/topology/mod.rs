@@ -15,24 +15,27 @@
 //! The functions here are for operators who look for those queues; the backend uses the same ones.
 
 mod names;
+pub(crate) mod headers;
 mod arguments;
 mod differences;
-mod making;
+mod queue_declare;
 mod levels;
+mod registry;
 mod declare;
 mod compare;
-mod waits;
+mod delay_permissions;
+mod startup;
 
-pub use crate::message::{
-    HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
-    HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_ORIGINAL_QUEUE,
-    HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_TRACEPARENT, HEADER_TRACESTATE,
-};
-pub use crate::schedules::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK};
 pub use arguments::{
     ARG_CONSUMER_TIMEOUT, ARG_DEAD_LETTER_EXCHANGE, ARG_DEAD_LETTER_ROUTING_KEY, ARG_DEAD_LETTER_STRATEGY,
     ARG_DELIVERY_LIMIT, ARG_EXPIRES, ARG_MAX_LENGTH_BYTES, ARG_MAX_PRIORITY, ARG_MESSAGE_TTL, ARG_OVERFLOW,
     ARG_QUEUE_TYPE, ARG_SEGMENT_BYTES, ARG_SINGLE_ACTIVE_CONSUMER,
+};
+pub use headers::{
+    HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
+    HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_GENERATION,
+    HEADER_ORIGINAL_QUEUE, HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_SCHEDULE, HEADER_TICK,
+    HEADER_TRACEPARENT, HEADER_TRACESTATE,
 };
 pub use names::{
     MAX_DEFERRAL_MS, MAX_TTL_MS, dead_queue_name, deferred_queue_name, deferred_ttl_ms, delay_level_name,
@@ -40,11 +43,14 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    ACK_TIMEOUT, QueueShape, consumer_timeout, hold_shape, jobs_consumer, schedules_consumer, short,
+    DEFAULT_ACK_TIMEOUT, QueueSpec, consumer_timeout, hold_queue_spec, job_consumer_arguments,
+    schedule_consumer_arguments,
 };
-pub(crate) use declare::{AT_ONCE, Forbidden, Topology, none_missing};
 pub(crate) use levels::{
-    LEVELS, Levels, MAX_LEVELED, Way, has_levels, may_do_without_levels, warn_of_missing_levels,
+    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
+    warn_of_missing_levels,
 };
-pub(crate) use making::{DeclareError, make};
 pub(crate) use names::is_delay_level;
+pub(crate) use queue_declare::{DeclareError, declare_queue};
+pub(crate) use registry::{Suspension, Topology};
+pub(crate) use startup::StartupDeclare;

@@ -1,0 +1,352 @@
+//! Makes a connection, within a time that holds for all of it.
+//!
+//! A connect of the client library that hangs goes on when its future is dropped, on a thread of its own. So the socket
+//! is opened here and kept within reach: shutting it ends that thread.
+
+use std::{
+    collections::HashSet,
+    io,
+    net::{Shutdown, SocketAddr},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use lapin::{
+    Connection, ConnectionProperties,
+    tcp::{AsyncTcpStream, TLSConfig},
+    uri::AMQPScheme,
+};
+use queuey_core::{Error, Result};
+use socket2::{SockRef, Socket as RawSocket};
+use tokio::net::lookup_host;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    address::Address,
+    credentials::{Credentials, CredentialsSource},
+    error::{combine_dial_errors, describe, dial_error, failure, with_sources},
+};
+
+/// How to dial.
+#[derive(Debug, Clone)]
+pub(crate) struct Dialler {
+    pub(crate) addresses: Arc<[Address]>,
+    /// Source of user and password. `None` if the login in the addresses is used.
+    pub(crate) credentials: Option<CredentialsSource>,
+    pub(crate) name: String,
+    pub(crate) timeout: Duration,
+    pub(crate) heartbeat: u16,
+    /// The address of the connection there was last.
+    pub(crate) last: LastAddress,
+    pub(crate) failed: FailedAddresses,
+}
+
+/// Socket addresses that did not connect, in the order of their last failure. A host name may have several addresses.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct FailedAddresses(Arc<Mutex<Vec<SocketAddr>>>);
+
+impl FailedAddresses {
+    /// Moves the addresses that failed behind the others, so that each attempt begins with another address.
+    fn sort(&self, addresses: &mut [SocketAddr]) {
+        let failed = self.lock();
+        addresses
+            .sort_by_key(|address| failed.iter().position(|failed| failed == address).map(|index| index + 1));
+    }
+
+    pub(super) fn record(&self, address: SocketAddr, has_failed: bool) {
+        /// Maximum number of remembered addresses. Names in a cloud get new addresses over time.
+        const MAX_FAILED_ADDRESSES: usize = 64;
+        let mut failed = self.lock();
+        failed.retain(|other| *other != address);
+        if has_failed {
+            failed.push(address);
+            let extra = failed.len().saturating_sub(MAX_FAILED_ADDRESSES);
+            failed.drain(..extra);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<SocketAddr>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Which of the addresses a connection was made to.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
+
+/// A connection that was made, and its socket.
+pub(crate) struct DialledConnection {
+    pub(crate) connection: Connection,
+    pub(crate) socket: Socket,
+    /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
+    pub(crate) node_address: Option<SocketAddr>,
+    /// Time for which the password is valid. `None` if the password does not expire.
+    pub(crate) valid_for: Option<Duration>,
+}
+
+impl Dialler {
+    /// Tries the addresses in turn. The first time it begins at any one, so that the connections of many programs are spread over
+    /// all nodes; later at the one after the last, for that may not answer.
+    ///
+    /// # Errors
+    ///
+    /// What all of them failed with.
+    pub(crate) async fn dial(&self) -> Result<DialledConnection> {
+        let credentials = match &self.credentials {
+            Some(source) => Some(source.get(self.timeout).await?),
+            None => None,
+        };
+        let mut errors = Vec::new();
+        let last = || self.last.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.addresses.len();
+        let first = last().map_or_else(|| fastrand::usize(..all.max(1)), |last| last + 1);
+        for index in (first..first + all).map(|index| index % all) {
+            let address = match &credentials {
+                Some(Credentials { user, password, .. }) => &self.addresses[index].with_login(user, password),
+                None => &self.addresses[index],
+            };
+            match self.dial_one(address).await {
+                Ok(dialled) => {
+                    *last() = Some(index);
+                    let valid_for = credentials.and_then(|credentials| credentials.valid_for);
+                    return Ok(DialledConnection { valid_for, ..dialled });
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        Err(combine_dial_errors(errors))
+    }
+
+    /// Returns a copy whose connection name tells the purpose of the connection.
+    pub(crate) fn named(&self, purpose: &str) -> Self {
+        Dialler { name: format!("{} ({purpose})", self.name), last: LastAddress::default(), ..self.clone() }
+    }
+
+    /// Where it dials, for messages.
+    pub(crate) fn display_host(&self) -> String {
+        self.addresses.iter().map(Address::display_host).collect::<Vec<_>>().join(" or ")
+    }
+
+    async fn dial_one(&self, address: &Address) -> Result<DialledConnection> {
+        let until = Instant::now() + self.timeout;
+        self.dial_all(address, self.resolve(address).await?, until).await
+    }
+
+    /// Tries each socket address of a host in turn.
+    async fn dial_all(
+        &self,
+        address: &Address,
+        mut all: Vec<SocketAddr>,
+        until: Instant,
+    ) -> Result<DialledConnection> {
+        self.failed.sort(&mut all);
+        let mut errors: Vec<Error> = Vec::new();
+        for (index, socket) in all.iter().enumerate() {
+            let part = attempt_timeout(until.saturating_duration_since(Instant::now()), all.len() - index);
+            let dialled = self.dial_socket(address, *socket, part).await;
+            self.failed.record(*socket, dialled.is_err());
+            match dialled {
+                // The other addresses would refuse the login too.
+                Err(error @ Error::AccessRefused { .. }) => return Err(error),
+                Err(error) => errors.push(error),
+                Ok(dialled) => {
+                    let node_address = Some(*socket).filter(|socket| has_other_nodes(*socket, &all));
+                    return Ok(DialledConnection { node_address, ..dialled });
+                }
+            }
+        }
+        // `localhost` has two addresses, which usually fail with the same error.
+        errors.dedup_by_key(|error| with_sources(error));
+        Err(combine_dial_errors(errors))
+    }
+
+    /// Resolves the host name to its socket addresses.
+    async fn resolve(&self, address: &Address) -> Result<Vec<SocketAddr>> {
+        let failed = |why: &str| {
+            failure(format!("could not connect to the broker at {}: {why}", address.display_host()))
+        };
+        let resolving = tokio::time::timeout(self.timeout, lookup_host(address.host_and_port()));
+        let resolved = resolving
+            .await
+            .map_err(|_| failed(&format!("its name was not resolved within {:?}", self.timeout)))?;
+        let mut all: Vec<SocketAddr> = resolved.map_err(|error| failed(&with_sources(&error)))?.collect();
+        let mut known = HashSet::new();
+        all.retain(|socket| known.insert(*socket));
+        if all.is_empty() { Err(failed("its name has no address")) } else { Ok(all) }
+    }
+
+    async fn dial_socket(
+        &self,
+        address: &Address,
+        socket_address: SocketAddr,
+        timeout: Duration,
+    ) -> Result<DialledConnection> {
+        let runtime = lapin::runtime::default_runtime()
+            .map_err(|error| failure(format!("there is no runtime to connect on: {}", describe(&error))))?;
+        let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
+        let socket = Socket::default();
+        let opened = socket.clone();
+        let guard = ShutdownOnDrop(Some(socket));
+        let uri = address.uri(self.heartbeat);
+        let dialling = Connection::connector(
+            uri,
+            runtime,
+            async move |uri, runtime| {
+                let host = uri.authority.host;
+                let opening = async {
+                    let stream = AsyncTcpStream::connect(&runtime, socket_address).await?;
+                    if let AsyncTcpStream::Plain(plain) = &stream {
+                        opened.keep(SockRef::from(plain.get_ref()).try_clone()?)?;
+                    }
+                    match uri.scheme {
+                        AMQPScheme::AMQP => Ok(stream),
+                        AMQPScheme::AMQPS => stream.into_tls(&host, TLSConfig::default()).await,
+                    }
+                };
+                tokio::select! {
+                    stream = opening => stream.map_err(lapin::Error::from),
+                    () = opened.shutdown.cancelled() => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
+                }
+            },
+            properties,
+        );
+        match tokio::time::timeout(timeout, dialling).await {
+            Ok(Ok(connection)) => {
+                let (socket, node_address, valid_for) = (guard.disarm(), None, None);
+                Ok(DialledConnection { connection, socket, node_address, valid_for })
+            }
+            Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),
+            Err(_) => Err(failure(format!(
+                "could not connect to the broker at {}: no answer within {:?}",
+                address.display_host(),
+                timeout
+            ))),
+        }
+    }
+}
+
+/// Returns the time for the next one of so many addresses: half of what is left, because an address that is down may not answer at
+/// all, and a login after a restart may take seconds.
+fn attempt_timeout(left: Duration, addresses: usize) -> Duration {
+    if addresses > 1 { left / 2 } else { left }
+}
+
+/// Returns true if a host name leads to other nodes than the one at `address`. One node may have an address of each IP version.
+fn has_other_nodes(address: SocketAddr, all: &[SocketAddr]) -> bool {
+    all.iter().any(|other| *other != address && other.is_ipv4() == address.is_ipv4())
+}
+
+/// The socket of a connection, to shut it whatever the client library does.
+#[derive(Clone, Default)]
+pub(crate) struct Socket {
+    raw: Arc<Mutex<Option<RawSocket>>>,
+    shutdown: CancellationToken,
+}
+
+impl Socket {
+    fn keep(&self, raw: RawSocket) -> io::Result<()> {
+        let mut kept = self.raw.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.shutdown.is_cancelled() {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        *kept = Some(raw);
+        Ok(())
+    }
+
+    /// Ends the connection at once.
+    pub(crate) fn shutdown(&self) {
+        self.shutdown.cancel();
+        if let Some(raw) = self.raw.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            // It may be gone already.
+            let _ = raw.shutdown(Shutdown::Both);
+        }
+    }
+}
+
+/// Shuts a socket whose dial came to nothing, or was given up.
+struct ShutdownOnDrop(Option<Socket>);
+
+impl ShutdownOnDrop {
+    fn disarm(mut self) -> Socket {
+        self.0.take().unwrap_or_default()
+    }
+}
+
+impl Drop for ShutdownOnDrop {
+    fn drop(&mut self) {
+        if let Some(socket) = &self.0 {
+            socket.shutdown();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_that_does_not_answer_leaves_time_for_the_others() {
+        // The system accepts connections for both listeners, but no program answers.
+        let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free"));
+        let all =
+            listeners.iter().map(|unresponsive| unresponsive.local_addr().expect("it is bound")).collect();
+        let timeout = Duration::from_millis(400);
+        let address = Address::parse("amqp://several").expect("an address");
+        let dialler = Dialler {
+            addresses: vec![address.clone()].into(),
+            credentials: None,
+            name: "test".to_owned(),
+            timeout,
+            heartbeat: 1,
+            last: LastAddress::default(),
+            failed: FailedAddresses::default(),
+        };
+        let error = dialler.dial_all(&address, all, Instant::now() + timeout).await.err().expect("no answer");
+        assert!(error.to_string().contains("several:5672: no answer within"), "{error}");
+        for unresponsive in listeners {
+            unresponsive.set_nonblocking(true).expect("it can be asked");
+            assert!(unresponsive.accept().is_ok(), "each was tried");
+        }
+    }
+
+    #[test]
+    fn a_slow_login_has_time_however_many_addresses_there_are() {
+        let mut left = Duration::from_secs(8);
+        let steps = [4, 3, 2, 1].map(|addresses| {
+            let part = attempt_timeout(left, addresses);
+            left -= part;
+            part.as_secs()
+        });
+        assert_eq!(steps, [4, 2, 1, 1]);
+    }
+
+    #[test]
+    fn the_addresses_of_one_ip_version_are_nodes() {
+        let is_one_of_several = |all: &[&str]| {
+            let all: Vec<SocketAddr> = all.iter().map(|text| text.parse().expect("an address")).collect();
+            has_other_nodes(all[0], &all)
+        };
+        assert!(!is_one_of_several(&["10.0.0.1:1"]) && !is_one_of_several(&["127.0.0.1:1", "[::1]:1"]));
+        assert!(is_one_of_several(&["10.0.0.1:1", "[::1]:1", "10.0.0.2:1"]));
+    }
+
+    #[test]
+    fn the_next_attempt_begins_at_another_address() {
+        let all = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"].map(|text| text.parse().expect("an address"));
+        let failed = FailedAddresses::default();
+        let order = || {
+            let mut sorted = all;
+            failed.sort(&mut sorted);
+            sorted.map(|address: SocketAddr| all.iter().position(|one| *one == address).expect("one of them"))
+        };
+        assert_eq!(order(), [0, 1, 2]);
+        failed.record(all[0], true);
+        assert_eq!(order(), [1, 2, 0]);
+        failed.record(all[1], true);
+        failed.record(all[2], true);
+        assert_eq!(order(), [0, 1, 2]);
+        failed.record(all[0], true);
+        failed.record(all[2], false);
+        assert_eq!(order(), [2, 1, 0]);
+    }
+}

@@ -1,0 +1,85 @@
+//! Detects a broker that does not answer, long before the heartbeat does: a frozen node keeps its connections open.
+
+use std::{
+    pin::pin,
+    time::{Duration, SystemTime},
+};
+
+use lapin::options::BasicQosOptions;
+use tracing::{info, warn};
+
+use super::{ConnectionHandle, LiveConnection};
+use crate::amqp::channels::Channel;
+
+/// Pause between two checks whether the broker answers.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Length of one part of the time limit for an answer. The limit is counted in parts, so that a runtime that was
+/// blocked for long finds the answer that has arrived meanwhile.
+const PROBE_TIMEOUT_STEP: Duration = Duration::from_secs(1);
+
+/// Number of parts that an answer may take.
+const MAX_PROBE_STEPS: u32 = 5;
+
+impl ConnectionHandle {
+    /// Waits until the broker does not answer, and returns the reason if another address can be tried. Without another
+    /// address, `health()` and the log report the broker until it answers again.
+    pub(super) async fn detect_unresponsive(&self, live: &LiveConnection) -> String {
+        let mut channel = None;
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            // A broker that blocks publishers reads nothing from a connection that publishes.
+            if self.is_blocked() || live.is_busy() || live.channels.has_low_limit() {
+                continue;
+            }
+            let mut answer = pin!(probe(live, &mut channel));
+            let mut steps = 0;
+            loop {
+                tokio::select! {
+                    biased;
+                    () = &mut answer => break,
+                    () = tokio::time::sleep(PROBE_TIMEOUT_STEP) => {}
+                }
+                steps = if self.is_blocked() || live.is_busy() { 0 } else { steps + 1 };
+                if steps == MAX_PROBE_STEPS {
+                    let reason = format!(
+                        "the broker has not answered for {:?}: its node may be frozen",
+                        PROBE_TIMEOUT_STEP * MAX_PROBE_STEPS
+                    );
+                    if let Some(unresponsive) = live.node_address {
+                        // The next dial begins at another node.
+                        self.dialler.failed.record(unresponsive, true);
+                        return reason;
+                    }
+                    if self.dialler.addresses.len() > 1 {
+                        return reason;
+                    }
+                    warn!(
+                        who = self.label,
+                        reason, "the broker does not answer, and there is no other address to try"
+                    );
+                    self.state.send_modify(|state| state.unresponsive = Some((SystemTime::now(), reason)));
+                }
+            }
+            if self.state.borrow().unresponsive.is_some() {
+                info!(who = self.label, "the broker answers again");
+                self.state.send_modify(|state| state.unresponsive = None);
+            }
+        }
+    }
+}
+
+/// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or its
+/// channel is then closed.
+async fn probe(live: &LiveConnection, channel: &mut Option<Channel>) {
+    let usable = channel.take().filter(|channel| channel.status().connected());
+    let opened = match usable {
+        Some(usable) => Ok(usable),
+        None => live.channel().await,
+    };
+    if let Ok(opened) = opened
+        && opened.basic_qos(0, BasicQosOptions::default()).await.is_ok()
+    {
+        *channel = Some(opened);
+    }
+}

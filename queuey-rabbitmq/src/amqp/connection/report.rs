@@ -1,0 +1,82 @@
+//! What is told of the connections: to the application's own function, and to the log at a bounded rate.
+
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use tracing::{debug, error, info, warn};
+
+use crate::{event::ConnectionEvent, options::RabbitMqOptions};
+
+/// The log gets at most this many events per [`LOG_PERIOD`]; the function gets all.
+const MAX_LOGS_PER_PERIOD: u32 = 20;
+const LOG_PERIOD: Duration = Duration::from_secs(10);
+
+/// Tells of events.
+#[derive(Debug, Clone)]
+pub(crate) struct EventReporter {
+    options: Arc<RabbitMqOptions>,
+    /// Since when the log counts, and how much it got since.
+    logged: Arc<Mutex<(Instant, u32)>>,
+}
+
+impl EventReporter {
+    pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
+        EventReporter { options, logged: Arc::new(Mutex::new((Instant::now(), 0))) }
+    }
+
+    /// Tells of an event of a connection or a subscription, with the reason where there is one.
+    pub(crate) fn report(&self, label: &str, event: ConnectionEvent, reason: &str) {
+        if self.may_log() {
+            log(label, &event, reason);
+        } else {
+            debug!(who = label, ?event, reason, "many events: left out of the log");
+        }
+        if let Some(callback) = &self.options.on_event
+            && std::panic::catch_unwind(AssertUnwindSafe(|| callback(event))).is_err()
+        {
+            error!("the function given to `on_event` panicked: gone on without it");
+        }
+    }
+
+    fn may_log(&self) -> bool {
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.0.elapsed() >= LOG_PERIOD {
+            *logged = (Instant::now(), 0);
+        }
+        logged.1 += 1;
+        logged.1 <= MAX_LOGS_PER_PERIOD
+    }
+}
+
+fn log(label: &str, event: &ConnectionEvent, reason: &str) {
+    match event {
+        ConnectionEvent::ConnectionLost => warn!(who = label, reason, "connection to the broker lost"),
+        ConnectionEvent::Reconnecting { attempt } => {
+            warn!(who = label, attempt, reason, "connecting to the broker again");
+        }
+        ConnectionEvent::Recovered { downtime } => {
+            info!(who = label, ?downtime, "connection to the broker is back");
+        }
+        ConnectionEvent::GaveUp => error!(who = label, reason, "connection to the broker given up"),
+        ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker takes no messages"),
+        ConnectionEvent::Unblocked => info!(who = label, "the broker takes messages again"),
+        ConnectionEvent::ConsumerCancelled { queue } => {
+            error!(who = label, queue, reason, "consumer ended by the broker: was its queue deleted?");
+        }
+        ConnectionEvent::SettlingHeldUp { queue, reason } => {
+            warn!(
+                who = label,
+                queue,
+                reason,
+                "deliveries can't be settled until that is changed on the broker: kept, and tried again"
+            );
+        }
+        ConnectionEvent::SettlingResumed { queue } => {
+            info!(who = label, queue, "deliveries are settled again");
+        }
+        ConnectionEvent::ConsumerResumed { queue } => info!(who = label, queue, "consumer is back"),
+    }
+}

@@ -1,0 +1,225 @@
+//! A model of the broker and of the client library between it and us, in every order that they allow.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use proptest::prelude::*;
+
+use super::*;
+
+/// What happens on the other side.
+#[derive(Debug, Clone, Copy)]
+enum Event {
+    /// The next return comes, where one is due.
+    Return,
+    /// The confirm of one that is there resolves, after the returns that must come before. Who waits for it is woken a
+    /// moment later, and before the next one resolves.
+    ConfirmState(prop::sample::Index),
+    Wake,
+}
+
+/// Messages are published, then something happens, then those are looked at who are awake; meanwhile more happens.
+#[derive(Debug, Clone)]
+struct Round {
+    /// Which messages are for a queue that is missing.
+    missing: Vec<bool>,
+    before: Vec<Event>,
+    during: Vec<Vec<Event>>,
+}
+
+fn events() -> impl Strategy<Value = Vec<Event>> {
+    let event = prop_oneof![
+        1 => Just(Event::Return),
+        3 => any::<prop::sample::Index>().prop_map(Event::ConfirmState),
+        1 => Just(Event::Wake),
+    ];
+    prop::collection::vec(event, 0..3)
+}
+
+fn round() -> impl Strategy<Value = Round> {
+    let missing = prop::collection::vec(any::<bool>(), 0..5);
+    let during = prop::collection::vec(events(), 0..8);
+    (missing, events(), during).prop_map(|(missing, before, during)| Round { missing, before, during })
+}
+
+/// The broker, and the client library: a return waits for the next confirm that resolves, whichever that is.
+#[derive(Default)]
+struct World {
+    missing: Vec<bool>,
+    unconfirmed: Vec<usize>,
+    /// Messages that are to be returned, in the order of their publishes.
+    to_return: VecDeque<usize>,
+    waiting: VecDeque<usize>,
+    resolved: HashMap<usize, Option<usize>>,
+    /// Resolved last, and not woken for.
+    to_wake: Option<usize>,
+    wake_set: Vec<usize>,
+}
+
+impl World {
+    fn publish(&mut self, missing: bool) -> usize {
+        let number = self.missing.len();
+        self.missing.push(missing);
+        self.unconfirmed.push(number);
+        if missing {
+            self.to_return.push_back(number);
+        }
+        // Each is looked at once when it is published.
+        self.wake_set.push(number);
+        number
+    }
+
+    fn happen(&mut self, event: Event) {
+        match event {
+            Event::Return => self.send_return(),
+            Event::ConfirmState(which) if !self.unconfirmed.is_empty() => {
+                self.confirm_at(which.index(self.unconfirmed.len()));
+            }
+            Event::ConfirmState(_) => {}
+            Event::Wake => self.wake_set.extend(self.to_wake.take()),
+        }
+    }
+
+    fn send_return(&mut self) {
+        self.waiting.extend(self.to_return.pop_front());
+    }
+
+    fn confirm_at(&mut self, index: usize) {
+        self.happen(Event::Wake);
+        let number = self.unconfirmed.remove(index);
+        while self.to_return.contains(&number) {
+            self.send_return();
+        }
+        self.resolved.insert(number, self.waiting.pop_front());
+        self.to_wake = Some(number);
+    }
+
+    fn record_poll(&mut self, number: usize) -> ConfirmPoll<usize> {
+        match self.resolved.remove(&number) {
+            Some(returned) => ConfirmPoll::Confirmed { acked: true, returned },
+            None => ConfirmPoll::Pending,
+        }
+    }
+}
+
+/// What everybody was told.
+#[derive(Default)]
+struct Told(HashMap<usize, PublishOutcome>);
+
+impl Told {
+    fn report_outcome(&mut self, number: usize, outcome: PublishOutcome) {
+        assert_eq!(self.0.insert(number, outcome), None, "{number} was told twice");
+    }
+}
+
+/// Looks at all that are awake, until nobody is.
+fn poll_confirms(
+    world: &mut World,
+    matching: &mut ConfirmTracker<usize>,
+    reported: &mut Told,
+    during: Vec<Vec<Event>>,
+) {
+    let mut during = during.into_iter();
+    loop {
+        let wake_set = std::mem::take(&mut world.wake_set);
+        if wake_set.is_empty() {
+            break;
+        }
+        for number in wake_set {
+            during.next().into_iter().flatten().for_each(|event| world.happen(event));
+            if let Some(index) =
+                (0..world.missing.len()).find(|index| matching.pending_mut(*index) == Some(&mut { number }))
+            {
+                matching.record_poll(index, world.record_poll(number), |number, returned| number == returned);
+            }
+        }
+    }
+    matching.report_outcomes(|number, outcome| reported.report_outcome(*number, outcome), |_, _| ());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(5_000))]
+
+    #[test]
+    fn no_message_is_said_to_have_arrived_that_was_returned(
+        rounds in prop::collection::vec(round(), 1..8),
+        dies in any::<bool>(),
+    ) {
+        let (mut world, mut matching, mut reported) = (World::default(), ConfirmTracker::new(), Told::default());
+        for Round { missing, before, during } in rounds {
+            for missing in missing {
+                matching.push(world.publish(missing));
+            }
+            before.into_iter().for_each(|event| world.happen(event));
+            poll_confirms(&mut world, &mut matching, &mut reported, during);
+        }
+        while !dies && !world.unconfirmed.is_empty() {
+            world.confirm_at(0);
+        }
+        world.happen(Event::Wake);
+        poll_confirms(&mut world, &mut matching, &mut reported, Vec::new());
+        prop_assert!(dies || matching.pending() == 0);
+        let left: HashSet<_> = matching.finish(|number, outcome| reported.report_outcome(*number, outcome)).collect();
+        prop_assert_eq!(reported.0.len(), world.missing.len());
+        prop_assert!(dies || left.is_empty(), "kept for ever: {:?}", left);
+        for (number, missing) in world.missing.iter().enumerate() {
+            match reported.0[&number] {
+                PublishOutcome::Arrived => prop_assert!(!missing, "{number} was returned"),
+                PublishOutcome::Returned => prop_assert!(missing, "{number} was not returned"),
+                PublishOutcome::Unknown => prop_assert!(dies, "{number} is known"),
+                PublishOutcome::Refused => prop_assert!(false, "{number} was not refused"),
+            }
+        }
+    }
+}
+
+/// Notes what looks at places show, and gives what is told then.
+fn reported(
+    matching: &mut ConfirmTracker<usize>,
+    shows: Vec<(usize, ConfirmPoll<usize>)>,
+) -> Vec<(usize, PublishOutcome)> {
+    for (index, polled) in shows {
+        matching.record_poll(index, polled, |number, returned| number == returned);
+    }
+    let mut reported = Vec::new();
+    matching.report_outcomes(|number, outcome| reported.push((*number, outcome)), |_, _| ());
+    reported
+}
+
+fn three() -> ConfirmTracker<usize> {
+    let mut matching = ConfirmTracker::new();
+    (0..3).for_each(|number| assert_eq!(matching.push(number), number));
+    matching
+}
+
+const ACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: true, returned: None };
+const NACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: false, returned: None };
+
+#[test]
+fn a_slow_confirm_holds_nobody() {
+    let mut matching = three();
+    let all = reported(&mut matching, vec![(0, ACKED), (2, NACKED)]);
+    assert_eq!(all, [(0, PublishOutcome::Arrived), (2, PublishOutcome::Refused)]);
+    assert_eq!(reported(&mut matching, vec![(1, ACKED)]), [(1, PublishOutcome::Arrived)]);
+    assert_eq!(matching.finish(|_, _| ()).count(), 0);
+}
+
+#[test]
+fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
+    let mut matching = three();
+    let carrying = ConfirmPoll::Confirmed { acked: true, returned: Some(1) };
+    assert_eq!(reported(&mut matching, vec![(0, carrying)]), [(1, PublishOutcome::Returned)]);
+    assert_eq!(reported(&mut matching, vec![]), []);
+    assert_eq!(reported(&mut matching, vec![(1, ACKED)]), [(0, PublishOutcome::Arrived)]);
+    assert_eq!(reported(&mut matching, vec![(2, ConfirmPoll::Lost)]), []);
+    let mut reported = Vec::new();
+    assert_eq!(matching.finish(|number, outcome| reported.push((*number, outcome))).collect::<Vec<_>>(), [2]);
+    assert_eq!(reported, [(2, PublishOutcome::Unknown)]);
+}
+
+#[test]
+fn a_place_is_used_again_and_the_order_is_that_of_the_publishes() {
+    let mut matching = three();
+    reported(&mut matching, vec![(0, ACKED)]);
+    assert_eq!(matching.push(3), 0);
+    assert_eq!(matching.finish(|_, _| ()).collect::<Vec<_>>(), [1, 2, 3]);
+}

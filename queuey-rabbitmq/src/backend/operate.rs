@@ -1,0 +1,163 @@
+//! What operators ask of a broker: to look at queues without harm, and to move what is on them.
+
+use std::{sync::Arc, time::Duration};
+
+use lapin::options::QueuePurgeOptions;
+use queuey_core::{
+    BoxFuture, Error, QueueConfig, Result,
+    operate::{Inspected, Level, Message, Operate, Reading, Replayed},
+};
+
+mod republish;
+mod delete;
+
+use super::RabbitMqBackend;
+use crate::{
+    amqp::{
+        connection::{ConnectionHandle, Dialler},
+        message::{Message as Outgoing, short_name},
+        publisher::Publisher,
+    },
+    browse::{level, message, operator_error},
+    delay::{DelayQueues, DelayRequest},
+    error::failure,
+    options::RabbitMqOptions,
+    topology::{DeclareError, LEVEL_COUNT, Topology, dead_queue_name, delay_level_name, schedule_queue_name},
+};
+use delete::delete;
+
+impl RabbitMqBackend {
+    fn dialler(&self, purpose: &str) -> Dialler {
+        self.0.dialler.named(purpose)
+    }
+
+    fn connection(&self) -> &ConnectionHandle {
+        &self.0.services.connection
+    }
+
+    /// The connection over which can be asked whatever becomes of the one that publishes.
+    async fn query_connection(&self) -> Result<&ConnectionHandle> {
+        self.0.consume_connection().await
+    }
+
+    fn publisher(&self) -> &Publisher {
+        &self.0.services.publisher
+    }
+
+    fn options(&self) -> &RabbitMqOptions {
+        &self.0.context.options
+    }
+
+    fn topology(&self) -> &Topology {
+        &self.0.context.topology
+    }
+
+    fn delay_queues(&self) -> &DelayQueues {
+        &self.0.services.delay_queues
+    }
+
+    /// Whether what goes to a queue is to outlive a restart, as far as is known here.
+    fn is_durable(&self, queue: &str) -> bool {
+        self.0.context.topology.declared_config(queue).is_none_or(|config| config.durable)
+    }
+
+    /// Publishes what could be made, and answers for each.
+    async fn publish_encoded(&self, encoded: impl Iterator<Item = Result<Outgoing>>) -> Vec<Result<()>> {
+        let mut messages = Vec::new();
+        let encoded: Vec<Result<()>> =
+            encoded.map(|encoded| encoded.map(|message| messages.push(message))).collect();
+        let mut published = self.publisher().publish_many(messages).await.into_iter();
+        let answer =
+            |encoded: Result<()>| encoded.and_then(|()| published.next().unwrap_or(Err(Error::ShutDown)));
+        encoded.into_iter().map(answer).collect()
+    }
+}
+
+impl Operate for RabbitMqBackend {
+    fn dead_letter_queue(&self, queue: &str) -> String {
+        dead_queue_name(queue, &self.options().dead_suffix)
+    }
+
+    fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
+        // In an alarm nothing is written to the connection that publishes, not even a question.
+        Box::pin(self.with_timeout(async move {
+            level(&self.query_connection().await?.live().await?, &short_name(queue)?).await
+        }))
+    }
+
+    fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
+        Box::pin(async move { Ok(Box::new(self.open_browser(queue).await?) as Box<dyn Reading>) })
+    }
+
+    fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
+        let message = |job| message::replayed(job, self.is_durable(&job.envelope.queue));
+        Box::pin(async move { self.publish_encoded(jobs.iter().map(message)).await })
+    }
+
+    fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {
+        let message = |message| message::put(queue, message);
+        Box::pin(async move { self.publish_encoded(messages.iter().map(message)).await })
+    }
+
+    fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.with_timeout(async move {
+            let (live, queue) = (self.connection().live().await?, short_name(queue)?);
+            let purge = async {
+                let channel = live.channel().await?;
+                let purged = channel.queue_purge(queue.clone(), QueuePurgeOptions::default()).await?;
+                channel.close().await;
+                Ok(purged.into())
+            };
+            purge.await.map_err(|error| operator_error(&error, &queue))
+        }))
+    }
+
+    fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>> {
+        Box::pin(self.with_timeout(async move {
+            self.topology().check(std::slice::from_ref(queue))?;
+            let live = self.connection().live().await?;
+            let mut inspected = Vec::new();
+            for spec in self.topology().work_and_dead_specs(queue)? {
+                let level = match level(&live, &spec.name).await {
+                    Ok(level) => Some(level),
+                    Err(Error::NoQueue(_)) => None,
+                    Err(error) => return Err(error),
+                };
+                let asked = self.topology().differences(&live.channels, &spec);
+                let compared = if level.is_some() { asked.await } else { Ok((spec.wanted(), None)) };
+                let (differences, drawback) = compared.map_err(|error| match error {
+                    DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. } => error,
+                    error => failure(error.why()),
+                })?;
+                inspected
+                    .push(Inspected::new(spec.name.as_str(), level, differences).with_drawback(drawback));
+            }
+            Ok(inspected)
+        }))
+    }
+
+    fn companions(&self, queue: &str) -> Vec<String> {
+        let levels = (0..LEVEL_COUNT).map(|level| delay_level_name(queue, level));
+        levels.chain([schedule_queue_name(queue)]).collect()
+    }
+
+    fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { delete(&self.dialler("delete"), short_name(queue)?).await })
+    }
+
+    fn put_after<'a>(
+        &'a self,
+        queue: &'a QueueConfig,
+        message: &'a Message,
+        delay: Duration,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let granularity = self.options().retry_granularity;
+            let wait =
+                DelayRequest { config: Arc::new(queue.clone()), delay, granularity, may_be_longer: true };
+            self.delay_queues()
+                .publish(&message::put(&queue.name, message)?, &wait, self.connection().caller_timeout())
+                .await
+        })
+    }
+}

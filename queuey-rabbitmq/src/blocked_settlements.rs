@@ -1,0 +1,79 @@
+//! Settlements that wait for an operator: told once for each queue, and shown until they are through.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use crate::{amqp::connection::EventReporter, event::ConnectionEvent};
+
+/// The queues whose deliveries can't be settled until somebody changes something on the broker.
+#[derive(Clone)]
+pub(crate) struct BlockedSettlements {
+    queues: Arc<Mutex<BTreeMap<String, BlockedQueue>>>,
+    reporter: EventReporter,
+}
+
+struct BlockedQueue {
+    why: String,
+    deliveries: usize,
+}
+
+/// One delivery that waits. Dropped, it waits no more.
+pub(crate) struct BlockedGuard {
+    queue: String,
+    blocked_settlements: BlockedSettlements,
+}
+
+impl BlockedSettlements {
+    pub(crate) fn new(reporter: EventReporter) -> Self {
+        BlockedSettlements { queues: Arc::default(), reporter }
+    }
+
+    /// A delivery of a queue begins to wait, for this reason.
+    pub(crate) fn enter(&self, queue: &str, why: &str) -> BlockedGuard {
+        let is_first = {
+            let mut queues = self.lock();
+            let blocked = queues
+                .entry(queue.to_owned())
+                .or_insert_with(|| BlockedQueue { why: String::new(), deliveries: 0 });
+            why.clone_into(&mut blocked.why);
+            blocked.deliveries += 1;
+            blocked.deliveries == 1
+        };
+        if is_first {
+            let event = ConnectionEvent::SettlingHeldUp { queue: queue.to_owned(), reason: why.to_owned() };
+            self.reporter.report("settling", event, why);
+        }
+        BlockedGuard { queue: queue.to_owned(), blocked_settlements: self.clone() }
+    }
+
+    /// The queues, and why.
+    pub(crate) fn all(&self) -> Vec<(String, String)> {
+        self.lock().iter().map(|(queue, blocked)| (queue.clone(), blocked.why.clone())).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BlockedQueue>> {
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for BlockedGuard {
+    fn drop(&mut self) {
+        let is_last = {
+            let mut queues = self.blocked_settlements.lock();
+            let left = queues.get_mut(&self.queue).map(|blocked| {
+                blocked.deliveries -= 1;
+                blocked.deliveries
+            });
+            if left == Some(0) {
+                queues.remove(&self.queue);
+            }
+            left == Some(0)
+        };
+        if is_last {
+            let event = ConnectionEvent::SettlingResumed { queue: self.queue.clone() };
+            self.blocked_settlements.reporter.report("settling", event, "");
+        }
+    }
+}

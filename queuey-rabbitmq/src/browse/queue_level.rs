@@ -1,0 +1,54 @@
+//! Counts the ready messages and the consumers of a queue with a passive declare.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use lapin::{
+    options::QueueDeclareOptions,
+    types::{FieldTable, ShortString},
+};
+use queuey_core::{Error, Result, operate::Level};
+
+use crate::{
+    amqp::connection::LiveConnection,
+    error::{ACCESS_REFUSED, Refusal, describe, failure},
+};
+
+/// How soon a broker answers that a queue is empty where that is true, beside the way to it. A quorum queue that is busy is told as empty as well, but
+/// only once the broker has waited for it (for 250 ms, observed on 3.10).
+const MAX_TRUSTED_LATENCY: Duration = Duration::from_millis(200);
+
+/// How often a queue is asked that may be busy.
+const MAX_POLLS: u32 = 100;
+
+pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<Level> {
+    let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
+    let poll = async {
+        let begun = Instant::now();
+        let channel = live.channel().await?;
+        let trusted_latency = MAX_TRUSTED_LATENCY + begun.elapsed();
+        let mut polls = 0;
+        let found = loop {
+            let asked = Instant::now();
+            let found = channel.queue_declare(queue.clone(), passive, FieldTable::default()).await?;
+            polls += 1;
+            if found.message_count() > 0 || asked.elapsed() < trusted_latency || polls == MAX_POLLS {
+                break found;
+            }
+        };
+        channel.close().await;
+        Ok(Level::new(found.message_count().into(), found.consumer_count().into()))
+    };
+    poll.await.map_err(|error| operator_error(&error, queue))
+}
+
+/// What the broker answers to an operator.
+pub(crate) fn operator_error(error: &lapin::Error, queue: &ShortString) -> Error {
+    match Refusal::of(error) {
+        Some(refusal) if refusal.is_missing() => Error::NoQueue(queue.to_string()),
+        Some(refusal) if refusal.code == ACCESS_REFUSED => refusal.access_refused(),
+        _ => failure(format!("queue `{queue}` could not be read: {}", describe(error))),
+    }
+}

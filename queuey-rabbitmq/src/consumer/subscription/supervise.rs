@@ -1,0 +1,288 @@
+//! The task of a subscription: resubscribes after a lost consumer, until the reconnect policy gives up.
+
+use std::{
+    sync::{Arc, atomic::Ordering::SeqCst},
+    time::{Duration, Instant},
+};
+
+use queuey_core::{BoxFuture, observe::Observation};
+use tokio::sync::mpsc;
+use tracing::{debug, error};
+
+use super::{Item, Subscription};
+use crate::{
+    amqp::connection::{ConnectionHandle, LiveConnection, MIN_HEALTHY_UPTIME},
+    consumer::{
+        channel::{CANCEL_TIMEOUT, ConsumerChannel},
+        end_reason::{EndReason, ResubscribeError},
+    },
+    error::{RefusalDuration, describe, with_sources},
+    event::ConnectionEvent,
+    reconnect::{Attempt, GivenUp, Rebuilding},
+    topology::{DeclareError, Suspension},
+};
+
+/// How long a subscription is watched that may break its connection.
+const PROBE_DURATION: Duration = Duration::from_secs(1);
+
+impl Subscription {
+    /// Forwards deliveries until the subscription ends, and resubscribes whenever its consumer is lost.
+    pub(super) async fn run(
+        self: Arc<Self>,
+        first: ConsumerChannel,
+        items: mpsc::Sender<Item>,
+        mut stop: BoxFuture<'static, ()>,
+    ) {
+        let _ended = self.ended.clone().drop_guard();
+        let (mut active, mut failures) = (first, 0);
+        loop {
+            self.track_channel(&active);
+            let since = Instant::now();
+            let end_reason = self.forward_until_end(&mut active, &items, &mut stop).await;
+            self.active.store(false, SeqCst);
+            if since.elapsed() >= MIN_HEALTHY_UPTIME {
+                failures = 0;
+            }
+            let reason = match end_reason {
+                EndReason::Stopped => return self.stop_and_forward_rest(active, &items).await,
+                EndReason::StreamDropped => return active.cancel().await,
+                EndReason::BackendClosed => {
+                    active.source.lost.cancel();
+                    // The client library cancels a consumer that is dropped, over a connection that is about to go.
+                    return self.connection.closed().await;
+                }
+                EndReason::PublisherClosed => {
+                    active.cancel().await;
+                    if let Some(given_up) = self.close_reason(&self.services.connection).await {
+                        let _ = items.send(Err(given_up.into())).await;
+                    }
+                    return;
+                }
+                EndReason::ConnectionLost => {
+                    active.source.lost.cancel();
+                    None
+                }
+                EndReason::Cancelled => {
+                    active.confirm_broker_cancel().await;
+                    Some("cancelled by the broker".to_owned())
+                }
+                EndReason::ChannelClosed(reason) => {
+                    active.abandon();
+                    Some(reason)
+                }
+                EndReason::SlowSettlements => {
+                    debug!(
+                        queue = self.target.queue(),
+                        "settling takes its time: subscribed anew beside that"
+                    );
+                    // A broker that is silent is why. What it was sent may arrive yet, and would come twice if the deliveries were lost.
+                    let timeout = self.services.context.options.publish_timeout.max(CANCEL_TIMEOUT);
+                    let deadline = async {
+                        tokio::select! {
+                            () = tokio::time::sleep(timeout) => {}
+                            () = self.stopped() => tokio::time::sleep(CANCEL_TIMEOUT).await,
+                        }
+                    };
+                    active.cancel_before(deadline).await;
+                    match self.open_extra_channel().await {
+                        Ok(next) => {
+                            active = next;
+                            self.active.store(true, SeqCst);
+                            continue;
+                        }
+                        Err(reason) => Some(reason),
+                    }
+                }
+            };
+            if self.target.old_queue.is_some() {
+                // It may be gone for good: whoever wants more of it looks again.
+                return;
+            }
+            match self.resubscribe(reason, &mut failures, &mut stop).await {
+                Ok(next) => active = next,
+                Err(given_up) => {
+                    if let Some(given_up) = given_up {
+                        // Where nobody takes it, nobody wants to know.
+                        let _ = items.send(Err(given_up.into())).await;
+                    }
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Subscribes again: at once after a lost connection or after a time of health, else with backoff. Fails where it has
+    /// come to its end, with the reason unless that was wanted.
+    async fn resubscribe(
+        &self,
+        reason: Option<String>,
+        failures: &mut u32,
+        stop: &mut BoxFuture<'static, ()>,
+    ) -> Result<ConsumerChannel, Option<GivenUp>> {
+        let queue = &self.target.config.name;
+        if let Some(reason) = &reason {
+            self.report(ConnectionEvent::ConsumerCancelled { queue: queue.clone() }, reason);
+        }
+        let active = tokio::select! {
+            active = self.resubscribe_with_retry(reason.clone(), failures) => active?,
+            () = self.stopped() => return Err(None),
+            () = stop => return Err(None),
+        };
+        self.set_suspended(None);
+        self.services.context.topology.resume(queue);
+        self.active.store(true, SeqCst);
+        self.services.context.options.observers.tell(&Observation::ConsumerRestarted { queue });
+        if reason.is_some() {
+            self.report(ConnectionEvent::ConsumerResumed { queue: queue.clone() }, "");
+        }
+        Ok(active)
+    }
+
+    async fn resubscribe_with_retry(
+        &self,
+        reason: Option<String>,
+        failures: &mut u32,
+    ) -> Result<ConsumerChannel, Option<GivenUp>> {
+        if reason.is_none() && self.services.context.options.reconnect.is_none() {
+            return Err(self.close_reason(&self.connection).await);
+        }
+        let mut why = reason.unwrap_or_default();
+        loop {
+            self.backoff(*failures, &why).await?;
+            let tried = self.try_resubscribe().await;
+            *failures = failures.saturating_add(1);
+            match tried {
+                Ok(active) => return Ok(active),
+                Err(ResubscribeError::Permanent(error)) => {
+                    self.set_suspended(Some(error));
+                    // Not asked again; the stream stays, and stays silent.
+                    std::future::pending::<()>().await;
+                }
+                Err(ResubscribeError::WhileConnected(error, live)) => {
+                    self.set_suspended(Some(error.clone()));
+                    live.lost.cancelled().await;
+                    why = error;
+                }
+                Err(ResubscribeError::Transient(error)) => {
+                    self.set_suspended(Some(error.clone()));
+                    why = error;
+                }
+                Err(ResubscribeError::ConnectionEnded) => {
+                    return Err(self.close_reason(&self.connection).await);
+                }
+                Err(ResubscribeError::Lost(error)) => why = error,
+            }
+        }
+    }
+
+    /// Resolves when nobody wants deliveries any more.
+    async fn stopped(&self) {
+        tokio::select! {
+            () = self.dropped.cancelled() => {}
+            () = self.services.context.closed.cancelled() => {}
+        }
+    }
+
+    /// The first time is at once. Fails where the policy gives up.
+    async fn backoff(&self, failures: u32, why: &str) -> Result<(), GivenUp> {
+        let policy = self.services.context.options.reconnect.as_ref();
+        let wait = match (failures, policy) {
+            (0, Some(_)) => Some(Duration::ZERO),
+            (failures, Some(policy)) => policy.next_delay(Attempt::new(failures, why, Rebuilding::Consumer)),
+            (_, None) => None,
+        };
+        let Some(wait) = wait else {
+            let given_up = GivenUp::new(self.description(), policy.map(|_| failures), why);
+            error!(queue = self.target.config.name, why = given_up.why, "consumer given up");
+            return Err(given_up);
+        };
+        tokio::time::sleep(wait).await;
+        Ok(())
+    }
+
+    /// Why there will be no connection any more; nothing where the backend was closed.
+    async fn close_reason(&self, connection: &ConnectionHandle) -> Option<GivenUp> {
+        connection.closed().await;
+        let given_up = connection.state().given_up?;
+        Some(GivenUp { what: self.description(), why: given_up.to_string() })
+    }
+
+    /// What it is, for messages.
+    fn description(&self) -> String {
+        format!("the consumer of queue `{}`", self.target.config.name)
+    }
+
+    async fn try_resubscribe(&self) -> Result<ConsumerChannel, ResubscribeError> {
+        let mut live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
+        let probing = self.connection.state().lost_to_parse_error;
+        let _alone = if probing { Some(self.services.parse_error_probe.lock().await) } else { None };
+        if probing {
+            // The one before may have cost the connection.
+            live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
+        }
+        // Whatever holds for a connection only is asked on every one.
+        if let Some(Suspension { why, lasts: RefusalDuration::ForEver }) =
+            self.services.context.topology.suspension(&self.target.config.name)
+        {
+            return Err(ResubscribeError::Permanent(why));
+        }
+        let trying = self.declare_and_subscribe(live.clone());
+        match tokio::time::timeout(self.services.context.options.publish_timeout, trying).await {
+            Ok(Ok(active)) if probing => self.probe(active).await,
+            Ok(Ok(active)) => Ok(active),
+            Ok(Err(DeclareError::Lost(error))) => Err(ResubscribeError::Lost(describe(&error))),
+            Ok(Err(refused)) => Err(self.on_refusal(&refused, live)),
+            Err(_) => Err(ResubscribeError::Lost("no answer in time".to_owned())),
+        }
+    }
+
+    /// Watches whether this subscription, alone on its connection, breaks it.
+    async fn probe(&self, active: ConsumerChannel) -> Result<ConsumerChannel, ResubscribeError> {
+        if tokio::time::timeout(PROBE_DURATION, active.live.lost.cancelled()).await.is_err() {
+            return Ok(active);
+        }
+        self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
+        if !self.connection.state().lost_to_parse_error {
+            return Err(ResubscribeError::Lost("the connection broke".to_owned()));
+        }
+        let why = "a message on it can't be read, and breaks the connection: remove it, then start again"
+            .to_owned();
+        error!(
+            queue = self.target.config.name,
+            why, "queue is not consumed any more: the others go on without it"
+        );
+        Err(ResubscribeError::Permanent(why))
+    }
+
+    /// Subscribes to a queue that is there.
+    async fn open_extra_channel(&self) -> Result<ConsumerChannel, String> {
+        let attaching = async {
+            let live = self.connection.live().await.map_err(|error| with_sources(&error))?;
+            let active = ConsumerChannel::open(&self.services, &self.target, live, &self.dropped).await;
+            active.map_err(|refused| refused.why())
+        };
+        let in_time = tokio::time::timeout(self.services.context.options.publish_timeout, attaching).await;
+        in_time.unwrap_or_else(|_| Err("no answer in time".to_owned()))
+    }
+
+    async fn declare_and_subscribe(
+        &self,
+        live: Arc<LiveConnection>,
+    ) -> Result<ConsumerChannel, DeclareError> {
+        self.services
+            .context
+            .topology
+            .redeclare_queue(&mut None, &live.channels, &self.target.config)
+            .await?;
+        ConsumerChannel::open(&self.services, &self.target, live, &self.dropped).await
+    }
+
+    fn on_refusal(&self, refused: &DeclareError, live: Arc<LiveConnection>) -> ResubscribeError {
+        let DeclareError::Refused { lasts, .. } = refused else { return ResubscribeError::ConnectionEnded };
+        let why = refused.why();
+        if self.lock_suspended().as_ref() != Some(&why) {
+            self.services.context.topology.record_refusal(&self.target.config.name, refused);
+        }
+        ResubscribeError::of(why, *lasts, live)
+    }
+}

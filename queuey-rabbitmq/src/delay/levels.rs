@@ -1,0 +1,132 @@
+//! Delays messages in delay levels, and declares each level when it is first needed.
+
+use std::{
+    collections::HashMap,
+    future::Future,
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
+
+use lapin::types::ShortString;
+use queuey_core::{__private::now_ms, Error, Result};
+use tracing::debug;
+use uuid::Uuid;
+
+use super::{
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, lock},
+    request::DelayRequest,
+};
+use crate::{
+    amqp::{
+        connection::LiveConnection,
+        message::{Message, short_name},
+        publisher::Publisher,
+    },
+    error::describe,
+    topology::{DeclareError, LevelRoute, Levels, delay_level_name, warn_of_missing_levels},
+};
+
+/// Publisher to the delay levels of all queues.
+pub(super) struct DelayLevels {
+    publisher: Publisher,
+    /// The declared levels of each queue, with the connection that declared them.
+    declared: Mutex<HashMap<ShortString, (Levels, Weak<LiveConnection>)>>,
+    declarer: Arc<Declarer>,
+}
+
+impl DelayLevels {
+    pub(super) fn new(publisher: Publisher, declarer: Arc<Declarer>) -> Self {
+        DelayLevels { publisher, declared: Mutex::default(), declarer }
+    }
+
+    /// Sends a message through the delay levels of its queue. They are replicated, and let go of it only when the next has it: so
+    /// it is certain to come back once it is confirmed.
+    pub(super) async fn publish(
+        &self,
+        message: &Message,
+        request: &DelayRequest,
+        mut cancel: Pin<&mut impl Future<Output = Error>>,
+    ) -> Result<()> {
+        let (route, queue) = (request.route()?, short_name(&request.config.name)?);
+        let exchange = short_name(&delay_level_name(&request.config.name, route.highest()))?;
+        let mut vanished = 0;
+        loop {
+            tokio::select! {
+                made = self.ensure_declared(&queue, route, message.id) => made?,
+                reason = cancel.as_mut() => return Err(reason),
+            }
+            let due = now_ms().saturating_add(u64::from(route.seconds()) * 1_000);
+            let held = message.for_delay_levels(exchange.clone(), route.key().into(), due);
+            match self.publisher.publish_until(held, cancel.as_mut()).await {
+                Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => {
+                    vanished += 1;
+                    lock(&self.declared).remove(&queue);
+                }
+                held => return held,
+            }
+        }
+    }
+
+    /// Makes sure that the levels are there.
+    async fn ensure_declared(&self, queue: &ShortString, route: LevelRoute, job_id: Uuid) -> Result<()> {
+        if self.known_levels(queue).covers(route) {
+            return Ok(());
+        }
+        let _name_guard = self.declarer.lock_name(queue).await;
+        loop {
+            // Another caller may have made them in the meantime.
+            let mut levels = self.known_levels(queue);
+            if levels.covers(route) {
+                return Ok(());
+            }
+            let making = self.declarer.declare(queue.as_str(), async |channel, live| {
+                let made = levels.declare_for(channel, queue.as_str(), route).await;
+                lock(&self.declared).insert(queue.clone(), (levels, Arc::downgrade(live)));
+                made
+            });
+            match making.await? {
+                Ok(Ok(())) => return Ok(()),
+                // Levels that lead nowhere can't be made.
+                Ok(Err(DeclareError::Refused { missing: true, .. })) => {
+                    return Err(Error::Unroutable { job_id, queue: queue.to_string() });
+                }
+                Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
+                Ok(Err(DeclareError::Lost(error))) | Err(error) => {
+                    debug!(queue = queue.as_str(), error = describe(&error), "delay levels not declared");
+                    tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn known_levels(&self, queue: &ShortString) -> Levels {
+        let lives =
+            |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
+        let known =
+            lock(&self.declared).get(queue).filter(|(_, live)| lives(live)).map(|(levels, _)| *levels);
+        known.unwrap_or_default()
+    }
+}
+
+/// Queues whose delay levels the broker refused, each with the connection of the refusal. The levels are tried again on
+/// the next connection.
+#[derive(Default)]
+pub(super) struct ForbiddenLevels(Mutex<HashMap<String, Weak<LiveConnection>>>);
+
+impl ForbiddenLevels {
+    /// Returns `true` if the levels of the queue were refused on the current connection.
+    pub(super) fn contains(&self, queue: &str) -> bool {
+        let lives =
+            |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(queue).is_some_and(lives)
+    }
+
+    /// Remembers a refusal, and logs a warning if it is the first one of the queue.
+    pub(super) fn record(&self, queue: &str, live: Option<&Arc<LiveConnection>>) {
+        let live = live.map(Arc::downgrade).unwrap_or_default();
+        let before = self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(queue.to_owned(), live);
+        if before.is_none() {
+            warn_of_missing_levels(queue);
+        }
+    }
+}

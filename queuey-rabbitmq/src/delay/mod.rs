@@ -1,0 +1,111 @@
+//! Waiting: a delay is rounded up, what it waits in declared, and the message put there.
+//!
+//! For a classic queue that is a hold queue, and the message is trusted only when it is certain to come back: when and why that
+//! is, is told in [`lease`]. For a quorum queue it is delay levels, which stay.
+
+use std::{
+    future::{Future, poll_fn},
+    pin::pin,
+    sync::Arc,
+    task::{Poll, ready},
+};
+
+use queuey_core::{Error, Result};
+
+mod declarer;
+mod request;
+mod lease;
+mod hold_queues;
+mod levels;
+
+pub(crate) use request::DelayRequest;
+
+use crate::{
+    amqp::{connection::ConnectionHandle, message::Message, publisher::Publisher},
+    blocked_settlements::BlockedSettlements,
+    error::clone_reason,
+    options::RabbitMqOptions,
+    topology::{can_fall_back_to_hold_queues, has_levels},
+};
+use declarer::Declarer;
+use hold_queues::HoldQueues;
+use levels::{DelayLevels, ForbiddenLevels};
+
+/// Publisher of delayed messages. It chooses between hold queues and delay levels.
+pub(crate) struct DelayQueues {
+    options: Arc<RabbitMqOptions>,
+    hold_queues: HoldQueues,
+    levels: DelayLevels,
+    forbidden_levels: ForbiddenLevels,
+    declarer: Arc<Declarer>,
+}
+
+impl DelayQueues {
+    pub(crate) fn new(
+        connection: ConnectionHandle,
+        publisher: Publisher,
+        blocked_settlements: BlockedSettlements,
+        options: Arc<RabbitMqOptions>,
+    ) -> Self {
+        let declarer = Arc::new(Declarer::new(connection, blocked_settlements, options.publish_timeout));
+        let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declarer.clone());
+        let levels = DelayLevels::new(publisher, declarer.clone());
+        DelayQueues { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declarer }
+    }
+
+    /// Holds a message; it is certain to come back when this is Ok. Gives up when `cancel` resolves.
+    ///
+    /// # Errors
+    ///
+    /// As a publish; once a message was put into a queue that can't be trusted, [`Error::Unconfirmed`].
+    pub(crate) async fn publish(
+        &self,
+        message: &Message,
+        request: &DelayRequest,
+        cancel: impl Future<Output = Error>,
+    ) -> Result<()> {
+        let mut cancel = pin!(latch(cancel));
+        if has_levels(&request.config, &self.options) && !self.forbidden_levels.contains(&request.config.name)
+        {
+            match self.levels.publish(message, request, cancel.as_mut()).await {
+                Err(Error::AccessRefused { .. })
+                    if can_fall_back_to_hold_queues(&request.config, &self.options) =>
+                {
+                    self.forbidden_levels
+                        .record(&request.config.name, self.declarer.connection.state().live.as_ref());
+                }
+                held => return held,
+            }
+        }
+        self.hold_queues.publish(message, request, cancel).await
+    }
+}
+
+/// Once it has resolved, it does so whenever it is asked again: an answer may come at that very moment, and leave more to
+/// be done.
+fn latch(cancel: impl Future<Output = Error>) -> impl Future<Output = Error> {
+    let (mut cancel, mut latched) = (Box::pin(cancel), None);
+    poll_fn(move |cx| {
+        let reason = match &latched {
+            Some(reason) => reason,
+            None => latched.insert(ready!(cancel.as_mut().poll(cx))),
+        };
+        Poll::Ready(clone_reason(reason))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn enough_is_enough_whenever_it_is_asked_again() {
+        let mut cancel = pin!(latch(async {
+            tokio::task::yield_now().await;
+            Error::Blocked { reason: "memory".into() }
+        }));
+        for _ in 0..3 {
+            assert!(matches!(cancel.as_mut().await, Error::Blocked { reason } if reason == "memory"));
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Deliveries whose settlement takes its time. They take up the prefetch, and nothing else comes in where they fill it.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::SeqCst},
+};
+
+use tokio::sync::Notify;
+
+/// How many of a subscription are late.
+#[derive(Debug)]
+pub(crate) struct SlowSettlements {
+    prefetch: usize,
+    count: AtomicUsize,
+    congested: Notify,
+}
+
+/// One of them. Dropped, it is settled.
+pub(crate) struct SlowGuard(Arc<SlowSettlements>);
+
+impl SlowSettlements {
+    pub(crate) fn new(prefetch: u16) -> Arc<Self> {
+        Arc::new(SlowSettlements {
+            prefetch: prefetch.into(),
+            count: AtomicUsize::new(0),
+            congested: Notify::new(),
+        })
+    }
+
+    pub(crate) fn enter(self: &Arc<Self>) -> SlowGuard {
+        self.count.fetch_add(1, SeqCst);
+        if self.is_congested() {
+            self.congested.notify_one();
+        }
+        SlowGuard(self.clone())
+    }
+
+    /// Whether they take up half of the prefetch.
+    pub(crate) fn is_congested(&self) -> bool {
+        self.count.load(SeqCst) * 2 >= self.prefetch
+    }
+
+    /// Resolves when they do.
+    pub(crate) async fn congested(&self) {
+        while !self.is_congested() {
+            self.congested.notified().await;
+        }
+    }
+}
+
+impl Drop for SlowGuard {
+    fn drop(&mut self) {
+        self.0.count.fetch_sub(1, SeqCst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_the_prefetch_is_many() {
+        let slow_settlements = SlowSettlements::new(4);
+        let first = slow_settlements.enter();
+        assert!(!slow_settlements.is_congested());
+        let second = slow_settlements.enter();
+        assert!(slow_settlements.is_congested());
+        drop((first, second));
+        assert!(!slow_settlements.is_congested() && SlowSettlements::new(1).count.load(SeqCst) == 0);
+    }
+}

@@ -1,0 +1,75 @@
+//! Checks whether the user may create the queues in which delayed jobs wait.
+
+use std::time::Duration;
+
+use queuey_core::{Error, QueueConfig};
+use tracing::warn;
+
+use super::{
+    arguments::hold_queue_spec,
+    levels::{LevelRoute, Levels, can_fall_back_to_hold_queues, has_levels, warn_of_missing_levels},
+    names::{MIN_HOLD_MS, deferred_ttl_ms},
+    queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
+    registry::Topology,
+};
+use crate::{amqp::channels::Channels, error::with_sources};
+
+impl Topology {
+    /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which deletes
+    /// itself, or the lowest delay level.
+    ///
+    /// # Errors
+    ///
+    /// A missing permission or a lost connection. Other errors are logged, and returned when a job is delayed.
+    pub(crate) async fn check_delay_permissions(
+        &self,
+        channels: &Channels,
+        config: &QueueConfig,
+    ) -> Result<(), DeclareError> {
+        let mut channel = channels.take_spare();
+        let mut tried = Ok(());
+        if has_levels(config, &self.options) {
+            let opened = ensure_channel(&mut channel, channels).await?;
+            tried = Levels::default().declare_for(opened, &config.name, LevelRoute::SHORTEST).await;
+        }
+        let is_forbidden =
+            matches!(&tried, Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. }));
+        if !has_levels(config, &self.options)
+            || is_forbidden && can_fall_back_to_hold_queues(config, &self.options)
+        {
+            let ttl_ms = deferred_ttl_ms(Duration::ZERO, self.options.deferred_granularity);
+            let spec = hold_queue_spec(config, ttl_ms.unwrap_or(MIN_HOLD_MS), &self.options)
+                .map_err(local_refusal)?;
+            let held = declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await;
+            if held.is_ok() && is_forbidden {
+                warn_of_missing_levels(&config.name);
+            }
+            // If both are refused, the refusal of the levels names the permission that is missing.
+            tried = if is_forbidden { held.or(tried) } else { held };
+        }
+        channels.keep_spare(channel);
+        match tried {
+            Err(DeclareError::Refused { error: Error::AccessRefused { what }, lasts, missing }) => {
+                let error = Error::AccessRefused { what: self.permission_hint(config, &what) };
+                Err(DeclareError::Refused { error, lasts, missing })
+            }
+            Err(DeclareError::Refused { error, .. }) => {
+                let error = with_sources(&error);
+                warn!(queue = config.name, error, "a hold queue can't be declared: jobs can't wait in it");
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    fn permission_hint(&self, config: &QueueConfig, refusal: &str) -> String {
+        let queue = &config.name;
+        let holds = match has_levels(config, &self.options) {
+            true => format!("queues and exchanges `{queue}.delay.*`"),
+            false => format!("hold queues `{queue}{}.*`", self.options.deferred_suffix),
+        };
+        format!(
+            "{refusal}: jobs of queue `{queue}` can't wait without their {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
+        )
+    }
+}
