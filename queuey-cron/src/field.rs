@@ -1,6 +1,6 @@
 //! The fields of an expression, each a set of small numbers.
 
-use crate::{Mistake, calendar::Date};
+use crate::{calendar::Date, error::Mistake};
 
 /// A part of an expression, and where it begins.
 #[derive(Debug, Clone, Copy)]

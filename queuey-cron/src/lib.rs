@@ -12,12 +12,12 @@
 //! # Ok::<(), queuey_cron::Mistake>(())
 //! ```
 
-use std::{fmt, ops::Range};
-
+mod error;
 mod calendar;
 mod field;
 
 use calendar::{DAY, Date};
+pub use error::Mistake;
 use field::{DAYS, Days, HOURS, Item, MINUTES, MONTHS, SECONDS, Weekdays};
 
 /// The rarest day, a fifth Monday in February, comes after forty years at the latest.
@@ -34,23 +34,6 @@ pub struct Cron {
     weekdays: Weekdays,
     every_hour: bool,
 }
-
-/// What is wrong with an expression, and where in it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mistake {
-    /// The bytes of the text that can't stay as they are.
-    pub at: Range<usize>,
-    /// Why, and what is allowed.
-    pub why: String,
-}
-
-impl fmt::Display for Mistake {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.why)
-    }
-}
-
-impl std::error::Error for Mistake {}
 
 impl Cron {
     /// Reads `minute hour day month weekday`, or six fields with the seconds first.
