@@ -8,7 +8,8 @@ use std::{
 use queuey_core::{Error, Result};
 
 use super::{
-    DeadLetters, SweepReport,
+    SweepReport,
+    source::SourceQueue,
     sweep::{Sweep, Verdict, sweep},
 };
 use crate::{filter::Filter, letter::Letter, line};
@@ -72,17 +73,17 @@ impl<W: Durable + Send> Sweep for Exporting<W> {
 }
 
 pub(super) async fn export(
-    letters: &DeadLetters,
+    source: &SourceQueue,
     writer: impl Durable + Send,
     filter: Filter,
     remove: bool,
 ) -> Result<SweepReport> {
     let mut exporting = Exporting { writer, filter: filter.clone(), written: 0 };
     if remove {
-        let unseen = sweep(letters, &mut exporting).await?;
+        let unseen = sweep(source, &mut exporting).await?;
         return Ok(SweepReport { done: exporting.written, unseen });
     }
-    let mut scan = letters.scan(filter, u64::MAX).await?;
+    let mut scan = source.scan(filter, u64::MAX).await?;
     while let Some(letter) = scan.next_letter().await? {
         let line = exporting.writer.write_all(&line::write(&letter));
         line.map_err(|error| Error::backend(format!("the export could not be written: {error}")))?;

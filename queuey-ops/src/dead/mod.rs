@@ -1,15 +1,16 @@
 //! The dead letters of a queue, in hand.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, sync::Arc};
 
 use queuey_core::{
     Error, Result,
-    operate::{Operable, Operate, Reading},
+    operate::{Operable, Operate},
 };
 use uuid::Uuid;
 
 mod pass;
 mod scan;
+mod source;
 mod sweep;
 mod insist;
 mod replay;
@@ -22,15 +23,11 @@ pub use import::{Import, ImportReport, import};
 pub(crate) use insist::{Unpublished, insist};
 pub use replay::{Replay, ReplayReport};
 pub use scan::Scan;
+pub(crate) use source::SourceQueue;
 pub use sweep::SweepReport;
 pub(crate) use sweep::{Sweep, Verdict, WINDOW, sweep};
 
 use crate::{filter::Filter, letter::Letter, progress::Progress};
-
-/// How often it is looked whether all are back, at most.
-const MOST_LOOKS: u32 = 50;
-
-const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
 
 /// The dead letters of a queue. A clone shares the [`Progress`].
 ///
@@ -38,10 +35,8 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
 /// them at a time: a second gets [`Error::InUse`](queuey_core::Error::InUse).
 #[derive(Clone)]
 pub struct DeadLetters {
-    backend: Arc<dyn Operate>,
+    source: SourceQueue,
     queue: String,
-    dead_queue: String,
-    progress: Progress,
 }
 
 impl DeadLetters {
@@ -62,12 +57,8 @@ impl DeadLetters {
     pub async fn of(backend: Arc<dyn Operate>, queue: &str) -> Result<Self> {
         let dead_queue = backend.dead_letter_queue(queue);
         backend.level(&dead_queue).await?;
-        Ok(DeadLetters { backend, queue: queue.to_owned(), dead_queue, progress: Progress::default() })
-    }
-
-    /// The messages of any queue, as if they were dead letters.
-    pub(crate) fn over(backend: Arc<dyn Operate>, queue: &str, progress: Progress) -> Self {
-        DeadLetters { backend, queue: queue.to_owned(), dead_queue: queue.to_owned(), progress }
+        let source = SourceQueue::new(backend, dead_queue, Progress::default());
+        Ok(DeadLetters { source, queue: queue.to_owned() })
     }
 
     /// The queue they come from.
@@ -77,7 +68,7 @@ impl DeadLetters {
 
     /// How far the call that is under way has come, and a way to end it early.
     pub fn progress(&self) -> &Progress {
-        &self.progress
+        &self.source.progress
     }
 
     /// How many there are. Those that somebody looks at are not counted while he does.
@@ -86,7 +77,7 @@ impl DeadLetters {
     ///
     /// The state of the connection.
     pub async fn count(&self) -> Result<u64> {
-        Ok(self.backend.level(&self.dead_queue).await?.ready)
+        self.source.count().await
     }
 
     /// Looks through them in their order on the queue, and tells of those that are meant, at most `limit` of them. Those that come
@@ -96,7 +87,7 @@ impl DeadLetters {
     ///
     /// [`Error::InUse`](queuey_core::Error::InUse) while somebody else reads them, or the state of the connection.
     pub async fn scan(&self, filter: Filter, limit: u64) -> Result<Scan> {
-        Ok(Scan::new(self.pass().await?, filter, limit))
+        self.source.scan(filter, limit).await
     }
 
     /// One of them, with its payload and all that it came with.
@@ -127,7 +118,7 @@ impl DeadLetters {
     ///
     /// As [`scan`](Self::scan); what was replayed by then stays so. What becomes of each letter is in the report.
     pub async fn replay(&self, replay: Replay) -> Result<ReplayReport> {
-        replay::replay(self, replay).await
+        replay::replay(&self.source, replay).await
     }
 
     /// Deletes those that are meant.
@@ -136,7 +127,7 @@ impl DeadLetters {
     ///
     /// As [`scan`](Self::scan); what was deleted by then stays so.
     pub async fn remove(&self, filter: Filter) -> Result<SweepReport> {
-        remove::remove(self, filter).await
+        remove::remove(&self.source, filter).await
     }
 
     /// Deletes all of them at once, and gives how many. Those that somebody looks at stay.
@@ -145,7 +136,7 @@ impl DeadLetters {
     ///
     /// The state of the connection.
     pub async fn purge(&self) -> Result<u64> {
-        self.backend.purge(&self.dead_queue).await
+        self.source.backend.purge(&self.source.name).await
     }
 
     /// Writes those that are meant as lines of JSON. With `remove` they are deleted here, each once its
@@ -160,7 +151,7 @@ impl DeadLetters {
         filter: Filter,
         remove: bool,
     ) -> Result<SweepReport> {
-        export::export(self, writer, filter, remove).await
+        export::export(&self.source, writer, filter, remove).await
     }
 
     /// How many there are, once all are back that a pass has held. The broker gives them back after it has answered.
@@ -169,19 +160,7 @@ impl DeadLetters {
     ///
     /// The state of the connection.
     pub async fn settled_count(&self) -> Result<u64> {
-        let mut last = self.count().await?;
-        for _ in 0..MOST_LOOKS {
-            tokio::time::sleep(BETWEEN_LOOKS).await;
-            let count = self.count().await?;
-            if std::mem::replace(&mut last, count) == count {
-                break;
-            }
-        }
-        Ok(last)
-    }
-
-    async fn read(&self) -> Result<Box<dyn Reading>> {
-        self.backend.read(&self.dead_queue).await
+        self.source.stable_count().await
     }
 }
 

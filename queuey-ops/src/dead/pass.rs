@@ -6,7 +6,6 @@ use std::time::Duration;
 use queuey_core::{Result, operate::Reading};
 use tokio::time::Instant;
 
-use super::DeadLetters;
 use crate::{letter::Letter, progress::Progress};
 
 /// How long a pass lasts at most.
@@ -19,17 +18,14 @@ pub(super) struct Pass {
     left: u64,
 }
 
-impl DeadLetters {
-    /// Begins a pass over all that are there now.
-    pub(super) async fn pass(&self) -> Result<Pass> {
-        let reading = self.read().await?;
-        let left = reading.ready();
-        self.progress.begin(left);
-        Ok(Pass { reading, progress: self.progress.clone(), until: Instant::now() + MOST, left })
-    }
-}
-
 impl Pass {
+    /// Starts a pass over the ready messages of `reading`, and reports their number to `progress`.
+    pub(super) fn new(reading: Box<dyn Reading>, progress: Progress) -> Self {
+        let left = reading.ready();
+        progress.begin(left);
+        Pass { reading, progress, until: Instant::now() + MOST, left }
+    }
+
     /// The next letter, with its number in this pass. `None` at the end, once it has lasted for too long, and when it is
     /// stopped.
     pub(super) async fn next(&mut self) -> Result<Option<(u64, Letter)>> {

@@ -3,7 +3,8 @@
 use queuey_core::Result;
 
 use super::{
-    DeadLetters, SweepReport,
+    SweepReport,
+    source::SourceQueue,
     sweep::{Sweep, Verdict, sweep},
 };
 use crate::{filter::Filter, letter::Letter};
@@ -24,8 +25,8 @@ impl Sweep for Removing {
     }
 }
 
-pub(super) async fn remove(letters: &DeadLetters, filter: Filter) -> Result<SweepReport> {
+pub(super) async fn remove(source: &SourceQueue, filter: Filter) -> Result<SweepReport> {
     let mut removing = Removing { filter, removed: 0 };
-    let unseen = sweep(letters, &mut removing).await?;
+    let unseen = sweep(source, &mut removing).await?;
     Ok(SweepReport { done: removing.removed, unseen })
 }

@@ -6,8 +6,8 @@ use queuey_core::{Envelope, Error, Rate, Result, operate::Replayed};
 use uuid::Uuid;
 
 use super::{
-    DeadLetters,
     insist::{UNCONFIRMED, Unpublished, insist},
+    source::SourceQueue,
     sweep::{Sweep, Verdict, WINDOW, sweep},
 };
 use crate::{filter::Filter, letter::Letter, rate::Pace};
@@ -115,7 +115,7 @@ impl ReplayReport {
 }
 
 struct Replaying<'a> {
-    letters: &'a DeadLetters,
+    source: &'a SourceQueue,
     replay: Replay,
     pace: Pace,
     /// How many more may be taken.
@@ -127,12 +127,12 @@ struct Replaying<'a> {
 
 impl Replaying<'_> {
     async fn publish(&self, jobs: &[Replayed]) -> Vec<Result<(), Unpublished>> {
-        let backend = &self.letters.backend;
+        let backend = &self.source.backend;
         let replay = |jobs: Vec<Replayed>| {
             let backend = backend.clone();
             async move { backend.replay(&jobs).await }
         };
-        insist(&self.letters.progress, jobs, replay).await
+        insist(&self.source.progress, jobs, replay).await
     }
 }
 
@@ -167,7 +167,7 @@ impl Sweep for Replaying<'_> {
 
     async fn deal(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
         self.pace.wait(letters.len()).await;
-        let job = |letter| Ok(Replayed::new(self.replay.revive(letter)?, &self.letters.dead_queue));
+        let job = |letter| Ok(Replayed::new(self.replay.revive(letter)?, &self.source.name));
         let jobs: Result<Vec<Replayed>, String> = letters.iter().map(job).collect();
         let jobs = jobs.map_err(Error::backend)?;
         let mut may_go = Vec::with_capacity(letters.len());
@@ -189,26 +189,26 @@ impl Sweep for Replaying<'_> {
     }
 }
 
-pub(super) async fn replay(letters: &DeadLetters, replay: Replay) -> Result<ReplayReport> {
-    let suffix = letters.backend.dead_letter_queue("");
+pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
+    let suffix = source.backend.dead_letter_queue("");
     if let Some(to) = replay.to.as_ref().filter(|to| to.ends_with(&suffix)) {
         return Err(Error::backend(format!("`{to}` is for dead letters, and no job on it would ever run")));
     }
     if replay.dry_run {
-        return rehearse(letters, replay).await;
+        return rehearse(source, replay).await;
     }
     let pace = Pace::new(replay.rate);
     let (unconfirmed, report) = (HashSet::new(), ReplayReport::default());
-    let mut replaying = Replaying { letters, replay, pace, room: 0, unconfirmed, report };
-    let unseen = sweep(letters, &mut replaying).await?;
-    let remaining = letters.settled_count().await?;
+    let mut replaying = Replaying { source, replay, pace, room: 0, unconfirmed, report };
+    let unseen = sweep(source, &mut replaying).await?;
+    let remaining = source.stable_count().await?;
     Ok(ReplayReport { unseen, remaining, ..replaying.report })
 }
 
 /// Tells what would be replayed.
-async fn rehearse(letters: &DeadLetters, replay: Replay) -> Result<ReplayReport> {
+async fn rehearse(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
     let mut report = ReplayReport::default();
-    let mut scan = letters.scan(replay.filter.clone(), u64::MAX).await?;
+    let mut scan = source.scan(replay.filter.clone(), u64::MAX).await?;
     while report.replayed < replay.limit.unwrap_or(u64::MAX)
         && let Some(letter) = scan.next_letter().await?
     {
@@ -224,7 +224,7 @@ async fn rehearse(letters: &DeadLetters, replay: Replay) -> Result<ReplayReport>
         report.unseen = scan.unseen();
     }
     scan.end().await;
-    report.remaining = letters.settled_count().await?;
+    report.remaining = source.stable_count().await?;
     Ok(report)
 }
 
@@ -236,6 +236,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::DeadLetters;
 
     fn letter(cause: &str) -> Letter {
         let mut dead = Envelope::raw("mails.send", "old", Default::default());
@@ -261,10 +262,10 @@ mod tests {
     async fn what_a_pass_has_judged_and_not_replayed_counts_for_no_limit() {
         let backend = std::sync::Arc::new(MemoryBackend::new());
         backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
-        let letters = &DeadLetters::open(&backend, "mails").await.unwrap();
+        let source = &DeadLetters::open(&backend, "mails").await.unwrap().source;
         let replay = Replay::default().limit(2);
         let (pace, report) = (Pace::new(None), ReplayReport::default());
-        let mut replaying = Replaying { letters, replay, pace, room: 0, unconfirmed: HashSet::new(), report };
+        let mut replaying = Replaying { source, replay, pace, room: 0, unconfirmed: HashSet::new(), report };
         let dead = letter("fatal");
         for _ in 0..2 {
             replaying.begin();

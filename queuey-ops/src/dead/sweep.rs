@@ -5,7 +5,7 @@ use std::{future::Future, time::Duration};
 use queuey_core::{Error, Result, operate::Message};
 use tokio::time::Instant;
 
-use super::{DeadLetters, pass::Pass};
+use super::{pass::Pass, source::SourceQueue};
 use crate::letter::Letter;
 
 /// How many letters are dealt with at once. So many are done twice at most when the program is killed.
@@ -116,9 +116,9 @@ impl Old {
 
 /// Goes over all letters that are there now, in as many passes as that takes. Gives how many were not looked at though they
 /// were meant to be.
-pub(crate) async fn sweep(letters: &DeadLetters, sweep: &mut impl Sweep) -> Result<u64> {
+pub(crate) async fn sweep(source: &SourceQueue, sweep: &mut impl Sweep) -> Result<u64> {
     let mut breaks = Breaks::none();
-    let mut pass = begin(letters, &mut breaks, false).await?;
+    let mut pass = begin(source, &mut breaks, false).await?;
     let mut old = Old { count: pass.unseen(), in_doubt: Vec::new() };
     loop {
         let before = old.count;
@@ -129,7 +129,7 @@ pub(crate) async fn sweep(letters: &DeadLetters, sweep: &mut impl Sweep) -> Resu
         match end {
             End::Through => return Ok(0),
             End::Failed(error) => return Err(error),
-            _ if letters.progress.is_stopped() => return Ok(unseen),
+            _ if source.progress.is_stopped() => return Ok(unseen),
             // The next pass would end where this one did.
             End::Cut if !has_moved => return Ok(unseen),
             End::Cut => breaks = Breaks::none(),
@@ -140,14 +140,14 @@ pub(crate) async fn sweep(letters: &DeadLetters, sweep: &mut impl Sweep) -> Resu
                 breaks.another(error)?;
             }
         }
-        pass = begin(letters, &mut breaks, true).await?;
+        pass = begin(source, &mut breaks, true).await?;
     }
 }
 
 /// Begins a pass, as soon as there is a broker for it.
-async fn begin(letters: &DeadLetters, breaks: &mut Breaks, is_again: bool) -> Result<Pass> {
+async fn begin(source: &SourceQueue, breaks: &mut Breaks, is_again: bool) -> Result<Pass> {
     loop {
-        match letters.pass().await {
+        match source.start_pass().await {
             Ok(pass) => return Ok(pass),
             // Somebody else looks, unless the broker still holds the last pass.
             Err(error @ Error::InUse { .. }) if !is_again => return Err(error),

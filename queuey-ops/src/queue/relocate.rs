@@ -10,7 +10,7 @@ use queuey_core::{
 };
 
 use crate::{
-    dead::{DeadLetters, Sweep, Unpublished, Verdict, WINDOW, insist, sweep},
+    dead::{SourceQueue, Sweep, Unpublished, Verdict, WINDOW, insist, sweep},
     letter::Letter,
     management::Management,
     progress::Progress,
@@ -155,8 +155,8 @@ struct Moving<'a> {
 impl Moving<'_> {
     /// Moves what is on one queue now.
     async fn go_over(&mut self, queue: &str) -> Result<()> {
-        let letters = DeadLetters::over(self.backend.clone(), queue, self.progress.clone());
-        sweep(&letters, self).await.map(drop)
+        let source = SourceQueue::new(self.backend.clone(), queue.to_owned(), self.progress.clone());
+        sweep(&source, self).await.map(drop)
     }
 }
 
