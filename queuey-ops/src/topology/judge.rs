@@ -2,15 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use queuey_core::operate::{Difference, Inspected};
+use queuey_core::{
+    QueueConfig,
+    operate::{Difference, Inspected},
+};
 use serde_json::Value;
 
-use super::{Compared, Listed, Planned, Standing};
+use super::report::{Planned, Standing};
 use crate::{
     doctor::harmful_policies,
-    management::QueueSeen,
+    management::{Policy, QueueSeen},
     owner::{ByRole, Role, owner, waited_for},
 };
+
+/// The queues and the effective policies that the management API lists.
+pub(super) struct Listed {
+    pub(super) queues: Vec<QueueSeen>,
+    pub(super) policies: Vec<Policy>,
+}
+
+/// The declared queues, each with the result of its inspection on the broker.
+type Compared<'a> = [(&'a QueueConfig, Vec<Inspected>)];
 
 pub(super) fn judge(compared: &Compared<'_>, listed: Option<&Listed>, dead_suffix: &str) -> Vec<Planned> {
     let held = listed.map(|listed| held(&listed.queues));

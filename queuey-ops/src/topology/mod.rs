@@ -1,86 +1,20 @@
 //! The queues that a program declares, beside those that there are.
 
-use std::collections::BTreeSet;
+use queuey_core::{QueueConfig, Result, operate::Operate};
 
-use queuey_core::{
-    Error, QueueConfig, Result,
-    operate::{Difference, Inspected, Message, Operate},
-};
-
+mod report;
 mod judge;
+mod cleanup;
+
+pub(crate) use cleanup::delete_companions;
+pub use cleanup::{CleanUp, clean_up, prune};
+use judge::Listed;
+pub use report::{Plan, Planned, Standing};
 
 use crate::{
     doctor::in_effect,
-    management::{Management, ManagementError, Policy, QueueSeen},
-    owner::waited_for,
+    management::{Management, ManagementError, QueueSeen},
 };
-
-/// How a queue stands beside its declaration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Standing {
-    /// It is as it would be declared.
-    Fine,
-    /// It is not there; [`declare`] makes it.
-    Create,
-    /// It is there with other arguments. No broker changes those.
-    Change,
-    /// Another queue [takes its place](QueueConfig::drains).
-    Replaced,
-    /// It is there, with a name like the others, and the program does not know it.
-    Unknown,
-    /// Jobs are lost or held up by it, or will be.
-    Problem,
-}
-
-impl Standing {
-    /// `fine`, `create`, `change`, `replaced`, `unknown` or `problem`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Fine => "fine",
-            Self::Create => "create",
-            Self::Change => "change",
-            Self::Replaced => "replaced",
-            Self::Unknown => "unknown",
-            Self::Problem => "problem",
-        }
-    }
-
-    /// Whether a program can't run as it was written.
-    pub const fn is_wrong(self) -> bool {
-        matches!(self, Self::Create | Self::Change | Self::Problem)
-    }
-}
-
-/// One queue of a plan, or what is wrong with some.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Planned {
-    /// How it stands.
-    pub state: Standing,
-    /// Its name; that of a policy where that is the problem.
-    pub queue: String,
-    /// What is to be known, and to be done.
-    pub detail: String,
-    /// What is not as it would be declared.
-    pub differences: Vec<Difference>,
-    /// How many jobs are ready.
-    pub ready: Option<u64>,
-    /// How many consumers it has.
-    pub consumers: Option<u64>,
-    /// How many jobs wait for a time to be on it; `None` without the management API.
-    pub held: Option<u64>,
-}
-
-/// What there is, and what a program would make of it.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
-pub struct Plan {
-    /// First the queues of the program in their order, then the others.
-    pub queues: Vec<Planned>,
-    /// What could not be seen, and why.
-    pub unseen: Option<String>,
-}
 
 /// How many jobs wait for a time to be on a queue, as the management API tells. `None` where it does not know it of all queues that hold
 /// some, as of those whose node is down.
@@ -98,19 +32,11 @@ pub(crate) fn holds_of(queues: &[QueueSeen], queue: &str) -> Vec<String> {
     names
 }
 
-/// What the management API tells beside what can be asked of queues.
-pub(crate) struct Listed {
-    queues: Vec<QueueSeen>,
-    policies: Vec<Policy>,
-}
-
-impl Listed {
-    async fn by(management: Option<&Management>) -> Result<Self, ManagementError> {
-        let Some(api) = management else { return Err(ManagementError::NotAsked) };
-        let (queues, policies, overview) =
-            (api.queues().await?, api.policies().await?, api.overview().await?);
-        Ok(Listed { queues, policies: in_effect(policies, overview.rabbitmq_version.as_deref()) })
-    }
+/// Lists the queues and the effective policies over the management API.
+async fn fetch_listing(management: Option<&Management>) -> Result<Listed, ManagementError> {
+    let Some(api) = management else { return Err(ManagementError::NotAsked) };
+    let (queues, policies, overview) = (api.queues().await?, api.policies().await?, api.overview().await?);
+    Ok(Listed { queues, policies: in_effect(policies, overview.rabbitmq_version.as_deref()) })
 }
 
 /// Compares queues with how a program would declare them. It makes and changes nothing.
@@ -130,7 +56,7 @@ pub async fn plan(
         inspected.push((queue, backend.inspect(queue).await?));
     }
     let dead_suffix = backend.dead_letter_queue("");
-    let listed = Listed::by(management).await;
+    let listed = fetch_listing(management).await;
     let queues = judge::judge(&inspected, listed.as_ref().ok(), &dead_suffix);
     let unseen = listed.err().map(|error| format!("other queues, jobs that are held, and policies: {error}"));
     Ok(Plan { queues, unseen })
@@ -167,230 +93,4 @@ pub async fn declare(
         });
     }
     Ok(plan)
-}
-
-/// Result of [`clean_up`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct CleanUp {
-    /// The queues that are gone, and of which nothing is left now; in a dry run, of which something is left.
-    pub deleted: Vec<String>,
-    /// The queues that are gone, and of which something stays, each with the reason.
-    pub left: Vec<(String, String)>,
-}
-
-/// Deletes the queues in which jobs waited for queues that are gone, and the schedules of those, and gives the names of the queues that are gone. What has jobs in it stays, also those whose
-/// time is over and whose queue is missing. If there is something to delete it takes 12 s or [longer](Management::refreshed), because the
-/// figures of a broker are late. [`clean_up`] also says what stays, and why.
-///
-/// # Errors
-///
-/// Where the management API does not tell which queues there are; the state of the connection.
-pub async fn prune(
-    backend: &(impl Operate + ?Sized),
-    management: &Management,
-    dry_run: bool,
-) -> Result<Vec<String>> {
-    Ok(clean_up(backend, management, dry_run).await?.deleted)
-}
-
-/// Does what [`prune`] does, and also says what stays. A queue that can't be deleted doesn't keep the others from being deleted.
-///
-/// # Errors
-///
-/// [`Error::Backend`] if the management API does not tell which queues there are.
-pub async fn clean_up(
-    backend: &(impl Operate + ?Sized),
-    management: &Management,
-    dry_run: bool,
-) -> Result<CleanUp> {
-    let look = async || match management.queues().await {
-        Ok(queues) => Ok(judge::gone(&queues)),
-        Err(error) => Err(Error::backend(error.to_string())),
-    };
-    let mut found = look().await?;
-    if !dry_run && !found.is_empty() {
-        // What came a moment ago is not counted yet.
-        management.refreshed().await.map_err(|error| Error::backend(error.to_string()))?;
-        found = look().await?;
-    }
-    let mut cleaned = CleanUp::default();
-    for gone in found {
-        let left =
-            if dry_run { Left::default() } else { delete_companions(backend, Some(management), &gone).await };
-        match left.is_empty() {
-            true => cleaned.deleted.push(gone),
-            false => cleaned.left.push((gone, left.why())),
-        }
-    }
-    Ok(cleaned)
-}
-
-/// The queues that stay beside a queue that is gone.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Left {
-    pub(crate) queues: Vec<String>,
-    reasons: BTreeSet<String>,
-}
-
-impl Left {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.queues.is_empty()
-    }
-
-    pub(crate) fn why(&self) -> String {
-        self.reasons.iter().map(String::as_str).collect::<Vec<_>>().join("; ")
-    }
-
-    pub(crate) fn add(&mut self, queue: String, error: &Error) {
-        self.queues.push(queue);
-        self.reasons.insert(match error {
-            Error::InUse { .. } => "it has messages or consumers".to_owned(),
-            error => error.to_string(),
-        });
-    }
-}
-
-/// Deletes what stays beside a queue, and returns what could not be deleted.
-pub(crate) async fn delete_companions(
-    backend: &(impl Operate + ?Sized),
-    management: Option<&Management>,
-    queue: &str,
-) -> Left {
-    let mut companions = backend.companions(queue);
-    companions.sort_unstable_by(|one, other| other.cmp(one));
-    // A user who may not delete a queue is refused even if there is none.
-    if let Some(api) = management
-        && let Ok(queues) = api.queues().await
-    {
-        let existing = queues.iter().map(|queue| queue.name.as_str()).collect();
-        companions = to_delete(companions, &existing);
-    }
-    delete_each(companions, async |companion| match backend.delete(companion).await {
-        Err(Error::InUse { .. }) if remove_schedules(backend, management, companion).await? => {
-            backend.delete(companion).await
-        }
-        deleted => deleted,
-    })
-    .await
-}
-
-/// Returns those companions that may exist, of all in descending order. A delay level through which jobs only passed has an exchange and no
-/// queue. Such levels are below one that has a queue.
-fn to_delete(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<String> {
-    let mut has_higher_level = false;
-    let may_exist = |name: &String| {
-        let exists = existing.contains(name.as_str());
-        let is_level = waited_for(name).is_some();
-        has_higher_level |= exists && is_level;
-        exists || is_level && has_higher_level
-    };
-    companions.into_iter().filter(may_exist).collect()
-}
-
-/// Deletes companions from the highest delay level on, so that no level leads to one that is gone. If a level stays, the lower ones stay as
-/// well, because its jobs pass through them.
-async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Result<()>) -> Left {
-    let (mut left, mut is_way_needed) = (Left::default(), false);
-    for companion in companions {
-        let is_level = waited_for(&companion).is_some();
-        if is_level && is_way_needed {
-            left.queues.push(companion);
-        } else if let Err(error) = delete(&companion).await {
-            is_way_needed |= is_level;
-            left.add(companion, &error);
-        }
-    }
-    left
-}
-
-/// Maximum number of messages that are read to find jobs among the schedules.
-const MAX_SCHEDULES: u64 = 1_000;
-
-/// Empties a queue without consumers that has nothing on it but notes about schedules. They are of no use without the queue of their jobs.
-/// Returns false if the queue has anything else, and stays as it is.
-async fn remove_schedules(
-    backend: &(impl Operate + ?Sized),
-    management: Option<&Management>,
-    queue: &str,
-) -> Result<bool> {
-    if !queue.ends_with(".cron") {
-        return Ok(false);
-    }
-    let level = backend.level(queue).await?;
-    if level.consumers > 0 || level.ready > MAX_SCHEDULES {
-        return Ok(false);
-    }
-    if let Some(api) = management
-        && let Ok(messages) = api.messages(queue, MAX_SCHEDULES).await
-    {
-        let has_only_notes = messages.len() as u64 == level.ready && messages.iter().all(is_note);
-        if has_only_notes {
-            backend.purge(queue).await?;
-        }
-        return Ok(has_only_notes);
-    }
-    // With a single active consumer the broker refuses `basic.get`, which the API uses, on a quorum queue, and an exclusive consumer on a
-    // classic one.
-    let mut reading = backend.read(queue).await?;
-    let (mut notes, mut has_only_notes) = (Vec::new(), true);
-    while has_only_notes && let Some(read) = reading.next().await? {
-        has_only_notes = is_note(&read.message);
-        notes.push(read.number);
-    }
-    let removed = if has_only_notes { reading.remove(&notes).await } else { Ok(()) };
-    reading.end().await;
-    removed.map(|()| has_only_notes)
-}
-
-fn is_note(message: &Message) -> bool {
-    let has = |header| message.headers.contains_key(header);
-    // A job in doubt may be nowhere else.
-    (has("x-schedule") || has("x-barrier")) && !has("x-doubt")
-}
-
-/// The queues that a plan begins with.
-type Compared<'a> = [(&'a QueueConfig, Vec<Inspected>)];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn names(names: &[&str]) -> Vec<String> {
-        names.iter().map(|name| (*name).to_owned()).collect()
-    }
-
-    #[test]
-    fn delay_levels_that_have_only_an_exchange_are_deleted_too() {
-        let companions =
-            names(&["q.delay.04", "q.delay.03", "q.delay.02", "q.delay.01", "q.delay.00", "q.cron"]);
-        let found = to_delete(companions.clone(), &BTreeSet::from(["q", "q.delay.03", "q.delay.01"]));
-        assert_eq!(found, names(&["q.delay.03", "q.delay.02", "q.delay.01", "q.delay.00"]));
-        assert_eq!(to_delete(companions, &BTreeSet::from(["q.cron"])), names(&["q.cron"]));
-    }
-
-    #[tokio::test]
-    async fn a_job_that_waits_keeps_its_way_and_a_refusal_keeps_only_what_it_is_about() {
-        let companions = || names(&["q.delay.02", "q.delay.01", "q.delay.00", "q.cron"]);
-        let refuse = async |name: &str, refused: &str, error: Error| {
-            let deleted = std::cell::RefCell::new(Vec::new());
-            let error = std::cell::Cell::new(Some(error));
-            let left = delete_each(companions(), async |companion| {
-                if companion == refused {
-                    return Err(error.take().unwrap());
-                }
-                deleted.borrow_mut().push(companion.to_owned());
-                Ok(())
-            })
-            .await;
-            assert!(left.why().contains(name), "{left:?}");
-            (left.queues, deleted.into_inner())
-        };
-        let in_use = Error::InUse { queue: "q.delay.01".to_owned() };
-        let (left, deleted) = refuse("it has messages or consumers", "q.delay.01", in_use).await;
-        assert_eq!((left, deleted), (names(&["q.delay.01", "q.delay.00"]), names(&["q.delay.02", "q.cron"])));
-        let denied = Error::AccessRefused { what: "no permission".to_owned() };
-        let (left, deleted) = refuse("no permission", "q.cron", denied).await;
-        assert_eq!((left, deleted.len()), (names(&["q.cron"]), 3));
-    }
 }

@@ -1,0 +1,234 @@
+//! Deletes the delay levels and schedule queues that a deleted queue leaves behind.
+
+use std::collections::BTreeSet;
+
+use queuey_core::{
+    Error, Result,
+    operate::{Message, Operate},
+};
+
+use super::judge;
+use crate::{management::Management, owner::waited_for};
+
+/// Result of [`clean_up`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CleanUp {
+    /// The queues that are gone, and of which nothing is left now; in a dry run, of which something is left.
+    pub deleted: Vec<String>,
+    /// The queues that are gone, and of which something stays, each with the reason.
+    pub left: Vec<(String, String)>,
+}
+
+/// Deletes the queues in which jobs waited for queues that are gone, and the schedules of those, and gives the names of the queues that are gone. What has jobs in it stays, also those whose
+/// time is over and whose queue is missing. If there is something to delete it takes 12 s or [longer](Management::refreshed), because the
+/// figures of a broker are late. [`clean_up`] also says what stays, and why.
+///
+/// # Errors
+///
+/// Where the management API does not tell which queues there are; the state of the connection.
+pub async fn prune(
+    backend: &(impl Operate + ?Sized),
+    management: &Management,
+    dry_run: bool,
+) -> Result<Vec<String>> {
+    Ok(clean_up(backend, management, dry_run).await?.deleted)
+}
+
+/// Does what [`prune`] does, and also says what stays. A queue that can't be deleted doesn't keep the others from being deleted.
+///
+/// # Errors
+///
+/// [`Error::Backend`] if the management API does not tell which queues there are.
+pub async fn clean_up(
+    backend: &(impl Operate + ?Sized),
+    management: &Management,
+    dry_run: bool,
+) -> Result<CleanUp> {
+    let look = async || match management.queues().await {
+        Ok(queues) => Ok(judge::gone(&queues)),
+        Err(error) => Err(Error::backend(error.to_string())),
+    };
+    let mut found = look().await?;
+    if !dry_run && !found.is_empty() {
+        // What came a moment ago is not counted yet.
+        management.refreshed().await.map_err(|error| Error::backend(error.to_string()))?;
+        found = look().await?;
+    }
+    let mut cleaned = CleanUp::default();
+    for gone in found {
+        let left =
+            if dry_run { Left::default() } else { delete_companions(backend, Some(management), &gone).await };
+        match left.is_empty() {
+            true => cleaned.deleted.push(gone),
+            false => cleaned.left.push((gone, left.why())),
+        }
+    }
+    Ok(cleaned)
+}
+
+/// The queues that stay beside a queue that is gone.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Left {
+    pub(crate) queues: Vec<String>,
+    reasons: BTreeSet<String>,
+}
+
+impl Left {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    pub(crate) fn why(&self) -> String {
+        self.reasons.iter().map(String::as_str).collect::<Vec<_>>().join("; ")
+    }
+
+    pub(crate) fn add(&mut self, queue: String, error: &Error) {
+        self.queues.push(queue);
+        self.reasons.insert(match error {
+            Error::InUse { .. } => "it has messages or consumers".to_owned(),
+            error => error.to_string(),
+        });
+    }
+}
+
+/// Deletes what stays beside a queue, and returns what could not be deleted.
+pub(crate) async fn delete_companions(
+    backend: &(impl Operate + ?Sized),
+    management: Option<&Management>,
+    queue: &str,
+) -> Left {
+    let mut companions = backend.companions(queue);
+    companions.sort_unstable_by(|one, other| other.cmp(one));
+    // A user who may not delete a queue is refused even if there is none.
+    if let Some(api) = management
+        && let Ok(queues) = api.queues().await
+    {
+        let existing = queues.iter().map(|queue| queue.name.as_str()).collect();
+        companions = to_delete(companions, &existing);
+    }
+    delete_each(companions, async |companion| match backend.delete(companion).await {
+        Err(Error::InUse { .. }) if remove_schedules(backend, management, companion).await? => {
+            backend.delete(companion).await
+        }
+        deleted => deleted,
+    })
+    .await
+}
+
+/// Returns those companions that may exist, of all in descending order. A delay level through which jobs only passed has an exchange and no
+/// queue. Such levels are below one that has a queue.
+fn to_delete(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<String> {
+    let mut has_higher_level = false;
+    let may_exist = |name: &String| {
+        let exists = existing.contains(name.as_str());
+        let is_level = waited_for(name).is_some();
+        has_higher_level |= exists && is_level;
+        exists || is_level && has_higher_level
+    };
+    companions.into_iter().filter(may_exist).collect()
+}
+
+/// Deletes companions from the highest delay level on, so that no level leads to one that is gone. If a level stays, the lower ones stay as
+/// well, because its jobs pass through them.
+async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Result<()>) -> Left {
+    let (mut left, mut is_way_needed) = (Left::default(), false);
+    for companion in companions {
+        let is_level = waited_for(&companion).is_some();
+        if is_level && is_way_needed {
+            left.queues.push(companion);
+        } else if let Err(error) = delete(&companion).await {
+            is_way_needed |= is_level;
+            left.add(companion, &error);
+        }
+    }
+    left
+}
+
+/// Maximum number of messages that are read to find jobs among the schedules.
+const MAX_SCHEDULES: u64 = 1_000;
+
+/// Empties a queue without consumers that has nothing on it but notes about schedules. They are of no use without the queue of their jobs.
+/// Returns false if the queue has anything else, and stays as it is.
+async fn remove_schedules(
+    backend: &(impl Operate + ?Sized),
+    management: Option<&Management>,
+    queue: &str,
+) -> Result<bool> {
+    if !queue.ends_with(".cron") {
+        return Ok(false);
+    }
+    let level = backend.level(queue).await?;
+    if level.consumers > 0 || level.ready > MAX_SCHEDULES {
+        return Ok(false);
+    }
+    if let Some(api) = management
+        && let Ok(messages) = api.messages(queue, MAX_SCHEDULES).await
+    {
+        let has_only_notes = messages.len() as u64 == level.ready && messages.iter().all(is_note);
+        if has_only_notes {
+            backend.purge(queue).await?;
+        }
+        return Ok(has_only_notes);
+    }
+    // With a single active consumer the broker refuses `basic.get`, which the API uses, on a quorum queue, and an exclusive consumer on a
+    // classic one.
+    let mut reading = backend.read(queue).await?;
+    let (mut notes, mut has_only_notes) = (Vec::new(), true);
+    while has_only_notes && let Some(read) = reading.next().await? {
+        has_only_notes = is_note(&read.message);
+        notes.push(read.number);
+    }
+    let removed = if has_only_notes { reading.remove(&notes).await } else { Ok(()) };
+    reading.end().await;
+    removed.map(|()| has_only_notes)
+}
+
+fn is_note(message: &Message) -> bool {
+    let has = |header| message.headers.contains_key(header);
+    // A job in doubt may be nowhere else.
+    (has("x-schedule") || has("x-barrier")) && !has("x-doubt")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(names: &[&str]) -> Vec<String> {
+        names.iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    #[test]
+    fn delay_levels_that_have_only_an_exchange_are_deleted_too() {
+        let companions =
+            names(&["q.delay.04", "q.delay.03", "q.delay.02", "q.delay.01", "q.delay.00", "q.cron"]);
+        let found = to_delete(companions.clone(), &BTreeSet::from(["q", "q.delay.03", "q.delay.01"]));
+        assert_eq!(found, names(&["q.delay.03", "q.delay.02", "q.delay.01", "q.delay.00"]));
+        assert_eq!(to_delete(companions, &BTreeSet::from(["q.cron"])), names(&["q.cron"]));
+    }
+
+    #[tokio::test]
+    async fn a_job_that_waits_keeps_its_way_and_a_refusal_keeps_only_what_it_is_about() {
+        let companions = || names(&["q.delay.02", "q.delay.01", "q.delay.00", "q.cron"]);
+        let refuse = async |name: &str, refused: &str, error: Error| {
+            let deleted = std::cell::RefCell::new(Vec::new());
+            let error = std::cell::Cell::new(Some(error));
+            let left = delete_each(companions(), async |companion| {
+                if companion == refused {
+                    return Err(error.take().unwrap());
+                }
+                deleted.borrow_mut().push(companion.to_owned());
+                Ok(())
+            })
+            .await;
+            assert!(left.why().contains(name), "{left:?}");
+            (left.queues, deleted.into_inner())
+        };
+        let in_use = Error::InUse { queue: "q.delay.01".to_owned() };
+        let (left, deleted) = refuse("it has messages or consumers", "q.delay.01", in_use).await;
+        assert_eq!((left, deleted), (names(&["q.delay.01", "q.delay.00"]), names(&["q.delay.02", "q.cron"])));
+        let denied = Error::AccessRefused { what: "no permission".to_owned() };
+        let (left, deleted) = refuse("no permission", "q.cron", denied).await;
+        assert_eq!((left, deleted.len()), (names(&["q.cron"]), 3));
+    }
+}
