@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use crate::management::{Management, ManagementError, Node, Overview};
+use super::{Management, ManagementError, Node, Overview};
 
 /// Pause between two requests for new statistics.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
