@@ -32,6 +32,8 @@ mod dead;
 mod fleet;
 mod management;
 mod owner;
+mod version;
+mod policies;
 mod doctor;
 mod topology;
 mod queue;

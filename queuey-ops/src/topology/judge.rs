@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::report::{Planned, Standing};
 use crate::{
-    doctor::harmful_policies,
     management::{Policy, QueueSeen},
     owner::{ByRole, Role, owner, waited_for},
+    policies::harmful_policies,
 };
 
 /// The queues and the effective policies that the management API lists.

@@ -12,8 +12,8 @@ use judge::Listed;
 pub use report::{Plan, Planned, Standing};
 
 use crate::{
-    doctor::in_effect,
     management::{Management, ManagementError, QueueSeen},
+    policies::in_effect,
 };
 
 /// How many jobs wait for a time to be on a queue, as the management API tells. `None` where it does not know it of all queues that hold
