@@ -7,8 +7,8 @@ use queuey_ops::{DeadLetters, Management};
 use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
 use crate::{
-    arguments::General,
     exit::{Exit, Failure},
+    options::General,
 };
 
 /// Where the broker is, and what is known without it.

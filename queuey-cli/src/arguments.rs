@@ -1,23 +1,15 @@
 //! What can be asked for.
 
-use std::{path::PathBuf, time::SystemTime};
-
-use clap::{
-    ArgAction, Args, Parser, Subcommand, ValueEnum,
-    builder::{NonEmptyStringValueParser, PossibleValuesParser},
-    value_parser,
-};
+use clap::{Parser, Subcommand};
 use clap_complete::Shell;
-use queuey_core::DeadLetterCause;
-use queuey_ops::{Filter, Rate};
-use uuid::Uuid;
 
 use crate::{
+    dead::arguments::Dead,
     exit::CODES,
+    options::General,
     queue::QueueCommand,
     schedules::Schedules,
     stats::Stats,
-    time::point,
     topology::Topology,
     workers::{WorkerCommand, Workers},
 };
@@ -30,42 +22,6 @@ pub(crate) struct Arguments {
     pub(crate) general: General,
     #[command(subcommand)]
     pub(crate) command: Command,
-}
-
-#[derive(Debug, Args)]
-#[command(next_help_heading = "For every command")]
-pub(crate) struct General {
-    /// The broker, amqp://user:password@host:port/vhost. Without it, $QUEUEY_URL or $AMQP_URL
-    #[arg(long, global = true, value_name = "URL")]
-    pub(crate) url: Option<String>,
-    /// The management API, where it is not on port 15672 of the broker. Without it, $QUEUEY_MGMT_URL
-    #[arg(long, global = true, value_name = "URL")]
-    pub(crate) mgmt_url: Option<String>,
-    /// The queues that there are, as `topology print` writes them
-    #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) spec: Option<PathBuf>,
-    /// What is behind the name of a queue in that of its dead letters
-    #[arg(long, global = true, value_name = "SUFFIX", default_value = ".dead", hide = true)]
-    pub(crate) dead_suffix: String,
-    /// One JSON object a line, for programs
-    #[arg(long, global = true)]
-    pub(crate) json: bool,
-    /// Leave out the column names that data in a file or a pipe begins with
-    #[arg(long, global = true)]
-    pub(crate) no_headers: bool,
-    /// Do it without asking. Needed where there is no terminal
-    #[arg(long, short, global = true)]
-    pub(crate) yes: bool,
-    /// Colours and progress bars
-    #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
-    pub(crate) color: Colour,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Colour {
-    Auto,
-    Always,
-    Never,
 }
 
 #[derive(Debug, Subcommand)]
@@ -100,245 +56,13 @@ pub(crate) enum Command {
     Man,
 }
 
-#[derive(Debug, Args)]
-pub(crate) struct Dead {
-    #[command(subcommand)]
-    pub(crate) command: Option<DeadCommand>,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum DeadCommand {
-    /// Lists dead letters, in their order on the queue. They stay as they are
-    Ls {
-        #[command(flatten)]
-        queue: Queue,
-        #[command(flatten)]
-        filters: Filters,
-        /// The most that are listed
-        #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u64).range(1..))]
-        limit: u64,
-    },
-    /// Shows one dead letter: why it died, and its job
-    Show {
-        #[command(flatten)]
-        queue: Queue,
-        /// The id of the job
-        #[arg(value_parser = id)]
-        id: Uuid,
-        /// The payload as well. It may hold what is nobody's business
-        #[arg(long)]
-        payload: bool,
-    },
-    /// Makes jobs of dead letters again. Nothing is lost if it is killed, but up to 256 jobs may run twice then
-    Replay(Replay),
-    /// Deletes some dead letters for good
-    Rm {
-        #[command(flatten)]
-        queue: Queue,
-        #[command(flatten)]
-        ids: Ids,
-        #[command(flatten)]
-        filters: Filters,
-        /// All of them, where there is no filter
-        #[arg(long)]
-        all: bool,
-        /// Only say what would be done
-        #[arg(long)]
-        dry_run: bool,
-    },
-    /// Deletes all dead letters of a queue for good, at once
-    Purge {
-        #[command(flatten)]
-        queue: Queue,
-        /// Only say what would be done
-        #[arg(long)]
-        dry_run: bool,
-    },
-    /// Writes dead letters to standard output, one a line
-    Export {
-        #[command(flatten)]
-        queue: Queue,
-        #[command(flatten)]
-        filters: Filters,
-        /// Delete each here, once its line is on disk
-        #[arg(long)]
-        remove: bool,
-    },
-    /// Reads in what `export` has written: as jobs that run, or as dead letters
-    Import(Import),
-    /// Deletes dead letters that are old
-    Prune {
-        #[command(flatten)]
-        queue: Queue,
-        /// How old: 30d, or the time before which they died
-        #[arg(long, value_name = "TIME", value_parser = point)]
-        older_than: SystemTime,
-        /// Write them to this file first; it is added to
-        #[arg(long, value_name = "FILE")]
-        export: Option<PathBuf>,
-        /// Only say what would be done
-        #[arg(long)]
-        dry_run: bool,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Import {
-    /// The file; `-` is standard input
-    pub(crate) file: PathBuf,
-    /// Import dead letters, not jobs
-    #[arg(long)]
-    pub(crate) to_dead: bool,
-    /// The maximum rate: 50/s, 100/m, 10/h
-    #[arg(long)]
-    pub(crate) rate: Option<Rate>,
-    /// Begin at this line, as after an import that was stopped
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
-    pub(crate) from_line: u64,
-    /// Import to this queue instead of the original queues
-    #[arg(long, value_name = "QUEUE")]
-    pub(crate) to: Option<String>,
-    /// Accept edited lines with large numbers. Check the numbers first, because jq 1.6 and other programs round them
-    #[arg(long)]
-    pub(crate) edited: bool,
-    /// Read and check all lines, but import nothing
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Replay {
-    #[command(flatten)]
-    pub(crate) queue: Queue,
-    #[command(flatten)]
-    pub(crate) ids: Ids,
-    #[command(flatten)]
-    pub(crate) filters: Filters,
-    /// At most so many, in their order on the queue
-    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
-    pub(crate) limit: Option<u64>,
-    /// All of them, where there is no filter
-    #[arg(long, conflicts_with = "limit")]
-    pub(crate) all: bool,
-    /// The maximum rate: 50/s, 100/m, 10/h
-    #[arg(long)]
-    pub(crate) rate: Option<Rate>,
-    /// Replay to this queue instead of the original queues
-    #[arg(long, value_name = "QUEUE")]
-    pub(crate) to: Option<String>,
-    /// With the attempts that they have used up; not for those that died of that
-    #[arg(long)]
-    pub(crate) keep_attempts: bool,
-    /// Each under a new id
-    #[arg(long)]
-    pub(crate) new_id: bool,
-    /// Only say how many there would be; `ls` with the same filters lists them
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Queue {
-    /// The queue that the jobs were on, such as myapp.emails; its dead-letter queue, myapp.emails.dead, will do as well
-    #[arg(value_name = "QUEUE")]
-    pub(crate) name: String,
-}
-
-/// The same as `--id`, for one who has just seen them.
-#[derive(Debug, Args)]
-pub(crate) struct Ids {
-    /// Those with one of these ids
-    #[arg(value_name = "ID", value_parser = id)]
-    ids: Vec<Uuid>,
-}
-
-impl Ids {
-    /// Returns `true` if dead letters are selected by their ids, here or with `--id`.
-    pub(crate) fn are_given(&self, filters: &Filters) -> bool {
-        !self.ids.is_empty() || filters.have_ids()
-    }
-
-    pub(crate) fn add_to(&self, filter: Filter) -> Filter {
-        self.ids.iter().fold(filter, |filter, id| filter.id(*id))
-    }
-}
-
-/// Which dead letters are meant.
-#[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Which dead letters (those that fit all of these)")]
-pub(crate) struct Filters {
-    /// Those with one of these ids
-    #[arg(long, value_name = "ID", num_args = 1.., action = ArgAction::Append, value_parser = id)]
-    id: Vec<Uuid>,
-    /// Jobs of this name, such as emails.send
-    #[arg(long = "type", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    job_type: Option<String>,
-    /// Of this cause
-    #[arg(long, value_parser = causes())]
-    cause: Option<String>,
-    /// With this text in their reason
-    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
-    reason: Option<String>,
-    /// Died at this time or later: 2026-12-18T03:00:00 in UTC, or how long ago: 90m, 2h, 30d
-    #[arg(long, value_name = "TIME", value_parser = point)]
-    after: Option<SystemTime>,
-    /// Died before this time
-    #[arg(long, value_name = "TIME", value_parser = point)]
-    before: Option<SystemTime>,
-    /// That came to this attempt
-    #[arg(long, value_name = "N")]
-    attempts: Option<u32>,
-    /// With this value in their payload, by its JSON pointer: /order/id=17. `show --payload` shows what is there
-    #[arg(long, value_name = "POINTER=VALUE", value_parser = payload)]
-    payload_has: Vec<(String, String)>,
-}
-
-/// What can be a cause: of workers, and of the broker.
-fn causes() -> PossibleValuesParser {
-    let of_workers = DeadLetterCause::ALL.into_iter().map(DeadLetterCause::as_str);
-    of_workers.chain(["malformed", "maxlen", "rejected"]).collect::<Vec<_>>().into()
-}
-
-fn id(text: &str) -> Result<Uuid, String> {
-    Uuid::parse_str(text).map_err(|_| "it is no id of a job; `dead ls` shows them".to_owned())
-}
-
-fn payload(text: &str) -> Result<(String, String), String> {
-    let (pointer, value) = text.split_once('=').ok_or("write /field=value")?;
-    if !pointer.starts_with('/') {
-        return Err(format!("a JSON pointer begins with `/`: /{pointer}={value}"));
-    }
-    Ok((pointer.to_owned(), value.to_owned()))
-}
-
-impl Filters {
-    pub(crate) fn have_ids(&self) -> bool {
-        !self.id.is_empty()
-    }
-
-    pub(crate) fn filter(&self) -> Filter {
-        fn set<T>(filter: Filter, value: Option<T>, with: impl FnOnce(Filter, T) -> Filter) -> Filter {
-            match value {
-                Some(value) => with(filter, value),
-                None => filter,
-            }
-        }
-        let mut filter = self.id.iter().fold(Filter::new(), |filter, id| filter.id(*id));
-        filter = set(filter, self.job_type.as_deref(), Filter::job_type);
-        filter = set(filter, self.cause.as_deref(), Filter::cause);
-        filter = set(filter, self.reason.as_deref(), Filter::reason_contains);
-        filter = set(filter, self.after, Filter::dead_after);
-        filter = set(filter, self.before, Filter::dead_before);
-        filter = set(filter, self.attempts, Filter::attempts);
-        self.payload_has.iter().fold(filter, |filter, (pointer, value)| filter.payload(pointer, value))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
+    use queuey_ops::Filter;
 
     use super::*;
+    use crate::dead::arguments::DeadCommand;
 
     #[test]
     fn the_arguments_fit_together() {

@@ -10,7 +10,7 @@ use queuey_core::QueueConfig;
 
 mod exit;
 mod time;
-mod arguments;
+mod options;
 mod output;
 mod access;
 mod ask;
@@ -24,6 +24,7 @@ mod stats;
 mod topology;
 mod schedules;
 mod doctor;
+mod arguments;
 mod pages;
 
 use access::Access;

@@ -8,7 +8,7 @@ use std::{
 use comfy_table::{ContentArrangement, Table, presets};
 use serde_json::{Map, Value};
 
-use crate::arguments::{Colour, General};
+use crate::options::{Colour, General};
 
 /// Where answers go, and in which form.
 #[derive(Debug)]

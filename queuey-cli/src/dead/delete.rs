@@ -5,10 +5,13 @@ use std::{fs::OpenOptions, path::Path};
 use queuey_ops::{DeadLetters, Filter, SweepReport};
 use serde_json::json;
 
-use super::{at_least, dead_letters_are, exit, export::on_new_line};
+use super::{
+    arguments::Queue,
+    export::on_new_line,
+    report::{at_least, dead_letters_are, exit},
+};
 use crate::{
     access::Access,
-    arguments::Queue,
     ask,
     exit::{Exit, Failure, shown},
     output::{Output, count},

@@ -12,10 +12,9 @@ use std::{
 
 use queuey_ops::{Durable, Filter};
 
-use super::exit;
+use super::{arguments::Queue, report::exit};
 use crate::{
     access::Access,
-    arguments::Queue,
     ask,
     exit::{Exit, Failure},
     output::{Output, count},

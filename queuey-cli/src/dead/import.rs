@@ -9,9 +9,10 @@ use std::{
 use queuey_ops::{Import, ImportReport, Progress, import};
 use serde_json::json;
 
+use super::arguments;
 use crate::{
     access::Access,
-    arguments, ask,
+    ask,
     exit::{Exit, Failure, shown},
     output::{Output, count},
     watch::watch,

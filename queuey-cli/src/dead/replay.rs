@@ -6,10 +6,13 @@ use queuey_core::Error;
 use queuey_ops::{DeadLetters, Filter, Replay, ReplayReport};
 use serde_json::json;
 
-use super::{at_least, dead_letters_are, exit};
+use super::{
+    arguments,
+    report::{at_least, dead_letters_are, exit},
+};
 use crate::{
     access::Access,
-    arguments, ask,
+    ask,
     exit::{Exit, Failure},
     output::{Output, count},
     watch::watch,

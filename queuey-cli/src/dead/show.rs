@@ -4,10 +4,9 @@ use queuey_ops::Letter;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::object;
+use super::{arguments::Queue, report::object};
 use crate::{
     access::Access,
-    arguments::Queue,
     exit::{Exit, Failure},
     output::{Output, one_line},
     watch::watch,

@@ -1,0 +1,41 @@
+//! Texts, JSON objects and exit codes that the `dead` commands share.
+
+use std::time::SystemTime;
+
+use queuey_ops::{DeadLetterInfo, DeadLetters};
+use serde_json::{Value, json};
+
+use crate::{exit::Exit, output::count, time::written};
+
+/// `1 dead letter is left`.
+pub(super) fn dead_letters_are(number: u64, what: &str) -> String {
+    let subject = if number == 1 { "dead letter is" } else { "dead letters are" };
+    format!("{} {subject} {what}", count(number))
+}
+
+/// What a command ends with that was stopped or not.
+pub(super) fn exit(letters: &DeadLetters, otherwise: Exit) -> Exit {
+    if letters.progress().is_stopped() { Exit::Interrupted } else { otherwise }
+}
+
+/// What is told of a letter.
+pub(super) fn object(info: &DeadLetterInfo) -> Value {
+    let time = |time: Option<SystemTime>| time.and_then(written);
+    json!({
+        "id": info.id,
+        "type": info.job_type,
+        "queue": info.queue,
+        "cause": info.cause,
+        "attempts": info.attempts,
+        "replays": info.replays,
+        "enqueued_at": time(info.enqueued_at),
+        "dead_at": time(info.dead_at),
+        "size": info.size,
+        "reason": info.reason,
+    })
+}
+
+/// `30,000`, or `at least 30,000` where some were not looked at.
+pub(super) fn at_least(number: u64, unseen: u64) -> String {
+    if unseen > 0 { format!("at least {}", count(number)) } else { count(number) }
+}
