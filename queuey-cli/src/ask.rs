@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use crate::{
     access::Access,
     exit::{Exit, Failure},
-    watch::asked_to_end,
+    signal::asked_to_end,
 };
 
 /// Whether somebody could answer.

@@ -13,6 +13,7 @@ mod time;
 mod options;
 mod output;
 mod access;
+mod signal;
 mod ask;
 mod watch;
 mod spec;
@@ -31,7 +32,7 @@ use access::Access;
 use arguments::{Arguments, Command};
 use exit::{Exit, Failure};
 use output::Output;
-use watch::unless_interrupted;
+use signal::unless_interrupted;
 
 /// Runs the program with the arguments of this process, and gives the code to end with.
 pub fn main() -> ExitCode {

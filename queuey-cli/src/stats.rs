@@ -13,8 +13,8 @@ use crate::{
     exit::{Exit, Failure},
     fleet::{self, Of},
     output::Output,
+    signal::asked_to_end,
     time::length,
-    watch::asked_to_end,
 };
 
 const HEADS: [&str; 12] = [

@@ -5,7 +5,7 @@ use std::{future::Future, time::Duration};
 use indicatif::{ProgressBar, ProgressStyle};
 use queuey_ops::Progress;
 
-use crate::{exit::Failure, output::Output};
+use crate::{output::Output, signal::asked_to_end};
 
 /// How long something may take before a bar is shown.
 const SHORT: Duration = Duration::from_secs(1);
@@ -52,35 +52,6 @@ pub(crate) async fn watch<T>(output: &Output, progress: &Progress, work: impl Fu
                 }
             }
         }
-    }
-}
-
-/// Waits for something that may be left at any moment.
-pub(crate) async fn unless_interrupted<T>(
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    tokio::select! {
-        biased;
-        done = work => done,
-        () = asked_to_end() => Err(Failure::interrupted()),
-    }
-}
-
-/// Resolves at Ctrl-C, and when a platform wants the program to end.
-pub(crate) async fn asked_to_end() {
-    #[cfg(unix)]
-    let terminated = async {
-        use tokio::signal::unix::{SignalKind, signal};
-        match signal(SignalKind::terminate()) {
-            Ok(mut terminated) => drop(terminated.recv().await),
-            Err(_) => std::future::pending().await,
-        }
-    };
-    #[cfg(not(unix))]
-    let terminated = std::future::pending::<()>();
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        () = terminated => {}
     }
 }
 

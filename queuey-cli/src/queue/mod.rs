@@ -15,8 +15,8 @@ use crate::{
     exit::{Exit, Failure},
     fleet::Of,
     output::Output,
+    signal::unless_interrupted,
     time::length,
-    watch::unless_interrupted,
 };
 
 #[derive(Debug, Subcommand)]

@@ -17,8 +17,8 @@ use crate::{
     exit::{Exit, Failure},
     fleet::{self, Of, own_name},
     output::Output,
+    signal::asked_to_end,
     time::{length, written},
-    watch::asked_to_end,
 };
 
 /// How long workers may take to do what they are told.

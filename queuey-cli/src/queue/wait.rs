@@ -15,7 +15,7 @@ use crate::{
     exit::{Exit, Failure},
     fleet::{Of, of_queue},
     output::{Output, count},
-    watch::asked_to_end,
+    signal::asked_to_end,
 };
 
 /// How often the queue is looked at.
