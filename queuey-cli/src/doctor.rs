@@ -4,7 +4,7 @@ use queuey_ops::{Finding, Severity, examine};
 use serde_json::json;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     output::Output,
 };

@@ -8,7 +8,7 @@ use queuey_ops::Fleet;
 use queuey_rabbitmq::RabbitMqBackend;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
 };
 

@@ -12,10 +12,10 @@ mod exit;
 mod time;
 mod options;
 mod output;
-mod access;
+mod context;
 mod signal;
-mod ask;
-mod watch;
+mod prompt;
+mod progress;
 mod spec;
 mod fleet;
 mod dead;
@@ -26,10 +26,10 @@ mod topology;
 mod schedules;
 mod doctor;
 mod arguments;
-mod pages;
+mod generate;
 
-use access::Access;
 use arguments::{Arguments, Command};
+use context::Access;
 use exit::{Exit, Failure};
 use output::Output;
 use signal::unless_interrupted;
@@ -80,8 +80,8 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, output: &Output)
         Command::Topology(topology) => unless_interrupted(topology::run(&topology, &access, output)).await,
         Command::Schedules(wish) => schedules::run(&wish, &access, output).await,
         Command::Doctor => doctor::run(&access, output).await,
-        Command::Completions { shell } => pages::completions(shell),
-        Command::Man => pages::man(),
+        Command::Completions { shell } => generate::completions(shell),
+        Command::Man => generate::man(),
     };
     access.close().await;
     ended

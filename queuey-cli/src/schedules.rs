@@ -7,11 +7,11 @@ use queuey_core::{Backend, operate::Operate};
 use serde_json::json;
 
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     fleet::{Of, answered, of_queue},
     output::Output,
+    prompt,
     stats::show_if_blocked,
     time::written,
 };
@@ -61,7 +61,7 @@ async fn run_now(
     output: &Output,
 ) -> Result<Exit, Failure> {
     if !dry_run {
-        ask::check(access, "running a scheduled job")?;
+        prompt::check(access, "running a scheduled job")?;
     }
     let backend = Arc::new(access.connect().await?);
     let asking = async {
@@ -76,7 +76,7 @@ async fn run_now(
     })?;
     let verb = if dry_run { "would be" } else { "is" };
     if !dry_run {
-        ask::confirm(access, &format!("Run {} of {queue} now?", job.job_type)).await?;
+        prompt::confirm(access, &format!("Run {} of {queue} now?", job.job_type)).await?;
         backend.publish(&job, None).await?;
     }
     output.report(

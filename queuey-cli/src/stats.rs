@@ -9,7 +9,7 @@ use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     fleet::{self, Of},
     output::Output,

@@ -8,11 +8,10 @@ use queuey_ops::{Plan, Planned, Standing, clean_up, declare, plan};
 use serde_json::{Value, json};
 
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     output::Output,
-    spec,
+    prompt, spec,
 };
 
 const HEADS: [&str; 3] = ["state", "queue", "detail"];
@@ -87,12 +86,12 @@ fn show(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output) -> R
 }
 
 async fn declared(access: &Access, output: &Output) -> Result<Exit, Failure> {
-    ask::check(access, "making queues")?;
+    prompt::check(access, "making queues")?;
     let (backend, management) = (access.connect().await?, access.management()?);
     let before = plan(&backend, &access.known, Some(&management)).await?;
     let missing = before.queues.iter().filter(|one| one.state == Standing::Create).count();
     if missing > 0 {
-        ask::confirm(access, &format!("Make {missing} queues?")).await?;
+        prompt::confirm(access, &format!("Make {missing} queues?")).await?;
     }
     let made = declare(&backend, &access.known, Some(&management)).await?;
     let count = |state| made.queues.iter().filter(|one| one.state == state).count();
@@ -104,7 +103,7 @@ async fn declared(access: &Access, output: &Output) -> Result<Exit, Failure> {
 
 async fn pruned(dry_run: bool, access: &Access, output: &Output) -> Result<Exit, Failure> {
     if !dry_run {
-        ask::check(access, "deleting queues")?;
+        prompt::check(access, "deleting queues")?;
     }
     let management = access.management()?;
     let backend = access.connect().await?;
@@ -113,7 +112,7 @@ async fn pruned(dry_run: bool, access: &Access, output: &Output) -> Result<Exit,
     let found = clean_up(&backend, &management, true).await?.deleted;
     let (mut gone, mut reasons) = (found.clone(), Vec::new());
     if !dry_run && !found.is_empty() {
-        ask::confirm(access, &format!("Delete what is left of {}?", found.join(", "))).await?;
+        prompt::confirm(access, &format!("Delete what is left of {}?", found.join(", "))).await?;
         let cleaned = clean_up(&backend, &management, false).await?;
         (gone, reasons) = (cleaned.deleted, cleaned.left);
     }

@@ -10,11 +10,11 @@ use queuey_core::{__private::now_ms, control::WorkerReport};
 use serde_json::{Value, json};
 
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     fleet::{self, Of},
     output::Output,
+    prompt,
     stats::show_if_blocked,
     time::short,
 };
@@ -98,7 +98,7 @@ fn object(worker: &WorkerReport) -> Value {
 pub(crate) async fn run(command: WorkerCommand, access: &Access, output: &Output) -> Result<Exit, Failure> {
     let WorkerCommand::Drain { id, dry_run, of } = command;
     if !dry_run {
-        ask::check(access, "to shut a worker down")?;
+        prompt::check(access, "to shut a worker down")?;
     }
     let backend = Arc::new(access.connect().await?);
     for (_, mut fleet) in fleet::all(access, &backend, &of).await? {
@@ -111,7 +111,7 @@ pub(crate) async fn run(command: WorkerCommand, access: &Access, output: &Output
             output.report(&format!("{whom}, would shut down"), &json!({ "dry_run": true, "id": id }))?;
             return Ok(Exit::Done);
         }
-        ask::confirm(access, &format!("Shut down worker {whom}?")).await?;
+        prompt::confirm(access, &format!("Shut down worker {whom}?")).await?;
         fleet.drain(&id).await?;
         let begun = Instant::now();
         while begun.elapsed() < PATIENCE {

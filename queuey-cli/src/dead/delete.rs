@@ -11,11 +11,11 @@ use super::{
     report::{at_least, dead_letters_are, exit},
 };
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure, shown},
     output::{Output, count},
-    watch::watch,
+    progress::watch,
+    prompt,
 };
 
 /// How many letters are meant, and how many were not looked at.
@@ -41,7 +41,7 @@ async fn agreed(
     }
     let question =
         format!("Delete {} dead letters of {} for good?", at_least(number, unseen), letters.queue());
-    ask::confirm(access, &question).await?;
+    prompt::confirm(access, &question).await?;
     Ok(true)
 }
 
@@ -103,7 +103,7 @@ impl Wish<'_> {
     /// The letters, once it is agreed that they go; nothing where that was only tried.
     async fn agreed(&self, access: &Access, output: &Output) -> Result<Option<DeadLetters>, Failure> {
         if !self.dry_run {
-            ask::check(access, "deleting dead letters")?;
+            prompt::check(access, "deleting dead letters")?;
         }
         let letters = access.dead_letters(&self.queue.name).await?;
         let meant = meant(&letters, &self.filter, self.dry_run, access, output).await?;
@@ -146,7 +146,7 @@ pub(super) async fn purge(
     output: &Output,
 ) -> Result<Exit, Failure> {
     if !dry_run {
-        ask::check(access, "deleting dead letters")?;
+        prompt::check(access, "deleting dead letters")?;
     }
     let letters = access.dead_letters(&queue.name).await?;
     // Those that somebody looks at are not counted, and would stay.

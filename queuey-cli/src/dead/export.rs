@@ -14,11 +14,11 @@ use queuey_ops::{Durable, Filter};
 
 use super::{arguments::Queue, report::exit};
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     output::{Output, count},
-    watch::watch,
+    progress::watch,
+    prompt,
 };
 
 /// Standard output, which may be a file: then what was written is on its disk before a letter is deleted.
@@ -90,8 +90,8 @@ pub(super) async fn run(
                 "standard output is no file, so nothing was deleted: add to one, with `>> letters.jsonl`";
             return Err(Failure::new(Exit::Refused, why));
         }
-        ask::check(access, "`--remove`")?;
-        ask::confirm(access, &format!("Delete the dead letters of {} that are exported?", queue.name))
+        prompt::check(access, "`--remove`")?;
+        prompt::confirm(access, &format!("Delete the dead letters of {} that are exported?", queue.name))
             .await?;
     }
     let letters = access.dead_letters(&queue.name).await?;

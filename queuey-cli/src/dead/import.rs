@@ -11,17 +11,17 @@ use serde_json::json;
 
 use super::arguments;
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure, shown},
     output::{Output, count},
-    watch::watch,
+    progress::watch,
+    prompt,
 };
 
 pub(super) async fn run(wish: &arguments::Import, access: &Access, output: &Output) -> Result<Exit, Failure> {
     let is_input = wish.file == Path::new("-");
     if !wish.dry_run {
-        ask::check(access, "an import")?;
+        prompt::check(access, "an import")?;
         if is_input && !access.yes {
             let why =
                 "an import from standard input needs `--yes`, because the answer would be read from there";
@@ -46,8 +46,11 @@ pub(super) async fn run(wish: &arguments::Import, access: &Access, output: &Outp
             return tell(&tried, false, true, output);
         }
         let what = if wish.to_dead { "dead letters" } else { "jobs" };
-        ask::confirm(access, &format!("Import {} {what} of {}?", count(tried.imported), wish.file.display()))
-            .await?;
+        prompt::confirm(
+            access,
+            &format!("Import {} {what} of {}?", count(tried.imported), wish.file.display()),
+        )
+        .await?;
         reader = open(&wish.file)?;
     }
     let how = if wish.dry_run { how(wish).dry_run() } else { how(wish) };

@@ -11,11 +11,11 @@ use super::{
     report::{exit, object},
 };
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     output::{Output, count},
+    progress::watch,
     time::written,
-    watch::watch,
 };
 
 /// Why it is dead, without what the cause says already: `max attempts (5) exhausted after attempt 5: …`.

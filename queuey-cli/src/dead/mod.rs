@@ -15,7 +15,7 @@ use arguments::{Dead, DeadCommand};
 use delete::Wish;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     output::Output,
 };

@@ -11,11 +11,11 @@ use super::{
     report::{at_least, dead_letters_are, exit},
 };
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     output::{Output, count},
-    watch::watch,
+    progress::watch,
+    prompt,
 };
 
 /// How many letters are named that stay.
@@ -31,7 +31,7 @@ pub(super) async fn run(
         return Err(Failure::new(Exit::Usage, "which dead letters? Give a filter, `--limit N`, or `--all`"));
     }
     if !asked.dry_run {
-        ask::check(access, "a replay")?;
+        prompt::check(access, "a replay")?;
     }
     let letters = access.dead_letters(&asked.queue.name).await?;
     if !asked.dry_run && !access.yes {
@@ -40,7 +40,7 @@ pub(super) async fn run(
             return Ok(Exit::Interrupted);
         }
         match question {
-            Some(question) => ask::confirm(access, &question).await?,
+            Some(question) => prompt::confirm(access, &question).await?,
             None => return Err(Failure::new(Exit::Failed, "no such dead letters")),
         }
     }

@@ -6,10 +6,10 @@ use uuid::Uuid;
 
 use super::{arguments::Queue, report::object};
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     output::{Output, one_line},
-    watch::watch,
+    progress::watch,
 };
 
 pub(super) async fn run(

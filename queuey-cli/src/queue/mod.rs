@@ -11,7 +11,7 @@ mod retire;
 mod wait;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     fleet::Of,
     output::Output,

@@ -12,11 +12,11 @@ use queuey_ops::{Fleet, Reached};
 use serde_json::json;
 
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     fleet::{self, Of, own_name},
     output::Output,
+    prompt,
     signal::asked_to_end,
     time::{length, written},
 };
@@ -85,7 +85,7 @@ async fn tell(
 ) -> Result<Exit, Failure> {
     let verb = if reason.is_some() { "Pause" } else { "Resume" };
     if !which.dry_run {
-        ask::check(access, &format!("to {} queues", verb.to_lowercase()))?;
+        prompt::check(access, &format!("to {} queues", verb.to_lowercase()))?;
     }
     let backend = Arc::new(access.connect().await?);
     let mut told = all_told(which, reason, access, &backend).await?;
@@ -100,7 +100,7 @@ async fn tell(
         output.report(&format!("{names} would be {}d", verb.to_lowercase()), &object)?;
         return Ok(Exit::Done);
     }
-    ask::confirm(access, &format!("{verb} {names} on all workers?")).await?;
+    prompt::confirm(access, &format!("{verb} {names} on all workers?")).await?;
     for (fleet, queues) in &mut told {
         match reason {
             Some(reason) => fleet.pause(queues.clone(), reason.clone()).await?,

@@ -8,7 +8,7 @@ use queuey_ops::peek;
 use serde_json::json;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     output::Output,
     time::written,

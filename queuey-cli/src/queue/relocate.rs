@@ -8,11 +8,11 @@ use queuey_ops::{Move, Progress, held_for, relocate};
 use serde_json::json;
 
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     output::{Output, count},
-    watch::watch,
+    progress::watch,
+    prompt,
 };
 
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ pub(crate) struct Relocate {
 
 pub(crate) async fn run(wish: Relocate, access: &Access, output: &Output) -> Result<Exit, Failure> {
     if !wish.dry_run {
-        ask::check(access, "moving jobs")?;
+        prompt::check(access, "moving jobs")?;
     }
     let backend: Arc<dyn Operate> = Arc::new(access.connect_to_publish().await?);
     let ready = backend.level(&wish.from).await?.ready;
@@ -58,7 +58,7 @@ pub(crate) async fn run(wish: Relocate, access: &Access, output: &Output) -> Res
         output.report(&format!("{all} would be moved"), &object)?;
         return Ok(Exit::Done);
     }
-    ask::confirm(access, &format!("Move {all} of {} to {}?", wish.from, wish.to)).await?;
+    prompt::confirm(access, &format!("Move {all} of {} to {}?", wish.from, wish.to)).await?;
     let known = access.known.iter().find(|queue| queue.name == wish.to).cloned();
     let mut moving = Move::new(&wish.from, known.unwrap_or_else(|| QueueConfig::new(&wish.to)));
     if let Some(rate) = wish.rate {

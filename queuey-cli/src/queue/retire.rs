@@ -5,10 +5,10 @@ use queuey_ops::{Retired, retire};
 use serde_json::json;
 
 use crate::{
-    access::Access,
-    ask,
+    context::Access,
     exit::{Exit, Failure},
     output::{Output, count},
+    prompt,
 };
 
 #[derive(Debug, Args)]
@@ -23,8 +23,8 @@ pub(crate) struct Retire {
 
 pub(crate) async fn run(wish: &Retire, access: &Access, output: &Output) -> Result<Exit, Failure> {
     let queue = &wish.queue;
-    ask::check(access, "deleting a queue")?;
-    ask::confirm(access, &format!("Delete {queue}, if nobody needs it?")).await?;
+    prompt::check(access, "deleting a queue")?;
+    prompt::confirm(access, &format!("Delete {queue}, if nobody needs it?")).await?;
     let (backend, management) = (access.connect().await?, access.management()?);
     match retire(&backend, Some(&management), queue, wish.blind).await? {
         Retired::Refused(why) => {

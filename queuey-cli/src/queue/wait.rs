@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     fleet::{Of, of_queue},
     output::{Output, count},

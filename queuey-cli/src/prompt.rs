@@ -5,7 +5,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use tokio::sync::oneshot;
 
 use crate::{
-    access::Access,
+    context::Access,
     exit::{Exit, Failure},
     signal::asked_to_end,
 };
