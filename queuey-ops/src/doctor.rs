@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
-    owner::ByRole,
     policies::{harmful_policies, in_effect},
+    queue_role::ByRole,
     version::major_and_minor,
 };
 

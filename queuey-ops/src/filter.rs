@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use uuid::Uuid;
 
-use crate::{letter::Letter, pointer::is_at};
+use crate::{json_pointer::is_at, letter::Letter};
 
 /// Which dead letters are meant: those that fit all that is set. Nothing is set at first, and all are meant.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -20,18 +20,18 @@
 //! # }
 //! ```
 
-mod pointer;
+mod json_pointer;
 mod letter;
 mod filter;
-mod numbers;
-mod text;
-mod line;
+mod json_numbers;
+mod encoding;
+mod export_record;
 mod rate;
 mod progress;
 mod dead;
 mod fleet;
 mod management;
-mod owner;
+mod queue_role;
 mod version;
 mod policies;
 mod doctor;
@@ -40,6 +40,7 @@ mod queue;
 
 pub use dead::{DeadLetters, Durable, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import};
 pub use doctor::{Finding, Severity, examine};
+pub use encoding::{other_format, without_mark};
 pub use filter::Filter;
 pub use fleet::{Fleet, Reached};
 pub use letter::{DeadLetterInfo, Letter};
@@ -47,5 +48,4 @@ pub use management::{Management, ManagementError, QueueSeen, Rates};
 pub use progress::Progress;
 pub use queue::{Move, MoveReport, Retired, peek, relocate, retire};
 pub use queuey_core::Rate;
-pub use text::{other_format, without_mark};
 pub use topology::{CleanUp, Plan, Planned, Standing, clean_up, declare, held_for, plan, prune};

@@ -13,14 +13,14 @@ use url::Url;
 
 mod error;
 mod client;
-mod answers;
+mod responses;
 mod statistics;
 
-pub(crate) use answers::{Node, Overview, Permissions, Policy, VirtualHost};
-use answers::{Page, QueueStats, Taken, merged};
-pub use answers::{QueueSeen, Rates};
 use client::client;
 pub use error::ManagementError;
+pub(crate) use responses::{Node, Overview, Permissions, Policy, VirtualHost};
+use responses::{Page, QueueStats, Taken, merged};
+pub use responses::{QueueSeen, Rates};
 
 /// Queues on a page. The broker returns at most 500.
 const PAGE: usize = 500;

@@ -3,7 +3,7 @@
 use regex::Regex;
 use serde_json::Value;
 
-use crate::{management::Policy, owner::ByRole, version::major_and_minor};
+use crate::{management::Policy, queue_role::ByRole, version::major_and_minor};
 
 /// What a policy must not set on queues that hold jobs, and what comes of it.
 const ON_HOLDS: [(&str, &str); 6] = [

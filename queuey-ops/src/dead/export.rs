@@ -12,7 +12,7 @@ use super::{
     source::SourceQueue,
     sweep::{Sweep, Verdict, sweep},
 };
-use crate::{filter::Filter, letter::Letter, line};
+use crate::{export_record, filter::Filter, letter::Letter};
 
 /// A writer that can tell when what was written is kept for good.
 pub trait Durable: Write {
@@ -51,7 +51,7 @@ struct Exporting<W> {
 impl<W: Durable> Exporting<W> {
     fn write(&mut self, letters: &[Letter]) -> Result<()> {
         let mut write = || {
-            letters.iter().try_for_each(|letter| self.writer.write_all(&line::write(letter)))?;
+            letters.iter().try_for_each(|letter| self.writer.write_all(&export_record::write(letter)))?;
             self.writer.flush()?;
             self.writer.keep()
         };
@@ -85,7 +85,7 @@ pub(super) async fn export(
     }
     let mut scan = source.scan(filter, u64::MAX).await?;
     while let Some(letter) = scan.next_letter().await? {
-        let line = exporting.writer.write_all(&line::write(&letter));
+        let line = exporting.writer.write_all(&export_record::write(&letter));
         line.map_err(|error| Error::backend(format!("the export could not be written: {error}")))?;
         exporting.written += 1;
     }

@@ -13,7 +13,7 @@ use queuey_core::{
 use uuid::Uuid;
 
 use super::{Unpublished, insist, sweep::WINDOW};
-use crate::{letter::Letter, line, progress::Progress, rate::Pace, text};
+use crate::{encoding, export_record, letter::Letter, progress::Progress, rate::Pace};
 
 /// Header with the name of the queue that a dead letter was consumed from.
 const ORIGINAL_QUEUE: &str = "x-original-queue";
@@ -116,7 +116,7 @@ impl<B: Operate + ?Sized> Lines<'_, B> {
     ///
     /// The reason why the line can't be imported. The import then stops before it publishes later lines.
     async fn read(&mut self, text: &str) -> Result<Option<Letter>, String> {
-        let mut letter = line::read(text, self.how.is_edited)?;
+        let mut letter = export_record::read(text, self.how.is_edited)?;
         self.how.redirect(&mut letter);
         let queue = if self.how.to_dead {
             self.backend.dead_letter_queue(&letter.info.queue)
@@ -136,7 +136,7 @@ impl<B: Operate + ?Sized> Lines<'_, B> {
 
     /// Remembers a line that an earlier import has published.
     fn skip(&mut self, text: &str) {
-        if let Ok(mut letter) = line::read(text, true) {
+        if let Ok(mut letter) = export_record::read(text, true) {
             self.how.redirect(&mut letter);
             self.is_new(&letter);
         }
@@ -187,7 +187,7 @@ pub async fn import(
     let mut lines = Lines { backend, how: &how, existing: BTreeSet::new(), read: HashSet::new() };
     let mut report = ImportReport { last_line: how.from_line.saturating_sub(1), ..ImportReport::default() };
     // An error is ignored here, because reading the first line returns it again.
-    if let Some(format) = reader.fill_buf().ok().and_then(text::other_format) {
+    if let Some(format) = reader.fill_buf().ok().and_then(encoding::other_format) {
         report.stopped = Some((1, format.to_owned()));
         return report;
     }
@@ -204,7 +204,7 @@ pub async fn import(
             }
         };
         // Joined files have a byte-order mark in the middle.
-        let text = text::without_mark(&text);
+        let text = encoding::without_mark(&text);
         if number < how.from_line {
             lines.skip(text);
             continue;
@@ -243,11 +243,11 @@ pub async fn import(
 /// Returns the fault of a line with what follows from the next one, and whether the line can be left out. That is so only if it is cut off and
 /// an export has gone on behind it.
 fn judge_end(why: String, behind: &mut dyn Iterator<Item = io::Result<String>>) -> (String, bool) {
-    if why != line::CUT_OFF {
+    if why != export_record::CUT_OFF {
         return (why, false);
     }
     let next = behind.map_while(Result::ok).find(|text| !text.trim().is_empty());
-    match next.is_some_and(|text| line::read(text::without_mark(&text), true).is_ok()) {
+    match next.is_some_and(|text| export_record::read(encoding::without_mark(&text), true).is_ok()) {
         true => (format!("{why}, as where an export was killed"), true),
         false => (
             format!(
@@ -346,7 +346,7 @@ mod tests {
             let dead = Envelope::raw("mails.send", "mails", payload);
             let letter =
                 Letter::read(Message::new(dead.to_bytes()).with_death(Death::new("mails", "fatal", "why")));
-            String::from_utf8(line::write(&letter)).unwrap()
+            String::from_utf8(export_record::write(&letter)).unwrap()
         };
         payloads.iter().map(line).collect()
     }

@@ -12,7 +12,7 @@ mod pass;
 mod scan;
 mod source;
 mod sweep;
-mod insist;
+mod publish;
 mod replay;
 mod remove;
 mod export;
@@ -20,7 +20,7 @@ mod import;
 
 pub use export::Durable;
 pub use import::{Import, ImportReport, import};
-pub(crate) use insist::{Unpublished, insist};
+pub(crate) use publish::{Unpublished, insist};
 pub use replay::{Replay, ReplayReport};
 pub use scan::Scan;
 pub(crate) use source::SourceQueue;

@@ -6,7 +6,7 @@ use queuey_core::{Envelope, Error, Rate, Result, operate::Replayed};
 use uuid::Uuid;
 
 use super::{
-    insist::{UNCONFIRMED, Unpublished, insist},
+    publish::{UNCONFIRMED, Unpublished, insist},
     source::SourceQueue,
     sweep::{Sweep, Verdict, WINDOW, sweep},
 };

@@ -8,7 +8,7 @@ use queuey_core::{
 };
 
 use super::judge;
-use crate::{management::Management, owner::waited_for};
+use crate::{management::Management, queue_role::waited_for};
 
 /// Result of [`clean_up`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::report::{Planned, Standing};
 use crate::{
     management::{Policy, QueueSeen},
-    owner::{ByRole, Role, owner, waited_for},
     policies::harmful_policies,
+    queue_role::{ByRole, Role, owner, waited_for},
 };
 
 /// The queues and the effective policies that the management API lists.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};
 
 use crate::{
+    json_numbers::{are_alike, survive_doubles},
     letter::Letter,
-    numbers::{are_alike, survive_doubles},
 };
 
 const VERSION: u32 = 1;
