@@ -56,7 +56,7 @@ mod attributes;
 mod relation;
 mod context;
 mod spans;
-mod verdict;
+mod outcome;
 mod settlements;
 mod traces;
 mod instruments;

@@ -15,10 +15,10 @@ use tracing::{Span, field::display};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use crate::{
-    attributes, context,
+    attributes, context, outcome,
     relation::Relation,
     settlements::{self, Published, Settlements},
-    spans, verdict,
+    spans,
 };
 
 /// Ties jobs to traces. Give a clone to each producer, with [`with_propagator`](queuey_core::Producer::with_propagator), and to
@@ -120,7 +120,7 @@ impl Observer for Traces {
             }
             Observation::Settled { outcome, failure, delay, .. } => {
                 if let Some(run) = spans::current_run() {
-                    verdict::write(&run.span(), outcome, failure, delay);
+                    outcome::write(&run.span(), outcome, failure, delay);
                 }
             }
             Observation::Published { queue, operation, took, error, .. } => {
