@@ -57,14 +57,12 @@
 #[cfg(feature = "http")]
 mod probes;
 #[cfg(feature = "http")]
-mod answer;
+mod routes;
 #[cfg(feature = "http")]
 mod serve;
 #[cfg(feature = "cli")]
 mod command;
 
-#[cfg(feature = "http")]
-pub use answer::router;
 #[cfg(feature = "cli")]
 pub use command::{main, run};
 #[cfg(feature = "http")]
@@ -76,5 +74,7 @@ pub use queuey_ops::{
     Replay, ReplayReport, Retired, Scan, Severity, Standing, SweepReport, clean_up, declare, examine, import,
     peek, plan, prune, relocate, retire,
 };
+#[cfg(feature = "http")]
+pub use routes::router;
 #[cfg(feature = "http")]
 pub use serve::{Probes, serve};
