@@ -8,13 +8,13 @@ use uuid::Uuid;
 
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
-    policies::{harmful_policies, in_effect},
-    queue_role::ByRole,
+    policies::{effective_policies, harmful_policies},
+    queue_role::QueuesByRole,
     version::major_and_minor,
 };
 
 /// How long the broker may take to answer somebody who publishes.
-const PROVOKED: Duration = Duration::from_secs(2);
+const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How much a finding matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +58,8 @@ fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -
 /// Looks at a broker: its version, its alarms, the permissions of the user, and the policies that touch queues which must be left
 /// alone. Without the management API most of it can't be seen, and that is told.
 pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> Vec<Finding> {
-    provoke(backend).await;
-    let mut findings = vec![connection(&backend.health().await)];
+    probe_for_alarm(backend).await;
+    let mut findings = vec![check_connection(&backend.health().await)];
     let Some(api) = management else {
         let detail = "version, permissions and policies: the management API was not asked";
         findings.push(finding(Severity::Unseen, "management", detail));
@@ -69,7 +69,7 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
     let mut known_version = None;
     match api.overview().await {
         Ok(overview) => {
-            findings.push(version(overview.rabbitmq_version.as_deref()));
+            findings.push(check_version(overview.rabbitmq_version.as_deref()));
             known_version = overview.rabbitmq_version;
         }
         Err(error @ ManagementError::Unreachable { .. }) => {
@@ -79,36 +79,36 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
         Err(error) => findings.extend(unseen("version", error)),
     }
     findings.extend(match api.virtual_host().await {
-        Ok(vhost) => vec![default_type(vhost.default_queue_type.as_deref())],
+        Ok(vhost) => vec![check_default_queue_type(vhost.default_queue_type.as_deref())],
         Err(error) => unseen("default queue type", error),
     });
     let queues = api.queues().await.map(|queues| {
-        findings.extend(unreplicated(&queues, &backend.dead_letter_queue("")));
-        findings.extend(ignored_timeouts(&queues, known_version.as_deref()));
-        findings.extend(transient(&queues, &backend.dead_letter_queue("")));
+        findings.extend(check_dead_letter_replication(&queues, &backend.dead_letter_queue("")));
+        findings.extend(check_ack_timeouts(&queues, known_version.as_deref()));
+        findings.extend(check_durability(&queues, &backend.dead_letter_queue("")));
         let names: Vec<_> = queues.into_iter().map(|queue| queue.name).collect();
-        ByRole::new(&names, &backend.dead_letter_queue(""))
+        QueuesByRole::new(&names, &backend.dead_letter_queue(""))
     });
     findings.extend(match api.permissions().await {
-        Ok(granted) => permissions(api.user(), &granted, queues.as_ref().ok()),
+        Ok(granted) => check_permissions(api.user(), &granted, queues.as_ref().ok()),
         Err(error) => unseen("permissions", error),
     });
     findings.extend(match (api.policies().await, queues) {
-        (Ok(all), Ok(queues)) => policies(&in_effect(all, known_version.as_deref()), &queues),
+        (Ok(all), Ok(queues)) => check_policies(&effective_policies(all, known_version.as_deref()), &queues),
         (Err(error), _) | (_, Err(error)) => unseen("policies", error),
     });
     findings
 }
 
 /// Publishes something to nowhere: of an alarm the broker tells only those who publish.
-async fn provoke(backend: &dyn Operate) {
-    let nowhere = format!("queuey.doctor.{}", Uuid::now_v7());
-    let probe = Envelope::raw("doctor", nowhere, Default::default());
+async fn probe_for_alarm(backend: &dyn Operate) {
+    let missing_queue = format!("queuey.doctor.{}", Uuid::now_v7());
+    let probe = Envelope::raw("doctor", missing_queue, Default::default());
     // It is refused as unroutable, unless there is an alarm.
-    let _ = tokio::time::timeout(PROVOKED, backend.publish(&probe, None)).await;
+    let _ = tokio::time::timeout(ALARM_PROBE_TIMEOUT, backend.publish(&probe, None)).await;
 }
 
-fn connection(health: &Health) -> Finding {
+fn check_connection(health: &Health) -> Finding {
     match &health.blocked {
         Some(reason) => finding(
             Severity::Problem,
@@ -124,7 +124,7 @@ fn connection(health: &Health) -> Finding {
     }
 }
 
-fn version(version: Option<&str>) -> Finding {
+fn check_version(version: Option<&str>) -> Finding {
     let Some(version) = version else {
         return finding(Severity::Unseen, "version", "the broker does not tell it");
     };
@@ -138,14 +138,14 @@ fn version(version: Option<&str>) -> Finding {
     }
 }
 
-fn default_type(default: Option<&str>) -> Finding {
+fn check_default_queue_type(default: Option<&str>) -> Finding {
     let default = default.filter(|default| *default != "undefined").unwrap_or("classic");
     let detail = format!("{default}; each queue says its own type, so that this changes nothing");
     finding(Severity::Fine, "default queue type", detail)
 }
 
 /// Finds quorum queues whose dead letters are in a classic queue, as earlier versions declared it.
-fn unreplicated(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
+fn check_dead_letter_replication(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
     let quorum: BTreeSet<&str> =
         queues.iter().filter(|queue| queue.is_quorum()).map(|queue| &*queue.name).collect();
     let is_weaker = |queue: &&QueueSeen| {
@@ -161,7 +161,7 @@ fn unreplicated(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
 }
 
 /// Finds queues whose `ack_timeout` the broker ignores.
-fn ignored_timeouts(queues: &[QueueSeen], version: Option<&str>) -> Option<Finding> {
+fn check_ack_timeouts(queues: &[QueueSeen], version: Option<&str>) -> Option<Finding> {
     version.and_then(major_and_minor).filter(|version| *version < (3, 12))?;
     let has_timeout = |queue: &&QueueSeen| {
         queue.arguments.as_ref().is_some_and(|arguments| arguments.contains_key("x-consumer-timeout"))
@@ -175,9 +175,9 @@ fn ignored_timeouts(queues: &[QueueSeen], version: Option<&str>) -> Option<Findi
 }
 
 /// Finds queues of workers that are not durable.
-fn transient(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
+fn check_durability(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
     let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
-    let roles = ByRole::new(&names, dead_suffix);
+    let roles = QueuesByRole::new(&names, dead_suffix);
     let is_transient = |queue: &&QueueSeen| queue.durable == Some(false) && roles.work.contains(&queue.name);
     let found: Vec<_> = queues.iter().filter(is_transient).map(|queue| format!("`{}`", queue.name)).collect();
     let detail = format!(
@@ -192,7 +192,7 @@ const DEFAULT_EXCHANGE: &str = "amq.default";
 
 /// A user needs all three on each queue that workers and producers use, and on those that hold jobs; and to write to the default
 /// exchange.
-fn permissions(user: &str, granted: &Permissions, queues: Option<&ByRole>) -> Vec<Finding> {
+fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesByRole>) -> Vec<Finding> {
     let queues: Vec<&str> =
         queues.iter().flat_map(|queues| queues.hold.iter().chain(&queues.work)).map(String::as_str).collect();
     let and_exchange = || queues.iter().copied().chain([DEFAULT_EXCHANGE]).collect();
@@ -203,12 +203,12 @@ fn permissions(user: &str, granted: &Permissions, queues: Option<&ByRole>) -> Ve
         ("read", &*granted.read, queues.clone()),
     ] {
         // To RabbitMQ an empty pattern is one that nothing fits.
-        let Ok(fits) = Regex::new(if pattern.is_empty() { "^$" } else { pattern }) else {
+        let Ok(matcher) = Regex::new(if pattern.is_empty() { "^$" } else { pattern }) else {
             unseen.push(format!("the pattern `{pattern}` for `{right}` could not be read"));
             continue;
         };
         lacking.extend(
-            tried.iter().find(|name| !fits.is_match(name)).map(|name| format!("`{right}` on `{name}`")),
+            tried.iter().find(|name| !matcher.is_match(name)).map(|name| format!("`{right}` on `{name}`")),
         );
     }
     if !lacking.is_empty() {
@@ -226,7 +226,7 @@ fn permissions(user: &str, granted: &Permissions, queues: Option<&ByRole>) -> Ve
 }
 
 /// The policies that catch queues which must be left alone.
-fn policies(all: &[Policy], queues: &ByRole) -> Vec<Finding> {
+fn check_policies(all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
     let unread = all.iter().filter(|policy| Regex::new(&policy.pattern).is_err()).map(
         |Policy { name, pattern, .. }| {
             let detail = format!("`{name}`: its pattern `{pattern}` could not be read");
@@ -260,15 +260,15 @@ mod tests {
         }
     }
 
-    fn queues(names: &[&str]) -> ByRole {
+    fn queues(names: &[&str]) -> QueuesByRole {
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-        ByRole::new(&names, ".dead")
+        QueuesByRole::new(&names, ".dead")
     }
 
     #[test]
     fn policies_that_catch_holds_and_dead_letters_are_told() {
         let there = queues(&["app.mails", "app.mails.dead", "app.mails.deferred.5000", "other"]);
-        let look = |pattern, key| policies(&[policy(pattern, key)], &there);
+        let look = |pattern, key| check_policies(&[policy(pattern, key)], &there);
         let [early] = &look(r"^app\..*\.deferred", "message-ttl")[..] else { panic!("one finding") };
         assert_eq!(
             early.detail,
@@ -280,26 +280,30 @@ mod tests {
         }
         assert_eq!(look("(", "expires")[0].severity, Severity::Unseen);
         let mut full = policy(r"^app\.mails$", "max-length");
-        assert!(policies(&[full.clone()], &there)[0].detail.contains("drops the oldest jobs"));
+        assert!(check_policies(&[full.clone()], &there)[0].detail.contains("drops the oldest jobs"));
         full.definition.insert("overflow".into(), "reject-publish".into());
-        assert_eq!(policies(&[full], &there)[0].severity, Severity::Fine, "who is refused tries again");
+        assert_eq!(check_policies(&[full], &there)[0].severity, Severity::Fine, "who is refused tries again");
         let narrower = Policy { priority: 1, ..policy(r"\.deferred|\.delay|\.dead|mails$", "ha-mode") };
         let both = [policy(".*", "message-ttl"), narrower.clone()];
-        assert_eq!(policies(&both, &there)[0].severity, Severity::Fine, "a policy hides those below it");
+        assert_eq!(
+            check_policies(&both, &there)[0].severity,
+            Severity::Fine,
+            "a policy hides those below it"
+        );
         let other_kind = Policy { apply_to: "quorum_queues".into(), priority: 1, ..policy(".*", "ha-mode") };
-        let early = &policies(&[policy(r"\.deferred", "message-ttl"), other_kind], &there)[0];
+        let early = &check_policies(&[policy(r"\.deferred", "message-ttl"), other_kind], &there)[0];
         assert_eq!(early.severity, Severity::Problem, "one for other queues hides nothing: {early:?}");
-        let operators = Policy { is_operators: true, ..policy(".*", "message-ttl") };
-        assert_eq!(policies(&[operators, narrower], &there).len(), 3, "but none of an operator");
+        let operators = Policy { is_operator_policy: true, ..policy(".*", "message-ttl") };
+        assert_eq!(check_policies(&[operators, narrower], &there).len(), 3, "but none of an operator");
     }
 
     #[test]
     fn a_timeout_that_the_broker_ignores_is_a_problem() {
         let queue = serde_json::json!({ "name": "q", "arguments": { "x-consumer-timeout": 60_000 } });
         let queues = [serde_json::from_value::<QueueSeen>(queue).unwrap()];
-        assert!(ignored_timeouts(&queues, Some("3.11.28")).is_some());
+        assert!(check_ack_timeouts(&queues, Some("3.11.28")).is_some());
         assert_eq!(
-            (ignored_timeouts(&queues, Some("3.12.0")), ignored_timeouts(&[], Some("3.10.8"))),
+            (check_ack_timeouts(&queues, Some("3.12.0")), check_ack_timeouts(&[], Some("3.10.8"))),
             (None, None)
         );
     }
@@ -312,7 +316,7 @@ mod tests {
             ..QueueSeen::default()
         };
         let with = |durable| {
-            transient(&[queue("q", durable), queue("q.dead", true), queue("other", false)], ".dead")
+            check_durability(&[queue("q", durable), queue("q.dead", true), queue("other", false)], ".dead")
         };
         let found = with(false).expect("a finding");
         assert!(found.detail.starts_with("not durable: `q`."), "{found:?}");
@@ -325,7 +329,9 @@ mod tests {
             let queue = serde_json::json!({ "name": name, "arguments": { "x-queue-type": kind } });
             serde_json::from_value::<QueueSeen>(queue).unwrap()
         };
-        let both = |kind, of_dead| unreplicated(&[queue("q", kind), queue("q.dead", of_dead)], ".dead");
+        let both = |kind, of_dead| {
+            check_dead_letter_replication(&[queue("q", kind), queue("q.dead", of_dead)], ".dead")
+        };
         let found = both("quorum", "classic").expect("a finding");
         assert!(found.detail.starts_with("`q.dead` belong"), "{found:?}");
         assert_eq!((both("quorum", "quorum"), both("classic", "classic")), (None, None));
@@ -334,9 +340,9 @@ mod tests {
     #[test]
     fn a_policy_that_an_argument_beats_is_fine() {
         let there = queues(&["app.mails", "app.mails.dead", "app.mails.deferred.5000", "app.mails.delay.00"]);
-        let severity = |key: &str, value: Value, there: &ByRole| {
+        let severity = |key: &str, value: Value, there: &QueuesByRole| {
             let definition = [(key.to_owned(), value)].into_iter().collect();
-            policies(&[Policy { definition, ..policy(".*", key) }], there)[0].severity
+            check_policies(&[Policy { definition, ..policy(".*", key) }], there)[0].severity
         };
         for (key, value, expected) in [
             ("dead-letter-exchange", "lost".into(), Severity::Fine),
@@ -349,8 +355,14 @@ mod tests {
             assert_eq!(severity(key, value, &there), expected, "{key}");
         }
         let limit = || vec![policy(".*", "delivery-limit")];
-        assert_eq!(policies(&in_effect(limit(), Some("4.3.0")), &there)[0].severity, Severity::Fine);
-        assert_eq!(policies(&in_effect(limit(), Some("4.2.5")), &there)[0].severity, Severity::Problem);
+        assert_eq!(
+            check_policies(&effective_policies(limit(), Some("4.3.0")), &there)[0].severity,
+            Severity::Fine
+        );
+        assert_eq!(
+            check_policies(&effective_policies(limit(), Some("4.2.5")), &there)[0].severity,
+            Severity::Problem
+        );
         let leveled = queues(&["app.mails.delay.01"]);
         assert_eq!(severity("dead-letter-routing-key", "lost".into(), &leveled), Severity::Problem);
     }
@@ -363,18 +375,18 @@ mod tests {
             write: ".*".into(),
             read: ".*".into(),
         };
-        assert_eq!(permissions("me", &granted(r"^app\."), Some(&there))[0].severity, Severity::Fine);
-        let lacking = &permissions("me", &granted(r"^app\.mails$"), Some(&there))[0];
+        assert_eq!(check_permissions("me", &granted(r"^app\."), Some(&there))[0].severity, Severity::Fine);
+        let lacking = &check_permissions("me", &granted(r"^app\.mails$"), Some(&there))[0];
         assert!(
             lacking.detail.starts_with("`me` lacks `configure` on `app.mails.deferred.1000`"),
             "{lacking:?}"
         );
         // An empty pattern fits nothing there, though it fits all here.
-        assert_eq!(permissions("me", &granted(""), Some(&there))[0].severity, Severity::Problem);
-        assert_eq!(permissions("me", &granted("(?!a)"), Some(&there))[0].severity, Severity::Unseen);
-        assert_eq!(permissions("me", &granted(".*"), None)[0].severity, Severity::Unseen);
+        assert_eq!(check_permissions("me", &granted(""), Some(&there))[0].severity, Severity::Problem);
+        assert_eq!(check_permissions("me", &granted("(?!a)"), Some(&there))[0].severity, Severity::Unseen);
+        assert_eq!(check_permissions("me", &granted(".*"), None)[0].severity, Severity::Unseen);
         let no_exchange = Permissions { write: r"^app\.".into(), ..granted(".*") };
-        let lacking = &permissions("me", &no_exchange, Some(&there))[0];
+        let lacking = &check_permissions("me", &no_exchange, Some(&there))[0];
         assert!(lacking.detail.starts_with("`me` lacks `write` on `amq.default`"), "{lacking:?}");
     }
 
@@ -386,8 +398,8 @@ mod tests {
             ("3.9.1", Severity::Problem),
             ("x", Severity::Problem),
         ] {
-            assert_eq!(version(Some(text)).severity, severity, "{text}");
+            assert_eq!(check_version(Some(text)).severity, severity, "{text}");
         }
-        assert_eq!(version(None).severity, Severity::Unseen);
+        assert_eq!(check_version(None).severity, Severity::Unseen);
     }
 }

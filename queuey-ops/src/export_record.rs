@@ -9,21 +9,21 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};
 
 use crate::{
-    json_numbers::{are_alike, survive_doubles},
+    json_numbers::{equal_as_doubles, numbers_round_trip_as_doubles},
     letter::Letter,
 };
 
 const VERSION: u32 = 1;
 
 /// The fault of a line without an end.
-pub(crate) const CUT_OFF: &str = "it is cut off";
+pub(crate) const TRUNCATED_REASON: &str = "it is cut off";
 
 /// Reads differently once a program has taken UTF-8 for another encoding, or has saved it in one that lacks characters.
 const UTF_8_SAMPLE: &str = "ß𝄞";
 
 /// A line. The body is there as it is where it is a job that fits on a line, else in Base64.
 #[derive(Serialize, Deserialize)]
-struct Line {
+struct ExportRecord {
     v: u32,
     queue: String,
     dead_at: Option<Timestamp>,
@@ -52,7 +52,7 @@ pub(crate) fn write(letter: &Letter) -> Vec<u8> {
     let text = envelope.as_ref().and_then(|_| std::str::from_utf8(&message.body).ok());
     let text = text.filter(|text| !text.contains(['\n', '\r']) && text.trim() == *text);
     let envelope = text.and_then(|text| RawValue::from_string(text.to_owned()).ok());
-    let mut line = Line {
+    let mut line = ExportRecord {
         v: VERSION,
         queue: info.queue.clone(),
         dead_at: info.dead_at.and_then(|at| Timestamp::try_from(at).ok()),
@@ -66,7 +66,7 @@ pub(crate) fn write(letter: &Letter) -> Vec<u8> {
         utf8: None,
         original: None,
     };
-    let written = |line: &Line| {
+    let written = |line: &ExportRecord| {
         serde_json::to_string(line).unwrap_or_else(|error| unreachable!("a line is always JSON: {error}"))
     };
     let mut text = written(&line);
@@ -74,7 +74,7 @@ pub(crate) fn write(letter: &Letter) -> Vec<u8> {
         line.utf8 = Some(UTF_8_SAMPLE.to_owned());
         text = written(&line);
     }
-    if !survive_doubles(&text) {
+    if !numbers_round_trip_as_doubles(&text) {
         line.original = Some(text);
         text = written(&line);
     }
@@ -119,17 +119,17 @@ pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
         .with_time(line.dead_at.and_then(|at| SystemTime::try_from(at).ok()));
     let mut message = Message::new(body).with_death(death);
     (message.properties, message.headers) = (line.properties, line.headers);
-    Ok(Letter::read(message))
+    Ok(Letter::from_message(message))
 }
 
-fn parse(text: &str) -> Result<Line, String> {
+fn parse(text: &str) -> Result<ExportRecord, String> {
     serde_json::from_str(text).map_err(|error| match text.trim() {
         list if list.starts_with('[') => {
             "it is a list, and each dead letter needs a line of its own: `jq -c '.[]'` writes them so"
                 .to_owned()
         }
         "{" => "its object goes over several lines, and needs one: `jq -c .` writes it so".to_owned(),
-        _ if error.is_eof() => CUT_OFF.to_owned(),
+        _ if error.is_eof() => TRUNCATED_REASON.to_owned(),
         _ => format!("it is no line of an export, near column {}", error.column()),
     })
 }
@@ -139,7 +139,7 @@ fn is_unedited(text: &str, original: &str) -> bool {
     let object = |text| serde_json::from_str::<Map<String, Value>>(text);
     let (Ok(mut line), Ok(original)) = (object(text), object(original)) else { return false };
     line.remove("original");
-    are_alike(&line.into(), &original.into())
+    equal_as_doubles(&line.into(), &original.into())
 }
 
 #[cfg(test)]
@@ -158,7 +158,7 @@ mod tests {
         let mut message = Message::new(body).with_death(death);
         message.headers.insert("x".to_owned(), serde_json::json!({ "$u32": 1 }));
         message.properties.insert("type".to_owned(), "a".into());
-        Letter::read(message)
+        Letter::from_message(message)
     }
 
     #[test]

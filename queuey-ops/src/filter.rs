@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use uuid::Uuid;
 
-use crate::{json_pointer::is_at, letter::Letter};
+use crate::{json_pointer::has_value_at, letter::Letter};
 
 /// Which dead letters are meant: those that fit all that is set. Nothing is set at first, and all are meant.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Filter {
         let is =
             |wanted: &Option<String>, found: Option<&str>| wanted.is_none() || wanted.as_deref() == found;
         let has = |(pointer, value): &(String, String)| {
-            envelope.is_some_and(|envelope| is_at(&envelope.payload, pointer, value))
+            envelope.is_some_and(|envelope| has_value_at(&envelope.payload, pointer, value))
         };
         is(&self.job_type, info.job_type.as_deref())
             && is(&self.cause, Some(&info.cause))
@@ -113,7 +113,7 @@ mod tests {
         let death = Death::new("mails", "exhausted", "timeout after 30s")
             .with_attempts(Some(5))
             .with_time(Some(at(100)));
-        let letter = Letter::read(Message::new(envelope.to_bytes()).with_death(death));
+        let letter = Letter::from_message(Message::new(envelope.to_bytes()).with_death(death));
         let all = Filter::new;
         for fits in [
             all(),
@@ -137,7 +137,7 @@ mod tests {
         ] {
             assert!(!does_not.matches(&letter) && !does_not.is_empty(), "{does_not:?}");
         }
-        let foreign = Letter::read(Message::new("no job"));
+        let foreign = Letter::from_message(Message::new("no job"));
         assert!(all().matches(&foreign) && !all().job_type("mails.send").matches(&foreign));
         assert!(
             !all().payload("", "no job").matches(&foreign) && !all().dead_before(at(1)).matches(&foreign)

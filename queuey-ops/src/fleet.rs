@@ -13,10 +13,10 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 /// After so much silence everybody has answered: a worker that is busy takes half a second.
-const SILENCE: Duration = Duration::from_millis(800);
+const REPLY_IDLE_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Time limit for the first answer of a worker.
-const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The workers that have [`control`](queuey_core::WorkerBuilder::control) on, and hear one control log.
 ///
@@ -108,9 +108,9 @@ impl Fleet {
     ///
     /// Where nobody could be asked.
     pub async fn workers(&mut self) -> Result<Vec<WorkerReport>> {
-        let (mut answers, mut workers) = (self.member.ask().await?, Vec::new());
-        while let Ok(Some(answer)) = timeout(SILENCE, answers.next()).await {
-            workers.extend(WorkerReport::from_bytes(&answer));
+        let (mut replies, mut workers) = (self.member.ask().await?, Vec::new());
+        while let Ok(Some(reply)) = timeout(REPLY_IDLE_TIMEOUT, replies.next()).await {
+            workers.extend(WorkerReport::from_bytes(&reply));
         }
         workers.sort_by(|one, other| (&one.host, one.pid, &one.id).cmp(&(&other.host, other.pid, &other.id)));
         Ok(workers)
@@ -122,10 +122,10 @@ impl Fleet {
     ///
     /// Where nobody could be asked.
     pub async fn until(&mut self, queues: &[String], is_paused: bool, patience: Duration) -> Result<Reached> {
-        let latest = Instant::now() + patience;
+        let deadline = Instant::now() + patience;
         loop {
-            let reached = reached(&self.workers().await?, queues, is_paused);
-            if reached.done == reached.workers || Instant::now() + SILENCE > latest {
+            let reached = count_reached(&self.workers().await?, queues, is_paused);
+            if reached.done == reached.workers || Instant::now() + REPLY_IDLE_TIMEOUT > deadline {
                 return Ok(reached);
             }
         }
@@ -138,10 +138,10 @@ impl Fleet {
     /// A connection error.
     pub async fn scheduled_job(&mut self, queue: &str, schedule: &str) -> Result<Option<Envelope>> {
         let (queue, schedule) = (queue.to_owned(), schedule.to_owned());
-        let mut answers = self.member.ask_for(Request::Scheduled { queue, schedule, tick: now_ms() }).await?;
+        let mut replies = self.member.ask_for(Request::Scheduled { queue, schedule, tick: now_ms() }).await?;
         // All workers create the same job, so the first answer is enough.
-        let answer = timeout(FIRST_ANSWER_TIMEOUT, answers.next()).await.ok().flatten();
-        answer.map(|job| Envelope::from_bytes(&job)).transpose().map_err(Error::backend)
+        let reply = timeout(FIRST_REPLY_TIMEOUT, replies.next()).await.ok().flatten();
+        reply.map(|job| Envelope::from_bytes(&job)).transpose().map_err(Error::backend)
     }
 
     /// Enqueues the job of a schedule once, now, and returns its id. Returns `None` if no worker has the schedule. The
@@ -171,14 +171,14 @@ impl Fleet {
     }
 }
 
-fn reached(workers: &[WorkerReport], queues: &[String], is_paused: bool) -> Reached {
+fn count_reached(workers: &[WorkerReport], queues: &[String], is_paused: bool) -> Reached {
     let mut reached = Reached::default();
     for worker in workers {
-        let of_these: Vec<_> = queues.iter().filter_map(|queue| worker.queues.get(queue)).collect();
-        reached.workers += usize::from(!of_these.is_empty());
-        reached.running += of_these.iter().map(|queue| queue.running).sum::<u64>();
-        let is_done = of_these.iter().all(|queue| queue.paused.is_some() == is_paused);
-        reached.done += usize::from(!of_these.is_empty() && is_done);
+        let reports: Vec<_> = queues.iter().filter_map(|queue| worker.queues.get(queue)).collect();
+        reached.workers += usize::from(!reports.is_empty());
+        reached.running += reports.iter().map(|queue| queue.running).sum::<u64>();
+        let is_done = reports.iter().all(|queue| queue.paused.is_some() == is_paused);
+        reached.done += usize::from(!reports.is_empty() && is_done);
     }
     reached
 }

@@ -3,49 +3,50 @@
 use serde_json::Value;
 
 /// Integers up to this one are exact as doubles.
-const MAX_EXACT: u64 = 1 << 53;
+const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// Returns `true` if a program that stores numbers as doubles would write every number of a JSON text unchanged.
-pub(crate) fn survive_doubles(json: &str) -> bool {
-    let (bytes, mut at, mut is_text) = (json.as_bytes(), 0, false);
-    while let Some(byte) = bytes.get(at) {
+pub(crate) fn numbers_round_trip_as_doubles(json: &str) -> bool {
+    let (bytes, mut index, mut in_string) = (json.as_bytes(), 0, false);
+    while let Some(byte) = bytes.get(index) {
         match byte {
             // Skips the escaped character.
-            b'\\' => at += 1,
-            b'"' => is_text = !is_text,
-            b'-' | b'0'..=b'9' if !is_text => {
+            b'\\' => index += 1,
+            b'"' => in_string = !in_string,
+            b'-' | b'0'..=b'9' if !in_string => {
                 let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
-                let end = at + bytes[at..].iter().take_while(is_part).count();
-                if !survives(&json[at..end]) {
+                let end = index + bytes[index..].iter().take_while(is_part).count();
+                if !round_trips_as_double(&json[index..end]) {
                     return false;
                 }
-                at = end;
+                index = end;
                 continue;
             }
             _ => {}
         }
-        at += 1;
+        index += 1;
     }
     true
 }
 
-fn survives(number: &str) -> bool {
+fn round_trips_as_double(number: &str) -> bool {
     if let Ok(number) = number.parse::<i64>() {
-        return number.unsigned_abs() <= MAX_EXACT;
+        return number.unsigned_abs() <= MAX_EXACT_INTEGER;
     }
     let double = number.parse::<f64>().ok().filter(|double| double.is_finite());
     double.and_then(|double| serde_json::to_string(&double).ok()).is_some_and(|written| written == number)
 }
 
 /// Returns `true` if two JSON values are equal after their numbers are converted to doubles.
-pub(crate) fn are_alike(one: &Value, other: &Value) -> bool {
+pub(crate) fn equal_as_doubles(one: &Value, other: &Value) -> bool {
     match (one, other) {
         (Value::Number(one), Value::Number(other)) => one.as_f64() == other.as_f64(),
         (Value::Array(one), Value::Array(other)) => {
-            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| are_alike(one, other))
+            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| equal_as_doubles(one, other))
         }
         (Value::Object(one), Value::Object(other)) => {
-            let is_in_other = |(key, value)| other.get(key).is_some_and(|other| are_alike(value, other));
+            let is_in_other =
+                |(key, value)| other.get(key).is_some_and(|other| equal_as_doubles(value, other));
             one.len() == other.len() && one.iter().all(is_in_other)
         }
         _ => one == other,
@@ -62,26 +63,26 @@ mod tests {
     fn a_number_that_a_double_changes_is_found() {
         for kept in [r#"{"a":[9007199254740992,-1,0.1,1.5e-7],"b":"9007199254740993 \" 1.10"}"#, "3.0", "{}"]
         {
-            assert!(survive_doubles(kept), "{kept}");
+            assert!(numbers_round_trip_as_doubles(kept), "{kept}");
         }
         for changed in
             [r#"{"id":9007199254740993}"#, "[-9007199254740993]", "18446744073709551615", "1.10", "1e999"]
         {
-            assert!(!survive_doubles(changed), "{changed}");
+            assert!(!numbers_round_trip_as_doubles(changed), "{changed}");
         }
     }
 
     #[test]
     fn values_that_differ_by_rounding_are_alike_and_others_are_not() {
         let one = json!({ "n": [9_007_199_254_740_995_u64], "t": "x", "z": null });
-        assert!(are_alike(&one, &json!({ "z": null, "t": "x", "n": [9_007_199_254_740_996_u64] })));
+        assert!(equal_as_doubles(&one, &json!({ "z": null, "t": "x", "n": [9_007_199_254_740_996_u64] })));
         for other in [
             json!({ "n": [9_007_199_254_740_999_u64], "t": "x", "z": null }),
             json!({ "n": [9_007_199_254_740_995_u64], "t": "y", "z": null }),
             json!({ "n": [9_007_199_254_740_995_u64], "t": "x" }),
             json!({ "n": [], "t": "x", "z": null }),
         ] {
-            assert!(!are_alike(&one, &other), "{other}");
+            assert!(!equal_as_doubles(&one, &other), "{other}");
         }
     }
 }

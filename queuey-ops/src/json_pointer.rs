@@ -31,7 +31,7 @@ fn find<'a>(json: &'a RawValue, pointer: &str) -> Option<&'a RawValue> {
 }
 
 /// Whether the value that a pointer leads to is this one: a string by what it says, all else by its text.
-pub(crate) fn is_at(json: &RawValue, pointer: &str, value: &str) -> bool {
+pub(crate) fn has_value_at(json: &RawValue, pointer: &str, value: &str) -> bool {
     let Some(found) = find(json, pointer) else { return false };
     match serde_json::from_str::<Cow<'_, str>>(found.get()) {
         Ok(text) => text == value,
@@ -55,7 +55,7 @@ mod tests {
             ("/é", "true"),
             ("/a~1b/~0/1", r#"{"x":null}"#),
         ] {
-            assert!(is_at(json, pointer, value), "{pointer}");
+            assert!(has_value_at(json, pointer, value), "{pointer}");
         }
         for (pointer, value) in [
             ("/big", "340282366920938463463374607431768211456"),
@@ -66,7 +66,7 @@ mod tests {
             ("/missing", ""),
             ("to", "ada"),
         ] {
-            assert!(!is_at(json, pointer, value), "{pointer}");
+            assert!(!has_value_at(json, pointer, value), "{pointer}");
         }
     }
 }

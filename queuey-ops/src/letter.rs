@@ -44,7 +44,7 @@ pub struct Letter {
 }
 
 impl Letter {
-    pub(crate) fn read(message: Message) -> Self {
+    pub(crate) fn from_message(message: Message) -> Self {
         let envelope = Envelope::from_bytes(&message.body).ok();
         let death = message.death.clone().unwrap_or_default();
         let message_id =

@@ -16,21 +16,21 @@ mod client;
 mod responses;
 mod statistics;
 
-use client::client;
+use client::build_client;
 pub use error::ManagementError;
+use responses::{FetchedMessage, Page, QueueStats, merge_queue_lists};
 pub(crate) use responses::{Node, Overview, Permissions, Policy, VirtualHost};
-use responses::{Page, QueueStats, Taken, merged};
 pub use responses::{QueueSeen, Rates};
 
 /// Queues on a page. The broker returns at most 500.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// Maximum number of counts until a count has all queues, and the pause between two counts.
-const MAX_COUNTS: u32 = 3;
-const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_COUNT_ATTEMPTS: u32 = 3;
+const COUNT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most that is read of an answer.
-const MOST_BYTES: u64 = 64 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The management API of a broker.
 #[derive(Clone)]
@@ -84,7 +84,7 @@ impl Management {
         };
         // Neither of them fails for an address with a host.
         let _ = (base.set_username(""), base.set_password(None));
-        let agent = client(base.scheme() == "https", None);
+        let agent = build_client(base.scheme() == "https", None);
         let authorization = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
         Ok(Management { agent, base, authorization, user, vhost })
     }
@@ -100,7 +100,7 @@ impl Management {
             at: "its proxy".to_owned(),
             why: "the address of the proxy can't be read; write http://proxy:3128".to_owned(),
         })?;
-        Ok(Management { agent: client(self.base.scheme() == "https", Some(proxy)), ..self })
+        Ok(Management { agent: build_client(self.base.scheme() == "https", Some(proxy)), ..self })
     }
 
     /// Returns all queues of the virtual host. A queue whose node did not report in time has no numbers.
@@ -109,37 +109,38 @@ impl Management {
     ///
     /// Why there is no answer.
     pub async fn queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
-        let mut counts = 1;
+        let mut attempts = 1;
         loop {
             // The broker leaves queues out of a count if one of them is busy for a second. The list without numbers has
             // all queues.
-            let (queues, is_complete) = merged(self.listed().await?, self.counted().await?);
-            if is_complete || counts == MAX_COUNTS {
+            let (queues, is_complete) =
+                merge_queue_lists(self.list_queues().await?, self.list_queues_with_counts().await?);
+            if is_complete || attempts == MAX_COUNT_ATTEMPTS {
                 return Ok(queues);
             }
-            counts += 1;
-            tokio::time::sleep(COUNT_INTERVAL).await;
+            attempts += 1;
+            tokio::time::sleep(COUNT_RETRY_INTERVAL).await;
         }
     }
 
     /// Returns all queues without their numbers. One request returns all of them, because queues move between pages.
-    async fn listed(&self) -> Result<Vec<QueueSeen>, ManagementError> {
+    async fn list_queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
         let path =
             format!("queues/{}?disable_stats=true&columns=name,durable,arguments", self.encoded_vhost());
         self.get(&path, "the queues").await
     }
 
-    async fn counted(&self) -> Result<Vec<QueueSeen>, ManagementError> {
+    async fn list_queues_with_counts(&self) -> Result<Vec<QueueSeen>, ManagementError> {
         let mut queues = Vec::new();
         for page in 1.. {
             let path = format!(
-                "queues/{}?page={page}&page_size={PAGE}&disable_stats=true&enable_queue_totals=true",
+                "queues/{}?page={page}&page_size={PAGE_SIZE}&disable_stats=true&enable_queue_totals=true",
                 self.encoded_vhost()
             );
             let Page { page_count, items } = match self.get(&path, "the queues").await {
                 // The page is missing if many queues were deleted meanwhile.
                 Err(ManagementError::Answer { .. }) if page > 1 => break,
-                answer => answer?,
+                response => response?,
             };
             queues.extend(items);
             if page >= page_count.unwrap_or(1) {
@@ -150,8 +151,8 @@ impl Management {
     }
 
     /// Returns the number of messages that came to a queue in the last ten minutes, with an error of the few seconds between two counts.
-    pub(crate) async fn arrivals(&self, queue: &str) -> Result<u64, ManagementError> {
-        Ok(self.stats(queue).await?.arrivals())
+    pub(crate) async fn recent_arrivals(&self, queue: &str) -> Result<u64, ManagementError> {
+        Ok(self.stats(queue).await?.recent_arrivals())
     }
 
     /// How much comes to a queue and goes. It is asked for each queue, for a list of all would cost the broker much more with it.
@@ -200,7 +201,9 @@ impl Management {
         let mut policies: Vec<Policy> = self.get(&format!("policies/{vhost}"), "the policies").await?;
         match self.get::<Vec<Policy>>(&format!("operator-policies/{vhost}"), "the operator policies").await {
             Ok(operators) => {
-                policies.extend(operators.into_iter().map(|policy| Policy { is_operators: true, ..policy }));
+                policies.extend(
+                    operators.into_iter().map(|policy| Policy { is_operator_policy: true, ..policy }),
+                );
             }
             Err(ManagementError::Missing { .. }) => {}
             Err(error) => return Err(error),
@@ -217,9 +220,10 @@ impl Management {
     pub(crate) async fn messages(&self, queue: &str, limit: u64) -> Result<Vec<Message>, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let path = format!("queues/{}/{name}/get", self.encoded_vhost());
-        let wish = json!({ "count": limit, "ackmode": "ack_requeue_true", "encoding": "base64" });
-        let taken: Vec<Taken> = self.call(&path, "the messages of the queue", Some(wish)).await?;
-        Ok(taken.into_iter().filter_map(Taken::message).collect())
+        let body = json!({ "count": limit, "ackmode": "ack_requeue_true", "encoding": "base64" });
+        let fetched: Vec<FetchedMessage> =
+            self.request(&path, "the messages of the queue", Some(body)).await?;
+        Ok(fetched.into_iter().filter_map(FetchedMessage::into_message).collect())
     }
 
     async fn get<T: DeserializeOwned + Send + 'static>(
@@ -227,22 +231,22 @@ impl Management {
         path: &str,
         what: &str,
     ) -> Result<T, ManagementError> {
-        self.call(path, what, None).await
+        self.request(path, what, None).await
     }
 
     /// Sends a POST request if there is a body, otherwise a GET request.
-    async fn call<T: DeserializeOwned + Send + 'static>(
+    async fn request<T: DeserializeOwned + Send + 'static>(
         &self,
         path: &str,
         what: &str,
         body: Option<Value>,
     ) -> Result<T, ManagementError> {
         let (api, path, what) = (self.clone(), path.to_owned(), what.to_owned());
-        let asking = tokio::task::spawn_blocking(move || api.ask(&path, &what, body.as_ref()));
-        asking.await.unwrap_or_else(|error| Err(ManagementError::Answer { what: error.to_string() }))
+        let task = tokio::task::spawn_blocking(move || api.request_blocking(&path, &what, body.as_ref()));
+        task.await.unwrap_or_else(|error| Err(ManagementError::Answer { what: error.to_string() }))
     }
 
-    fn ask<T: DeserializeOwned>(
+    fn request_blocking<T: DeserializeOwned>(
         &self,
         path: &str,
         what: &str,
@@ -254,35 +258,36 @@ impl Management {
             self.base.port_or_known_default().unwrap_or_default()
         );
         let url = format!("{}/api/{path}", self.base.as_str().trim_end_matches('/'));
-        let answer = match body {
+        let response = match body {
             Some(body) => self.agent.post(&url).header("Authorization", &self.authorization).send_json(body),
             None => self.agent.get(&url).header("Authorization", &self.authorization).call(),
         };
-        let mut answer = answer.map_err(|error| ManagementError::Unreachable { at, why: why(&error) })?;
+        let mut response = response
+            .map_err(|error| ManagementError::Unreachable { at, why: describe_transport_error(&error) })?;
         let what = what.to_owned();
-        match answer.status() {
+        match response.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                let said = answer.body_mut().read_json::<Refusal>().unwrap_or_default();
-                return Err(refusal(&said.reason, &what, &self.user));
+                let refusal = response.body_mut().read_json::<RefusalBody>().unwrap_or_default();
+                return Err(refusal_error(&refusal.reason, &what, &self.user));
             }
             StatusCode::NOT_FOUND => return Err(ManagementError::Missing { what }),
             status => return Err(ManagementError::Answer { what: format!("{what}, {status}") }),
         }
-        let body = answer.body_mut().with_config().limit(MOST_BYTES).read_json();
+        let body = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).read_json();
         body.map_err(|error| ManagementError::Answer { what: format!("{what}, {error}") })
     }
 }
 
 /// Answer of the broker to a user who lacks a permission.
 #[derive(Default, Deserialize)]
-struct Refusal {
+struct RefusalBody {
     #[serde(default)]
     reason: String,
 }
 
 /// Returns the error for a refused request: the user lacks a tag, or the login is wrong. Pure.
-fn refusal(reason: &str, what: &str, user: &str) -> ManagementError {
+fn refusal_error(reason: &str, what: &str, user: &str) -> ManagementError {
     let tags = [
         ("Not administrator", "administrator"),
         ("Not monitor", "monitoring"),
@@ -298,7 +303,7 @@ fn refusal(reason: &str, what: &str, user: &str) -> ManagementError {
 }
 
 /// Describes why a request failed, and how to fix it.
-fn why(error: &ureq::Error) -> String {
+fn describe_transport_error(error: &ureq::Error) -> String {
     let why = error.to_string();
     match why.contains("UnknownIssuer") {
         true => format!(
@@ -344,8 +349,8 @@ mod tests {
             ("Not_Authorized", "refuses the login of `ana` (Not_Authorized): check its password"),
             ("Login failed", "refuses the login of `ana` (Login failed): check its password"),
         ] {
-            let said = refusal(reason, "the nodes", "ana").to_string();
-            assert!(said.contains(expected), "{said}");
+            let message = refusal_error(reason, "the nodes", "ana").to_string();
+            assert!(message.contains(expected), "{message}");
         }
     }
 

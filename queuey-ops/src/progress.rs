@@ -58,16 +58,16 @@ impl Progress {
         }
     }
 
-    pub(crate) fn begin(&self, all: u64) {
+    pub(crate) fn start_pass(&self, all: u64) {
         self.0.seen.store(0, Relaxed);
         self.0.all.store(all, Relaxed);
     }
 
-    pub(crate) fn see(&self) {
+    pub(crate) fn record_seen(&self) {
         self.0.seen.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn finish(&self, count: usize) {
+    pub(crate) fn record_done(&self, count: usize) {
         self.0.done.fetch_add(count as u64, Relaxed);
     }
 }

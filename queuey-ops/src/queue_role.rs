@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 /// What a queue is to the one that it belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum QueueRole {
     /// It keeps its dead letters.
     Dead,
     /// Jobs for it wait there.
@@ -16,17 +16,19 @@ pub(crate) enum Role {
 }
 
 /// The queue that this one belongs to, and what it is to it. Nothing for a queue with a name of its own.
-pub(crate) fn owner<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'a str, Role)> {
-    for (suffix, role) in [(dead_suffix, Role::Dead), (".cron", Role::Schedules), (".scan", Role::Scan)] {
+pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'a str, QueueRole)> {
+    for (suffix, role) in
+        [(dead_suffix, QueueRole::Dead), (".cron", QueueRole::Schedules), (".scan", QueueRole::Scan)]
+    {
         if let Some(owner) = name.strip_suffix(suffix).filter(|owner| !owner.is_empty()) {
             return Some((owner, role));
         }
     }
-    Some((waited_for(name)?, Role::Hold))
+    Some((delay_queue_owner(name)?, QueueRole::Hold))
 }
 
 /// The queue whose jobs wait in this one.
-pub(crate) fn waited_for(name: &str) -> Option<&str> {
+pub(crate) fn delay_queue_owner(name: &str) -> Option<&str> {
     let (rest, number) = name.rsplit_once('.')?;
     let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
     let owner = rest.strip_suffix(".deferred").or_else(|| rest.strip_suffix(".delay"))?;
@@ -35,7 +37,7 @@ pub(crate) fn waited_for(name: &str) -> Option<&str> {
 
 /// The queues that hold jobs, by what they are for.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ByRole {
+pub(crate) struct QueuesByRole {
     /// Those that workers consume: they have dead letters.
     pub(crate) work: Vec<String>,
     /// Where jobs wait for those, and where they will: the first job that waits makes such a queue.
@@ -43,23 +45,23 @@ pub(crate) struct ByRole {
     pub(crate) dead: Vec<String>,
 }
 
-impl ByRole {
+impl QueuesByRole {
     /// Of all queues that there are.
     pub(crate) fn new(names: &[String], dead_suffix: &str) -> Self {
-        let there: HashSet<&str> = names.iter().map(String::as_str).collect();
+        let existing: HashSet<&str> = names.iter().map(String::as_str).collect();
         let (mut work, mut hold, mut dead) = (Vec::new(), Vec::new(), Vec::new());
         for name in names {
-            match owner(name, dead_suffix) {
-                Some((_, Role::Dead)) => dead.push(name.clone()),
-                Some((_, Role::Hold)) => hold.push(name.clone()),
-                _ if there.contains(&*format!("{name}{dead_suffix}")) => work.push(name.clone()),
+            match owner_and_role(name, dead_suffix) {
+                Some((_, QueueRole::Dead)) => dead.push(name.clone()),
+                Some((_, QueueRole::Hold)) => hold.push(name.clone()),
+                _ if existing.contains(&*format!("{name}{dead_suffix}")) => work.push(name.clone()),
                 _ => {}
             }
         }
-        let to_come =
+        let expected =
             work.iter().flat_map(|name| [format!("{name}.deferred.1000"), format!("{name}.delay.00")]);
-        hold.splice(0..0, to_come.filter(|name| !there.contains(&**name)).collect::<Vec<_>>());
-        ByRole { work, hold, dead }
+        hold.splice(0..0, expected.filter(|name| !existing.contains(&**name)).collect::<Vec<_>>());
+        QueuesByRole { work, hold, dead }
     }
 }
 
@@ -71,15 +73,15 @@ mod tests {
     fn a_name_tells_what_a_queue_is_for() {
         for (name, expected) in [
             ("app.mails", None),
-            ("app.mails.dead", Some(("app.mails", Role::Dead))),
-            ("app.mails.deferred.1000", Some(("app.mails", Role::Hold))),
-            ("app.mails.delay.07", Some(("app.mails", Role::Hold))),
-            ("app.mails.cron", Some(("app.mails", Role::Schedules))),
+            ("app.mails.dead", Some(("app.mails", QueueRole::Dead))),
+            ("app.mails.deferred.1000", Some(("app.mails", QueueRole::Hold))),
+            ("app.mails.delay.07", Some(("app.mails", QueueRole::Hold))),
+            ("app.mails.cron", Some(("app.mails", QueueRole::Schedules))),
             ("app.deferred.soon", None),
             (".dead", None),
             ("app.mails.7", None),
         ] {
-            assert_eq!(owner(name, ".dead"), expected, "{name}");
+            assert_eq!(owner_and_role(name, ".dead"), expected, "{name}");
         }
     }
 
@@ -87,11 +89,11 @@ mod tests {
     fn queues_are_told_apart_whatever_their_dead_letter_queues_are_called() {
         let sorted = |names: &[&str], suffix| {
             let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-            let ByRole { work, hold, dead } = ByRole::new(&names, suffix);
+            let QueuesByRole { work, hold, dead } = QueuesByRole::new(&names, suffix);
             [work, hold, dead].map(|names| names.join(" "))
         };
-        let there = ["a", "a.failed", "a.deferred.1000", "b", "b.dead"];
-        assert_eq!(sorted(&there, ".failed"), ["a", "a.delay.00 a.deferred.1000", "a.failed"]);
-        assert_eq!(sorted(&there, ".dead"), ["b", "b.deferred.1000 b.delay.00 a.deferred.1000", "b.dead"]);
+        let existing = ["a", "a.failed", "a.deferred.1000", "b", "b.dead"];
+        assert_eq!(sorted(&existing, ".failed"), ["a", "a.delay.00 a.deferred.1000", "a.failed"]);
+        assert_eq!(sorted(&existing, ".dead"), ["b", "b.deferred.1000 b.delay.00 a.deferred.1000", "b.dead"]);
     }
 }

@@ -10,7 +10,7 @@ use queuey_core::{Error, Result};
 use super::{
     SweepReport,
     source::SourceQueue,
-    sweep::{Sweep, Verdict, sweep},
+    sweep::{LetterProcessor, Selection, sweep},
 };
 use crate::{export_record, filter::Filter, letter::Letter};
 
@@ -42,13 +42,13 @@ impl<W: Durable + ?Sized> Durable for &mut W {
     }
 }
 
-struct Exporting<W> {
+struct Exporter<W> {
     writer: W,
     filter: Filter,
     written: u64,
 }
 
-impl<W: Durable> Exporting<W> {
+impl<W: Durable> Exporter<W> {
     fn write(&mut self, letters: &[Letter]) -> Result<()> {
         let mut write = || {
             letters.iter().try_for_each(|letter| self.writer.write_all(&export_record::write(letter)))?;
@@ -61,12 +61,12 @@ impl<W: Durable> Exporting<W> {
     }
 }
 
-impl<W: Durable + Send> Sweep for Exporting<W> {
-    fn judge(&mut self, letter: &Letter) -> Verdict {
-        if self.filter.matches(letter) { Verdict::Take } else { Verdict::Keep }
+impl<W: Durable + Send> LetterProcessor for Exporter<W> {
+    fn select(&mut self, letter: &Letter) -> Selection {
+        if self.filter.matches(letter) { Selection::Take } else { Selection::Keep }
     }
 
-    async fn deal(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
+    async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
         self.write(letters)?;
         Ok(vec![true; letters.len()])
     }
@@ -78,19 +78,19 @@ pub(super) async fn export(
     filter: Filter,
     remove: bool,
 ) -> Result<SweepReport> {
-    let mut exporting = Exporting { writer, filter: filter.clone(), written: 0 };
+    let mut exporter = Exporter { writer, filter: filter.clone(), written: 0 };
     if remove {
-        let unseen = sweep(source, &mut exporting).await?;
-        return Ok(SweepReport { done: exporting.written, unseen });
+        let unseen = sweep(source, &mut exporter).await?;
+        return Ok(SweepReport { done: exporter.written, unseen });
     }
     let mut scan = source.scan(filter, u64::MAX).await?;
     while let Some(letter) = scan.next_letter().await? {
-        let line = exporting.writer.write_all(&export_record::write(&letter));
+        let line = exporter.writer.write_all(&export_record::write(&letter));
         line.map_err(|error| Error::backend(format!("the export could not be written: {error}")))?;
-        exporting.written += 1;
+        exporter.written += 1;
     }
     let unseen = scan.unseen();
     scan.end().await;
-    exporting.write(&[])?;
-    Ok(SweepReport { done: exporting.written, unseen })
+    exporter.write(&[])?;
+    Ok(SweepReport { done: exporter.written, unseen })
 }

@@ -12,14 +12,14 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use super::{Unpublished, insist, sweep::WINDOW};
+use super::{PublishFailure, publish_with_retry, sweep::MAX_BATCH_SIZE};
 use crate::{encoding, export_record, letter::Letter, progress::Progress, rate::Pace};
 
 /// Header with the name of the queue that a dead letter was consumed from.
-const ORIGINAL_QUEUE: &str = "x-original-queue";
+const ORIGINAL_QUEUE_HEADER: &str = "x-original-queue";
 
 /// The header in which the broker lists the queues that it dropped a message from, the latest first.
-const DEATHS: &str = "x-death";
+const DEATH_HEADER: &str = "x-death";
 
 /// How an export is read in.
 #[derive(Debug, Clone, Default)]
@@ -85,10 +85,13 @@ impl Import {
         if let Some(death) = &mut letter.message.death {
             death.queue.clone_from(to);
         }
-        if let Some(header) = letter.message.headers.get_mut(ORIGINAL_QUEUE) {
+        if let Some(header) = letter.message.headers.get_mut(ORIGINAL_QUEUE_HEADER) {
             *header = to.as_str().into();
-        } else if let Some(queue) =
-            letter.message.headers.get_mut(DEATHS).and_then(|deaths| deaths.get_mut(0)?.get_mut("queue"))
+        } else if let Some(queue) = letter
+            .message
+            .headers
+            .get_mut(DEATH_HEADER)
+            .and_then(|deaths| deaths.get_mut(0)?.get_mut("queue"))
         {
             // The broker dropped it, and no worker has written where it comes from.
             *queue = to.as_str().into();
@@ -98,58 +101,58 @@ impl Import {
 
 /// Key of a line. It contains the time of death if dead letters are imported, because one job may have died several
 /// times.
-type Key = (String, Uuid, Option<SystemTime>);
+type DedupKey = (String, Uuid, Option<SystemTime>);
 
 /// Checks the lines of an import and finds repeated ones.
-struct Lines<'a, B: ?Sized> {
+struct LineValidator<'a, B: ?Sized> {
     backend: &'a B,
-    how: &'a Import,
+    options: &'a Import,
     /// Queues that are known to exist.
-    existing: BTreeSet<String>,
-    read: HashSet<Key>,
+    existing_queues: BTreeSet<String>,
+    seen: HashSet<DedupKey>,
 }
 
-impl<B: Operate + ?Sized> Lines<'_, B> {
+impl<B: Operate + ?Sized> LineValidator<'_, B> {
     /// Returns the dead letter of a line, or `None` if an earlier line has the same dead letter.
     ///
     /// # Errors
     ///
     /// The reason why the line can't be imported. The import then stops before it publishes later lines.
     async fn read(&mut self, text: &str) -> Result<Option<Letter>, String> {
-        let mut letter = export_record::read(text, self.how.is_edited)?;
-        self.how.redirect(&mut letter);
-        let queue = if self.how.to_dead {
+        let mut letter = export_record::read(text, self.options.is_edited)?;
+        self.options.redirect(&mut letter);
+        let queue = if self.options.to_dead {
             self.backend.dead_letter_queue(&letter.info.queue)
         } else {
-            let job = job(self.backend, &letter).map_err(|error| error.to_string())?;
+            let job = build_job(self.backend, &letter).map_err(|error| error.to_string())?;
             job.envelope.check().map_err(|error| error.to_string())?;
             job.envelope.queue
         };
-        if !self.existing.contains(&queue) {
+        if !self.existing_queues.contains(&queue) {
             if let Err(error @ Error::NoQueue(_)) = self.backend.level(&queue).await {
                 return Err(error.to_string());
             }
-            self.existing.insert(queue);
+            self.existing_queues.insert(queue);
         }
-        Ok(self.is_new(&letter).then_some(letter))
+        Ok(self.insert_if_new(&letter).then_some(letter))
     }
 
     /// Remembers a line that an earlier import has published.
     fn skip(&mut self, text: &str) {
         if let Ok(mut letter) = export_record::read(text, true) {
-            self.how.redirect(&mut letter);
-            self.is_new(&letter);
+            self.options.redirect(&mut letter);
+            self.insert_if_new(&letter);
         }
     }
 
     /// Returns `true` if no earlier line has the same dead letter. A message without an id is always new.
-    fn is_new(&mut self, letter: &Letter) -> bool {
-        let died = letter.info.dead_at.filter(|_| self.how.to_dead);
-        letter.info.id.is_none_or(|id| self.read.insert((letter.info.queue.clone(), id, died)))
+    fn insert_if_new(&mut self, letter: &Letter) -> bool {
+        let died = letter.info.dead_at.filter(|_| self.options.to_dead);
+        letter.info.id.is_none_or(|id| self.seen.insert((letter.info.queue.clone(), id, died)))
     }
 }
 
-fn no_job() -> Error {
+fn not_a_job_error() -> Error {
     Error::backend("it is no job, and can only go back to the dead letters")
 }
 
@@ -180,78 +183,84 @@ pub struct ImportReport {
 pub async fn import(
     backend: &(impl Operate + ?Sized),
     mut reader: impl BufRead + Send,
-    how: Import,
+    options: Import,
 ) -> ImportReport {
-    let window = how.rate.map_or(WINDOW, |rate| rate.batch(WINDOW));
-    let (mut pace, mut rows) = (Pace::new(how.rate.filter(|_| !how.is_dry_run)), Vec::new());
-    let mut lines = Lines { backend, how: &how, existing: BTreeSet::new(), read: HashSet::new() };
-    let mut report = ImportReport { last_line: how.from_line.saturating_sub(1), ..ImportReport::default() };
+    let batch_size = options.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE));
+    let (mut pace, mut batch) = (Pace::new(options.rate.filter(|_| !options.is_dry_run)), Vec::new());
+    let mut lines =
+        LineValidator { backend, options: &options, existing_queues: BTreeSet::new(), seen: HashSet::new() };
+    let mut report =
+        ImportReport { last_line: options.from_line.saturating_sub(1), ..ImportReport::default() };
     // An error is ignored here, because reading the first line returns it again.
     if let Some(format) = reader.fill_buf().ok().and_then(encoding::other_format) {
         report.stopped = Some((1, format.to_owned()));
         return report;
     }
-    let (mut wrong, mut last, mut is_cut_off) = (None, report.last_line, false);
+    let (mut failure, mut last, mut is_cut_off) = (None, report.last_line, false);
     let mut texts = (1..).zip(reader.lines());
     while let Some((number, text)) = texts.next() {
         let text = match text {
             Ok(text) => text,
             // No text, and nobody has asked for this line.
-            Err(error) if error.kind() == ErrorKind::InvalidData && number < how.from_line => continue,
+            Err(error) if error.kind() == ErrorKind::InvalidData && number < options.from_line => continue,
             Err(error) => {
-                wrong = Some((number, format!("it can't be read: {error}")));
+                failure = Some((number, format!("it can't be read: {error}")));
                 break;
             }
         };
         // Joined files have a byte-order mark in the middle.
         let text = encoding::without_mark(&text);
-        if number < how.from_line {
+        if number < options.from_line {
             lines.skip(text);
             continue;
         }
         if !text.trim().is_empty() {
             match lines.read(text).await {
-                Ok(Some(letter)) => rows.push((number, letter)),
+                Ok(Some(letter)) => batch.push((number, letter)),
                 Ok(None) => report.repeated += 1,
-                Err(why) => {
-                    let (why, may_be_left_out) = judge_end(why, &mut texts.by_ref().map(|(_, text)| text));
-                    (wrong, is_cut_off) = (Some((number, why)), may_be_left_out);
+                Err(reason) => {
+                    let (reason, is_skippable) =
+                        diagnose_truncation(reason, &mut texts.by_ref().map(|(_, text)| text));
+                    (failure, is_cut_off) = (Some((number, reason)), is_skippable);
                     break;
                 }
             }
         }
         last = number;
-        if rows.len() == window {
+        if batch.len() == batch_size {
             tokio::select! {
-                () = pace.wait(rows.len()) => {}
-                () = how.progress.stopped() => return report,
+                () = pace.wait(batch.len()) => {}
+                () = options.progress.stopped() => return report,
             }
-            put(backend, &how, &mut rows, &mut report).await;
-            if report.stopped.is_some() || how.progress.is_stopped() {
+            publish_batch(backend, &options, &mut batch, &mut report).await;
+            if report.stopped.is_some() || options.progress.is_stopped() {
                 return report;
             }
         }
     }
-    put(backend, &how, &mut rows, &mut report).await;
+    publish_batch(backend, &options, &mut batch, &mut report).await;
     if report.stopped.is_none() {
         report.is_cut_off = is_cut_off;
-        (report.last_line, report.stopped) = (last, wrong);
+        (report.last_line, report.stopped) = (last, failure);
     }
     report
 }
 
 /// Returns the fault of a line with what follows from the next one, and whether the line can be left out. That is so only if it is cut off and
 /// an export has gone on behind it.
-fn judge_end(why: String, behind: &mut dyn Iterator<Item = io::Result<String>>) -> (String, bool) {
-    if why != export_record::CUT_OFF {
-        return (why, false);
+fn diagnose_truncation(
+    reason: String,
+    later_lines: &mut dyn Iterator<Item = io::Result<String>>,
+) -> (String, bool) {
+    if reason != export_record::TRUNCATED_REASON {
+        return (reason, false);
     }
-    let next = behind.map_while(Result::ok).find(|text| !text.trim().is_empty());
+    let next = later_lines.map_while(Result::ok).find(|text| !text.trim().is_empty());
     match next.is_some_and(|text| export_record::read(encoding::without_mark(&text), true).is_ok()) {
-        true => (format!("{why}, as where an export was killed"), true),
+        true => (format!("{reason}, as where an export was killed"), true),
         false => (
             format!(
-                "{why}, and no complete line follows: the file is incomplete, so compare it with the original"
+                "{reason}, and no complete line follows: the file is incomplete, so compare it with the original"
             ),
             false,
         ),
@@ -259,29 +268,29 @@ fn judge_end(why: String, behind: &mut dyn Iterator<Item = io::Result<String>>) 
 }
 
 /// Puts letters on their queues, and notes how far all are there.
-async fn put(
+async fn publish_batch(
     backend: &(impl Operate + ?Sized),
-    how: &Import,
-    rows: &mut Vec<(u64, Letter)>,
+    options: &Import,
+    batch: &mut Vec<(u64, Letter)>,
     report: &mut ImportReport,
 ) {
-    let rows = std::mem::take(rows);
-    let results = match how.to_dead {
-        _ if how.is_dry_run => rows.iter().map(|_| Ok(())).collect(),
-        true => put_dead(backend, &how.progress, &rows).await,
-        false => replay(backend, &how.progress, &rows).await,
+    let batch = std::mem::take(batch);
+    let results = match options.to_dead {
+        _ if options.is_dry_run => batch.iter().map(|_| Ok(())).collect(),
+        true => publish_dead_letters(backend, &options.progress, &batch).await,
+        false => publish_jobs(backend, &options.progress, &batch).await,
     };
-    for ((number, _), result) in rows.iter().zip(results) {
+    for ((number, _), result) in batch.iter().zip(results) {
         match result {
             Ok(()) => {
                 report.imported += 1;
                 report.behind += u64::from(report.stopped.is_some());
-                how.progress.see();
-                how.progress.finish(1);
+                options.progress.record_seen();
+                options.progress.record_done(1);
             }
-            Err(Unpublished { why, may_arrive }) => {
+            Err(PublishFailure { reason, may_arrive }) => {
                 report.unconfirmed += u64::from(may_arrive);
-                report.stopped.get_or_insert((*number, why));
+                report.stopped.get_or_insert((*number, reason));
             }
         }
         if report.stopped.is_none() {
@@ -291,43 +300,44 @@ async fn put(
 }
 
 /// In rows of one queue, so that they keep their order.
-async fn put_dead(
+async fn publish_dead_letters(
     backend: &(impl Operate + ?Sized),
     progress: &Progress,
-    rows: &[(u64, Letter)],
-) -> Vec<Result<(), Unpublished>> {
-    let mut results = Vec::with_capacity(rows.len());
-    for row in rows.chunk_by(|(_, one), (_, other)| one.info.queue == other.info.queue) {
-        let queue = backend.dead_letter_queue(&row[0].1.info.queue);
-        let messages: Vec<_> = row.iter().map(|(_, letter)| letter.message.clone()).collect();
+    batch: &[(u64, Letter)],
+) -> Vec<Result<(), PublishFailure>> {
+    let mut results = Vec::with_capacity(batch.len());
+    for chunk in batch.chunk_by(|(_, one), (_, other)| one.info.queue == other.info.queue) {
+        let queue = backend.dead_letter_queue(&chunk[0].1.info.queue);
+        let messages: Vec<_> = chunk.iter().map(|(_, letter)| letter.message.clone()).collect();
         let put = |messages: Vec<Message>| {
             let queue = queue.clone();
             async move { backend.put(&queue, &messages).await }
         };
-        results.extend(insist(progress, &messages, put).await);
+        results.extend(publish_with_retry(progress, &messages, put).await);
     }
     results
 }
 
-async fn replay(
+async fn publish_jobs(
     backend: &(impl Operate + ?Sized),
     progress: &Progress,
-    rows: &[(u64, Letter)],
-) -> Vec<Result<(), Unpublished>> {
-    let mut jobs = Vec::with_capacity(rows.len());
-    let made: Vec<Result<()>> =
-        rows.iter().map(|(_, letter)| job(backend, letter).map(|job| jobs.push(job))).collect();
+    batch: &[(u64, Letter)],
+) -> Vec<Result<(), PublishFailure>> {
+    let mut jobs = Vec::with_capacity(batch.len());
+    let built: Vec<Result<()>> =
+        batch.iter().map(|(_, letter)| build_job(backend, letter).map(|job| jobs.push(job))).collect();
     let publish = |jobs: Vec<Replayed>| async move { backend.replay(&jobs).await };
-    let mut published = insist(progress, &jobs, publish).await.into_iter();
-    let answer = |made: Result<()>| {
-        made.map_err(Unpublished::from)
+    let mut published = publish_with_retry(progress, &jobs, publish).await.into_iter();
+    let answer = |built: Result<()>| {
+        built
+            .map_err(PublishFailure::from)
             .and_then(|()| published.next().unwrap_or_else(|| Err(Error::ShutDown.into())))
     };
-    made.into_iter().map(answer).collect()
+    built.into_iter().map(answer).collect()
 }
 
-fn job(backend: &(impl Operate + ?Sized), letter: &Letter) -> Result<Replayed> {
-    let dead = letter.envelope.as_ref().ok_or_else(no_job)?;
+fn build_job(backend: &(impl Operate + ?Sized), letter: &Letter) -> Result<Replayed> {
+    let dead = letter.envelope.as_ref().ok_or_else(not_a_job_error)?;
     let mut job = dead.replayed();
     job.queue.clone_from(&letter.info.queue);
     Ok(Replayed::new(job, backend.dead_letter_queue(&letter.info.queue)))
@@ -344,8 +354,9 @@ mod tests {
         let line = |payload: &&str| {
             let payload = serde_json::value::RawValue::from_string((*payload).to_owned()).unwrap();
             let dead = Envelope::raw("mails.send", "mails", payload);
-            let letter =
-                Letter::read(Message::new(dead.to_bytes()).with_death(Death::new("mails", "fatal", "why")));
+            let letter = Letter::from_message(
+                Message::new(dead.to_bytes()).with_death(Death::new("mails", "fatal", "why")),
+            );
             String::from_utf8(export_record::write(&letter)).unwrap()
         };
         payloads.iter().map(line).collect()
@@ -361,16 +372,16 @@ mod tests {
     async fn a_job_that_is_in_an_import_twice_is_imported_once() {
         let lines = exported(&["1", "2", "3"]);
         let file = [&lines[..], &lines[1..]].concat().concat();
-        for (how, imported, repeated) in [
+        for (options, imported, repeated) in [
             (Import::as_jobs().dry_run(), 3, 2),
             (Import::as_jobs(), 3, 2),
             (Import::to_dead(), 3, 2),
             (Import::as_jobs().from_line(3), 1, 2),
             (Import::as_jobs().from_line(4), 0, 2),
         ] {
-            let (backend, is_dry_run) = (backend().await, how.is_dry_run);
-            let before = how.to_dead;
-            let report = import(&backend, file.as_bytes(), how).await;
+            let (backend, is_dry_run) = (backend().await, options.is_dry_run);
+            let before = options.to_dead;
+            let report = import(&backend, file.as_bytes(), options).await;
             assert_eq!((report.imported, report.repeated), (imported, repeated), "{report:?}");
             assert_eq!((report.last_line, &report.stopped), (5, &None), "{report:?}");
             let queue = if before { "mails.dead" } else { "mails" };
@@ -384,8 +395,8 @@ mod tests {
         let backend = backend().await;
         backend.declare(&[QueueConfig::new("post")]).await.unwrap();
         let file = exported(&["1"]).concat();
-        for (how, queue) in [(Import::as_jobs(), "post"), (Import::to_dead(), "post.dead")] {
-            let report = import(&backend, file.as_bytes(), how.to("post")).await;
+        for (options, queue) in [(Import::as_jobs(), "post"), (Import::to_dead(), "post.dead")] {
+            let report = import(&backend, file.as_bytes(), options.to("post")).await;
             assert_eq!((report.imported, backend.level(queue).await.unwrap().ready), (1, 1), "{report:?}");
         }
     }
@@ -396,11 +407,11 @@ mod tests {
         let mut message = Message::new("x").with_death(Death::new("mails", "expired", "why"));
         message
             .headers
-            .insert(DEATHS.to_owned(), serde_json::json!([death("mails"), death("mails.deferred.5")]));
-        let mut letter = Letter::read(message);
+            .insert(DEATH_HEADER.to_owned(), serde_json::json!([death("mails"), death("mails.deferred.5")]));
+        let mut letter = Letter::from_message(message);
         Import::to_dead().to("post").redirect(&mut letter);
         let deaths = serde_json::json!([death("post"), death("mails.deferred.5")]);
-        assert_eq!((&*letter.info.queue, &letter.message.headers[DEATHS]), ("post", &deaths));
+        assert_eq!((&*letter.info.queue, &letter.message.headers[DEATH_HEADER]), ("post", &deaths));
     }
 
     #[tokio::test]
@@ -415,9 +426,9 @@ mod tests {
         ] {
             let file = format!("{}{cut}{behind}", lines[0]);
             let report = import(&backend().await, file.as_bytes(), Import::as_jobs()).await;
-            let (line, why) = report.stopped.unwrap();
+            let (line, reason) = report.stopped.unwrap();
             assert_eq!((report.imported, line, report.is_cut_off), (1, 2, can_be_left_out), "{behind}");
-            assert_eq!(why.contains("compare it with the original"), !can_be_left_out, "{why}");
+            assert_eq!(reason.contains("compare it with the original"), !can_be_left_out, "{reason}");
         }
     }
 
@@ -441,10 +452,10 @@ mod tests {
             (array.as_bytes(), "jq -c '.[]'"),
             (pretty.as_bytes(), "jq -c"),
         ] {
-            for how in [Import::as_jobs(), Import::as_jobs().dry_run(), Import::to_dead()] {
-                let report = import(&backend().await, bytes, how).await;
-                let (line, why) = report.stopped.unwrap();
-                assert!(report.imported == 0 && line == 1 && why.contains(name), "{why}");
+            for options in [Import::as_jobs(), Import::as_jobs().dry_run(), Import::to_dead()] {
+                let report = import(&backend().await, bytes, options).await;
+                let (line, reason) = report.stopped.unwrap();
+                assert!(report.imported == 0 && line == 1 && reason.contains(name), "{reason}");
             }
         }
     }

@@ -20,12 +20,12 @@ mod import;
 
 pub use export::Durable;
 pub use import::{Import, ImportReport, import};
-pub(crate) use publish::{Unpublished, insist};
+pub(crate) use publish::{PublishFailure, publish_with_retry};
 pub use replay::{Replay, ReplayReport};
 pub use scan::Scan;
 pub(crate) use source::SourceQueue;
 pub use sweep::SweepReport;
-pub(crate) use sweep::{Sweep, Verdict, WINDOW, sweep};
+pub(crate) use sweep::{LetterProcessor, MAX_BATCH_SIZE, Selection, sweep};
 
 use crate::{filter::Filter, letter::Letter, progress::Progress};
 

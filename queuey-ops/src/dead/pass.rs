@@ -9,27 +9,27 @@ use tokio::time::Instant;
 use crate::{letter::Letter, progress::Progress};
 
 /// How long a pass lasts at most.
-const MOST: Duration = Duration::from_secs(600);
+const MAX_PASS_DURATION: Duration = Duration::from_secs(600);
 
 pub(super) struct Pass {
     reading: Box<dyn Reading>,
     pub(super) progress: Progress,
-    until: Instant,
-    left: u64,
+    deadline: Instant,
+    unread: u64,
 }
 
 impl Pass {
     /// Starts a pass over the ready messages of `reading`, and reports their number to `progress`.
     pub(super) fn new(reading: Box<dyn Reading>, progress: Progress) -> Self {
-        let left = reading.ready();
-        progress.begin(left);
-        Pass { reading, progress, until: Instant::now() + MOST, left }
+        let unread = reading.ready();
+        progress.start_pass(unread);
+        Pass { reading, progress, deadline: Instant::now() + MAX_PASS_DURATION, unread }
     }
 
     /// The next letter, with its number in this pass. `None` at the end, once it has lasted for too long, and when it is
     /// stopped.
     pub(super) async fn next(&mut self) -> Result<Option<(u64, Letter)>> {
-        if self.left == 0 || self.progress.is_stopped() || Instant::now() >= self.until {
+        if self.unread == 0 || self.progress.is_stopped() || Instant::now() >= self.deadline {
             return Ok(None);
         }
         let read = tokio::select! {
@@ -37,9 +37,9 @@ impl Pass {
             () = self.progress.stopped() => None,
         };
         Ok(read.map(|read| {
-            self.left -= 1;
-            self.progress.see();
-            (read.number, Letter::read(read.message))
+            self.unread -= 1;
+            self.progress.record_seen();
+            (read.number, Letter::from_message(read.message))
         }))
     }
 
@@ -49,10 +49,10 @@ impl Pass {
     }
 
     pub(super) fn unseen(&self) -> u64 {
-        self.left
+        self.unread
     }
 
-    pub(super) async fn end(self) {
+    pub(super) async fn close(self) {
         self.reading.end().await;
     }
 }

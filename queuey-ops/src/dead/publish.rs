@@ -13,67 +13,68 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of a message that was sent and not confirmed.
-pub(crate) const UNCONFIRMED: &str = "it was sent and not confirmed: it may run";
+pub(crate) const UNCONFIRMED_REASON: &str = "it was sent and not confirmed: it may run";
 
 /// The reason why a message is not certain to be on its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Unpublished {
-    pub(crate) why: String,
+pub(crate) struct PublishFailure {
+    pub(crate) reason: String,
     /// `true` if the message was sent without a confirm. It may have arrived, or may arrive when the broker stops
     /// blocking publishers.
     pub(crate) may_arrive: bool,
 }
 
-impl Unpublished {
+impl PublishFailure {
     fn unconfirmed() -> Self {
-        Unpublished { why: UNCONFIRMED.to_owned(), may_arrive: true }
+        PublishFailure { reason: UNCONFIRMED_REASON.to_owned(), may_arrive: true }
     }
 }
 
-impl From<Error> for Unpublished {
+impl From<Error> for PublishFailure {
     fn from(error: Error) -> Self {
         match error {
-            Error::Unconfirmed { .. } => Unpublished::unconfirmed(),
-            error => Unpublished { why: error.to_string(), may_arrive: false },
+            Error::Unconfirmed { .. } => PublishFailure::unconfirmed(),
+            error => PublishFailure { reason: error.to_string(), may_arrive: false },
         }
     }
 }
 
 /// Returns whether a message can be published again. An unconfirmed one may be on its queue, and would then be there twice.
-fn is_open(result: Option<&Result<()>>) -> bool {
+fn needs_publish(result: Option<&Result<()>>) -> bool {
     matches!(result, None | Some(Err(Error::NotConnected | Error::Blocked { .. })))
 }
 
 /// Publishes messages, and publishes those again that were not sent because the broker takes none for now, until it takes them or the caller
 /// stops. Returns a result for each message.
-pub(crate) async fn insist<T: Clone + Sync, F>(
+pub(crate) async fn publish_with_retry<T: Clone + Sync, F>(
     progress: &Progress,
     messages: &[T],
     publish: impl Fn(Vec<T>) -> F + Sync,
-) -> Vec<Result<(), Unpublished>>
+) -> Vec<Result<(), PublishFailure>>
 where
     F: Future<Output = Vec<Result<()>>> + Send,
 {
-    let ended = async {
+    let stop_deadline = async {
         progress.stopped().await;
         tokio::time::sleep(STOP_TIMEOUT).await;
     };
-    tokio::pin!(ended);
+    tokio::pin!(stop_deadline);
     // `None` until the broker has answered the last try.
     let mut sent: Vec<Option<Result<()>>> = messages.iter().map(|_| None).collect();
     loop {
-        let open: Vec<usize> = (0..sent.len()).filter(|at| is_open(sent[*at].as_ref())).collect();
-        if open.is_empty() {
+        let pending: Vec<usize> =
+            (0..sent.len()).filter(|index| needs_publish(sent[*index].as_ref())).collect();
+        if pending.is_empty() {
             break;
         }
-        open.iter().for_each(|at| sent[*at] = None);
-        let again = open.iter().map(|at| messages[*at].clone()).collect();
+        pending.iter().for_each(|index| sent[*index] = None);
+        let batch = pending.iter().map(|index| messages[*index].clone()).collect();
         let results = tokio::select! {
-            results = publish(again) => results,
-            () = &mut ended => break,
+            results = publish(batch) => results,
+            () = &mut stop_deadline => break,
         };
-        open.into_iter().zip(results).for_each(|(at, result)| sent[at] = Some(result));
-        if progress.is_stopped() || !sent.iter().any(|result| is_open(result.as_ref())) {
+        pending.into_iter().zip(results).for_each(|(index, result)| sent[index] = Some(result));
+        if progress.is_stopped() || !sent.iter().any(|result| needs_publish(result.as_ref())) {
             break;
         }
         tokio::select! {
@@ -81,11 +82,11 @@ where
             () = progress.stopped() => break,
         }
     }
-    let end = |result: Option<Result<()>>| match result {
-        Some(result) => result.map_err(Unpublished::from),
-        None => Err(Unpublished::unconfirmed()),
+    let to_result = |result: Option<Result<()>>| match result {
+        Some(result) => result.map_err(PublishFailure::from),
+        None => Err(PublishFailure::unconfirmed()),
     };
-    sent.into_iter().map(end).collect()
+    sent.into_iter().map(to_result).collect()
 }
 
 #[cfg(test)]
@@ -108,7 +109,7 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(60)).await;
             progress.stop();
         };
-        let (results, ()) = tokio::join!(insist(&progress, &[1, 2, 3], publish), stop);
+        let (results, ()) = tokio::join!(publish_with_retry(&progress, &[1, 2, 3], publish), stop);
         let may_arrive = results.iter().map(|result| result.as_ref().err().map(|error| error.may_arrive));
         assert_eq!(may_arrive.collect::<Vec<_>>(), [None, Some(true), Some(false)]);
     }
@@ -123,7 +124,7 @@ mod tests {
             };
             async { results }
         };
-        let results = insist(&progress, &[1, 2], publish).await;
-        assert_eq!(results, [Err(Unpublished::unconfirmed()), Ok(())]);
+        let results = publish_with_retry(&progress, &[1, 2], publish).await;
+        assert_eq!(results, [Err(PublishFailure::unconfirmed()), Ok(())]);
     }
 }

@@ -6,14 +6,14 @@ use queuey_core::{Envelope, Error, Rate, Result, operate::Replayed};
 use uuid::Uuid;
 
 use super::{
-    publish::{UNCONFIRMED, Unpublished, insist},
+    publish::{PublishFailure, UNCONFIRMED_REASON, publish_with_retry},
     source::SourceQueue,
-    sweep::{Sweep, Verdict, WINDOW, sweep},
+    sweep::{LetterProcessor, MAX_BATCH_SIZE, Selection, sweep},
 };
 use crate::{filter::Filter, letter::Letter, rate::Pace};
 
 /// How many letters are named in a report that were not replayed.
-const MOST_NAMED: usize = 100;
+const MAX_REPORTED_REASONS: usize = 100;
 
 /// Which dead letters are replayed, and how.
 #[derive(Debug, Clone, Default)]
@@ -70,7 +70,7 @@ impl Replay {
     /// # Errors
     ///
     /// Why it can't be one.
-    fn revive(&self, letter: &Letter) -> Result<Envelope, String> {
+    fn build_job(&self, letter: &Letter) -> Result<Envelope, String> {
         let Some(dead) = &letter.envelope else { return Err("it is no job".to_owned()) };
         if self.keep_attempts && letter.info.cause == "exhausted" {
             return Err("it has had all its attempts, and would die at once with them kept".to_owned());
@@ -107,85 +107,85 @@ pub struct ReplayReport {
 }
 
 impl ReplayReport {
-    fn stays(&mut self, letter: &Letter, why: String) {
-        if self.stayed.len() < MOST_NAMED {
-            self.stayed.push((letter.info.id, why));
+    fn record_kept(&mut self, letter: &Letter, reason: String) {
+        if self.stayed.len() < MAX_REPORTED_REASONS {
+            self.stayed.push((letter.info.id, reason));
         }
     }
 }
 
-struct Replaying<'a> {
+struct Replayer<'a> {
     source: &'a SourceQueue,
     replay: Replay,
     pace: Pace,
     /// How many more may be taken.
-    room: u64,
+    remaining_limit: u64,
     /// The bodies of the dead letters whose jobs were sent and not confirmed. A later pass meets these letters again, and leaves them.
     unconfirmed: HashSet<Vec<u8>>,
     report: ReplayReport,
 }
 
-impl Replaying<'_> {
-    async fn publish(&self, jobs: &[Replayed]) -> Vec<Result<(), Unpublished>> {
+impl Replayer<'_> {
+    async fn publish(&self, jobs: &[Replayed]) -> Vec<Result<(), PublishFailure>> {
         let backend = &self.source.backend;
         let replay = |jobs: Vec<Replayed>| {
             let backend = backend.clone();
             async move { backend.replay(&jobs).await }
         };
-        insist(&self.source.progress, jobs, replay).await
+        publish_with_retry(&self.source.progress, jobs, replay).await
     }
 }
 
-impl Sweep for Replaying<'_> {
+impl LetterProcessor for Replayer<'_> {
     /// Resets the report for the next pass, which counts the remaining dead letters again. Unconfirmed jobs stay counted.
-    fn begin(&mut self) {
+    fn on_pass_start(&mut self) {
         let sent = self.report.replayed + self.report.unconfirmed;
-        self.room = self.replay.limit.unwrap_or(u64::MAX).saturating_sub(sent);
+        self.remaining_limit = self.replay.limit.unwrap_or(u64::MAX).saturating_sub(sent);
         (self.report.skipped, self.report.failed) = (0, 0);
-        self.report.stayed.retain(|(_, why)| why == UNCONFIRMED);
+        self.report.stayed.retain(|(_, reason)| reason == UNCONFIRMED_REASON);
     }
 
-    fn window(&self) -> usize {
-        self.replay.rate.map_or(WINDOW, |rate| rate.batch(WINDOW))
+    fn batch_size(&self) -> usize {
+        self.replay.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE))
     }
 
-    fn judge(&mut self, letter: &Letter) -> Verdict {
-        if self.room == 0 {
-            return Verdict::Enough;
+    fn select(&mut self, letter: &Letter) -> Selection {
+        if self.remaining_limit == 0 {
+            return Selection::Stop;
         }
         if !self.replay.filter.matches(letter) || self.unconfirmed.contains(&letter.message.body) {
-            return Verdict::Keep;
+            return Selection::Keep;
         }
-        if let Err(why) = self.replay.revive(letter) {
+        if let Err(reason) = self.replay.build_job(letter) {
             self.report.skipped += 1;
-            self.report.stays(letter, why);
-            return Verdict::Keep;
+            self.report.record_kept(letter, reason);
+            return Selection::Keep;
         }
-        self.room -= 1;
-        Verdict::Take
+        self.remaining_limit -= 1;
+        Selection::Take
     }
 
-    async fn deal(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
+    async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
         self.pace.wait(letters.len()).await;
-        let job = |letter| Ok(Replayed::new(self.replay.revive(letter)?, &self.source.name));
+        let job = |letter| Ok(Replayed::new(self.replay.build_job(letter)?, &self.source.name));
         let jobs: Result<Vec<Replayed>, String> = letters.iter().map(job).collect();
         let jobs = jobs.map_err(Error::backend)?;
-        let mut may_go = Vec::with_capacity(letters.len());
+        let mut removable = Vec::with_capacity(letters.len());
         for (letter, result) in letters.iter().zip(self.publish(&jobs).await) {
-            may_go.push(result.is_ok());
+            removable.push(result.is_ok());
             match result {
                 Ok(()) => self.report.replayed += 1,
-                Err(Unpublished { why, may_arrive }) => {
+                Err(PublishFailure { reason, may_arrive }) => {
                     self.report.failed += u64::from(!may_arrive);
                     self.report.unconfirmed += u64::from(may_arrive);
                     if may_arrive {
                         self.unconfirmed.insert(letter.message.body.clone());
                     }
-                    self.report.stays(letter, why);
+                    self.report.record_kept(letter, reason);
                 }
             }
         }
-        Ok(may_go)
+        Ok(removable)
     }
 }
 
@@ -195,28 +195,28 @@ pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<Repla
         return Err(Error::backend(format!("`{to}` is for dead letters, and no job on it would ever run")));
     }
     if replay.dry_run {
-        return rehearse(source, replay).await;
+        return dry_run(source, replay).await;
     }
     let pace = Pace::new(replay.rate);
     let (unconfirmed, report) = (HashSet::new(), ReplayReport::default());
-    let mut replaying = Replaying { source, replay, pace, room: 0, unconfirmed, report };
-    let unseen = sweep(source, &mut replaying).await?;
+    let mut replayer = Replayer { source, replay, pace, remaining_limit: 0, unconfirmed, report };
+    let unseen = sweep(source, &mut replayer).await?;
     let remaining = source.stable_count().await?;
-    Ok(ReplayReport { unseen, remaining, ..replaying.report })
+    Ok(ReplayReport { unseen, remaining, ..replayer.report })
 }
 
 /// Tells what would be replayed.
-async fn rehearse(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
+async fn dry_run(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
     let mut report = ReplayReport::default();
     let mut scan = source.scan(replay.filter.clone(), u64::MAX).await?;
     while report.replayed < replay.limit.unwrap_or(u64::MAX)
         && let Some(letter) = scan.next_letter().await?
     {
-        match replay.revive(&letter) {
+        match replay.build_job(&letter) {
             Ok(_) => report.replayed += 1,
-            Err(why) => {
+            Err(reason) => {
                 report.skipped += 1;
-                report.stays(&letter, why);
+                report.record_kept(&letter, reason);
             }
         }
     }
@@ -241,20 +241,20 @@ mod tests {
     fn letter(cause: &str) -> Letter {
         let mut dead = Envelope::raw("mails.send", "old", Default::default());
         (dead.attempt, dead.deferrals, dead.redeliveries, dead.replays) = (5, 2, 1, 1);
-        Letter::read(Message::new(dead.to_bytes()).with_death(Death::new("mails", cause, "why")))
+        Letter::from_message(Message::new(dead.to_bytes()).with_death(Death::new("mails", cause, "why")))
     }
 
     #[test]
     fn a_letter_becomes_a_job_that_begins_again() {
         let dead = letter("exhausted");
-        let job = Replay::default().revive(&dead).unwrap();
+        let job = Replay::default().build_job(&dead).unwrap();
         assert_eq!((job.attempt, job.deferrals, job.redeliveries, job.replays), (1, 0, 0, 2));
         assert_eq!(
             (Some(job.job_id), &*job.queue),
             (dead.info.id, "mails"),
             "the queue it was consumed from"
         );
-        let elsewhere = Replay::default().to("other").new_id().revive(&dead).unwrap();
+        let elsewhere = Replay::default().to("other").new_id().build_job(&dead).unwrap();
         assert!(Some(elsewhere.job_id) != dead.info.id && elsewhere.queue == "other");
     }
 
@@ -265,34 +265,39 @@ mod tests {
         let source = &DeadLetters::open(&backend, "mails").await.unwrap().source;
         let replay = Replay::default().limit(2);
         let (pace, report) = (Pace::new(None), ReplayReport::default());
-        let mut replaying = Replaying { source, replay, pace, room: 0, unconfirmed: HashSet::new(), report };
+        let mut replayer =
+            Replayer { source, replay, pace, remaining_limit: 0, unconfirmed: HashSet::new(), report };
         let dead = letter("fatal");
         for _ in 0..2 {
-            replaying.begin();
-            let judged = [(); 3].map(|()| replaying.judge(&dead));
-            assert_eq!(judged, [Verdict::Take, Verdict::Take, Verdict::Enough]);
+            replayer.on_pass_start();
+            let judged = [(); 3].map(|()| replayer.select(&dead));
+            assert_eq!(judged, [Selection::Take, Selection::Take, Selection::Stop]);
         }
-        replaying.report.replayed = 1;
-        replaying.begin();
-        assert_eq!([(); 2].map(|()| replaying.judge(&dead)), [Verdict::Take, Verdict::Enough]);
+        replayer.report.replayed = 1;
+        replayer.on_pass_start();
+        assert_eq!([(); 2].map(|()| replayer.select(&dead)), [Selection::Take, Selection::Stop]);
         // A connection broke, and the next pass begins with this letter again.
         let in_doubt = letter("fatal");
-        replaying.unconfirmed.insert(in_doubt.message.body.clone());
-        replaying.report = ReplayReport { unconfirmed: 1, ..ReplayReport::default() };
-        replaying.begin();
-        let judged = [&in_doubt, &dead, &dead].map(|letter| replaying.judge(letter));
-        assert_eq!(judged, [Verdict::Keep, Verdict::Take, Verdict::Enough]);
-        assert_eq!(replaying.report.unconfirmed, 1);
+        replayer.unconfirmed.insert(in_doubt.message.body.clone());
+        replayer.report = ReplayReport { unconfirmed: 1, ..ReplayReport::default() };
+        replayer.on_pass_start();
+        let judged = [&in_doubt, &dead, &dead].map(|letter| replayer.select(letter));
+        assert_eq!(judged, [Selection::Keep, Selection::Take, Selection::Stop]);
+        assert_eq!(replayer.report.unconfirmed, 1);
     }
 
     #[test]
     fn attempts_are_kept_unless_they_are_all_used_up() {
-        let job = Replay::default().keep_attempts().revive(&letter("fatal")).unwrap();
+        let job = Replay::default().keep_attempts().build_job(&letter("fatal")).unwrap();
         assert_eq!((job.attempt, job.deferrals, job.replays), (5, 2, 2));
         assert!(
-            Replay::default().keep_attempts().revive(&letter("exhausted")).unwrap_err().contains("at once")
+            Replay::default()
+                .keep_attempts()
+                .build_job(&letter("exhausted"))
+                .unwrap_err()
+                .contains("at once")
         );
-        let foreign = Letter::read(Message::new("no job"));
-        assert_eq!(Replay::default().revive(&foreign).unwrap_err(), "it is no job");
+        let foreign = Letter::from_message(Message::new("no job"));
+        assert_eq!(Replay::default().build_job(&foreign).unwrap_err(), "it is no job");
     }
 }

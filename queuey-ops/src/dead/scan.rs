@@ -13,12 +13,12 @@ use crate::{
 pub struct Scan {
     pass: Pass,
     filter: Filter,
-    left: u64,
+    remaining_limit: u64,
 }
 
 impl Scan {
     pub(super) fn new(pass: Pass, filter: Filter, limit: u64) -> Self {
-        Scan { pass, filter, left: limit }
+        Scan { pass, filter, remaining_limit: limit }
     }
 
     /// The next one that is meant, without its payload.
@@ -36,11 +36,11 @@ impl Scan {
     ///
     /// The state of the connection.
     pub async fn next_letter(&mut self) -> Result<Option<Letter>> {
-        while self.left > 0 {
+        while self.remaining_limit > 0 {
             match self.pass.next().await? {
                 Some((_, letter)) if self.filter.matches(&letter) => {
-                    self.left -= 1;
-                    self.pass.progress.finish(1);
+                    self.remaining_limit -= 1;
+                    self.pass.progress.record_done(1);
                     return Ok(Some(letter));
                 }
                 Some(_) => {}
@@ -57,7 +57,7 @@ impl Scan {
 
     /// Ends the look. The broker gives them back a moment later, so that [`count`](super::DeadLetters::count) may miss some.
     pub async fn end(self) {
-        self.pass.end().await;
+        self.pass.close().await;
     }
 
     /// The same as a stream, which ends the look when it is through.

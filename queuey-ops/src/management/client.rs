@@ -10,15 +10,17 @@ use ureq::{
 };
 
 /// Time limit for a request.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client. `proxy` is used for all requests. The proxies of the environment are ignored, because they are
 /// meant for other hosts and the requests contain the login of the broker.
-pub(crate) fn client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
-    let config =
-        Agent::config_builder().timeout_global(Some(TIMEOUT)).http_status_as_error(false).proxy(proxy);
+pub(crate) fn build_client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
+    let config = Agent::config_builder()
+        .timeout_global(Some(REQUEST_TIMEOUT))
+        .http_status_as_error(false)
+        .proxy(proxy);
     let config = match has_tls {
-        true => config.tls_config(TlsConfig::builder().root_certs(authorities()).build()),
+        true => config.tls_config(TlsConfig::builder().root_certs(root_certificates()).build()),
         false => config,
     };
     config.build().into()
@@ -26,7 +28,7 @@ pub(crate) fn client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
 
 /// Returns the authorities that the system trusts, or those of `$SSL_CERT_FILE` and `$SSL_CERT_DIR`. A system without
 /// any gets the public ones.
-fn authorities() -> RootCerts {
+fn root_certificates() -> RootCerts {
     let found = load_native_certs().certs;
     if found.is_empty() {
         return RootCerts::WebPki;

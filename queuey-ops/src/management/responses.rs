@@ -33,16 +33,16 @@ impl QueueSeen {
     }
 
     /// Number of messages in every state. `None` for a queue whose node is down.
-    pub(crate) fn all(&self) -> Option<u64> {
-        let by_place =
+    pub(crate) fn total_messages(&self) -> Option<u64> {
+        let ready_and_unacked =
             self.messages_ready.zip(self.messages_unacknowledged).map(|(ready, held)| ready + held);
-        self.messages.max(by_place)
+        self.messages.max(ready_and_unacked)
     }
 }
 
 /// Adds the queues that are missing in a count, without numbers. Returns the queues sorted by name, and `true` if the
 /// count had all of them.
-pub(super) fn merged(listed: Vec<QueueSeen>, counted: Vec<QueueSeen>) -> (Vec<QueueSeen>, bool) {
+pub(super) fn merge_queue_lists(listed: Vec<QueueSeen>, counted: Vec<QueueSeen>) -> (Vec<QueueSeen>, bool) {
     let by_name = |queues: Vec<QueueSeen>| queues.into_iter().map(|queue| (queue.name.clone(), queue));
     let counted: BTreeMap<String, QueueSeen> = by_name(counted).collect();
     let is_complete = listed.iter().all(|queue| counted.contains_key(&queue.name));
@@ -53,16 +53,16 @@ pub(super) fn merged(listed: Vec<QueueSeen>, counted: Vec<QueueSeen>) -> (Vec<Qu
 
 /// A message that was read from a queue and requeued.
 #[derive(Deserialize)]
-pub(super) struct Taken {
+pub(super) struct FetchedMessage {
     payload: String,
     /// An object, or an empty list if the message has no properties.
     #[serde(default)]
     properties: Value,
 }
 
-impl Taken {
+impl FetchedMessage {
     /// Returns the message, or `None` if the payload is not Base64. The request asks for Base64.
-    pub(super) fn message(self) -> Option<Message> {
+    pub(super) fn into_message(self) -> Option<Message> {
         let mut message = Message::new(STANDARD.decode(self.payload).ok()?);
         if let Some(Value::Object(headers)) = self.properties.get("headers") {
             message.headers = headers.clone();
@@ -93,7 +93,7 @@ pub(crate) struct Policy {
     pub(crate) priority: i64,
     /// `true` for an operator policy, which applies in addition to the other policies.
     #[serde(skip)]
-    pub(crate) is_operators: bool,
+    pub(crate) is_operator_policy: bool,
 }
 
 /// Messages per second of a queue. The rates are some seconds old, and `None` if the queue had no messages lately.
@@ -116,18 +116,18 @@ pub(super) struct QueueStats {
 }
 
 /// The number of samples within which the broker counts an acknowledgement and the message that is gone.
-const LATE_SAMPLES: usize = 3;
+const MAX_LAG_SAMPLES: usize = 3;
 
 impl QueueStats {
     /// Returns how many messages came within the time of the samples. The broker doesn't count a message as published that comes from a delay
     /// queue. Such messages show as acknowledgements of more messages than the queue had at the start.
-    pub(super) fn arrivals(&self) -> u64 {
+    pub(super) fn recent_arrivals(&self) -> u64 {
         let MessageStats { publish_details, ack_details } = &self.message_stats;
         // A queue that is worked off at the start would seem to get messages if the two numbers are some seconds apart.
-        let late: Samples = ack_details.values().take(LATE_SAMPLES).collect();
-        let had = self.messages_details.values().take(LATE_SAMPLES).max().unwrap_or_default();
-        let has = self.messages_details.values().next_back().unwrap_or_default();
-        let delayed = (ack_details.growth() + has).saturating_sub(late.growth() + had);
+        let late: Samples = ack_details.values().take(MAX_LAG_SAMPLES).collect();
+        let initial_length = self.messages_details.values().take(MAX_LAG_SAMPLES).max().unwrap_or_default();
+        let final_length = self.messages_details.values().next_back().unwrap_or_default();
+        let delayed = (ack_details.growth() + final_length).saturating_sub(late.growth() + initial_length);
         publish_details.growth().max(delayed)
     }
 }
@@ -237,7 +237,7 @@ mod tests {
                 ack_details: acknowledged.into_iter().collect(),
             };
             let stats = QueueStats { message_stats, messages_details: messages.into_iter().collect() };
-            assert_eq!(stats.arrivals(), arrivals, "{:?}", stats.message_stats);
+            assert_eq!(stats.recent_arrivals(), arrivals, "{:?}", stats.message_stats);
         }
     }
 
@@ -247,9 +247,12 @@ mod tests {
             |name: &str, messages| QueueSeen { name: name.to_owned(), messages, ..QueueSeen::default() };
         let listed = || vec![queue("a", None), queue("b", None)];
         let all = || vec![queue("b", Some(2)), queue("a", Some(1)), queue("a", Some(1))];
-        assert_eq!(merged(listed(), all()), (vec![queue("a", Some(1)), queue("b", Some(2))], true));
+        assert_eq!(
+            merge_queue_lists(listed(), all()),
+            (vec![queue("a", Some(1)), queue("b", Some(2))], true)
+        );
         let cut_short = vec![queue("b", Some(2)), queue("new", Some(0))];
-        let merged = merged(listed(), cut_short);
+        let merged = merge_queue_lists(listed(), cut_short);
         assert_eq!(merged, (vec![queue("a", None), queue("b", Some(2)), queue("new", Some(0))], false));
     }
 }

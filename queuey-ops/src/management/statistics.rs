@@ -21,14 +21,14 @@ impl Management {
     ///
     /// [`ManagementError::NoFigures`] if the broker collects no statistics within ten minutes.
     pub async fn refreshed(&self) -> Result<(), ManagementError> {
-        let (begun, mut rounds) = (Instant::now(), Rounds::default());
+        let (started, mut collections) = (Instant::now(), CollectionCounter::default());
         loop {
             // If the nodes can't be listed, only the minimum time is waited.
-            let is_old = self.nodes().await.is_ok_and(|nodes| !rounds.are_over(&nodes));
-            if !is_old && begun.elapsed() >= Self::LATE {
+            let is_old = self.nodes().await.is_ok_and(|nodes| !collections.record_and_check_fresh(&nodes));
+            if !is_old && started.elapsed() >= Self::LATE {
                 return Ok(());
             }
-            if begun.elapsed() >= REFRESH_TIMEOUT {
+            if started.elapsed() >= REFRESH_TIMEOUT {
                 let why = "the broker has gathered no new statistics for ten minutes".to_owned();
                 return Err(ManagementError::NoFigures { why });
             }
@@ -37,8 +37,8 @@ impl Management {
     }
 
     /// Returns an error if the statistics don't cover the last ten minutes.
-    pub(crate) async fn check_window(&self) -> Result<(), ManagementError> {
-        let why = gap(&self.overview().await?, &self.nodes().await?);
+    pub(crate) async fn check_statistics_coverage(&self) -> Result<(), ManagementError> {
+        let why = coverage_gap(&self.overview().await?, &self.nodes().await?);
         why.map_or(Ok(()), |why| Err(ManagementError::NoFigures { why }))
     }
 }
@@ -46,23 +46,23 @@ impl Management {
 /// Counts how often each node collects its statistics. The uptime of a node is part of them, so it changes only with
 /// each collection.
 #[derive(Debug, Default)]
-struct Rounds(BTreeMap<String, (u64, u32)>);
+struct CollectionCounter(BTreeMap<String, (u64, u32)>);
 
-impl Rounds {
+impl CollectionCounter {
     /// Returns `true` if each running node has collected its statistics twice since the first call. The first
     /// collection may have begun before that call.
-    fn are_over(&mut self, nodes: &[Node]) -> bool {
+    fn record_and_check_fresh(&mut self, nodes: &[Node]) -> bool {
         let running = nodes.iter().filter(|node| node.running);
-        running.filter_map(|node| Some((node, node.uptime?))).fold(true, |are_over, (node, uptime)| {
-            let (last, rounds) = self.0.entry(node.name.clone()).or_insert((uptime, 0));
-            *rounds += u32::from(std::mem::replace(last, uptime) != uptime);
-            are_over && *rounds >= 2
+        running.filter_map(|node| Some((node, node.uptime?))).fold(true, |is_fresh, (node, uptime)| {
+            let (last, collections) = self.0.entry(node.name.clone()).or_insert((uptime, 0));
+            *collections += u32::from(std::mem::replace(last, uptime) != uptime);
+            is_fresh && *collections >= 2
         })
     }
 }
 
 /// Returns why the statistics don't cover the last ten minutes, or `None` if they do. Pure.
-fn gap(overview: &Overview, nodes: &[Node]) -> Option<String> {
+fn coverage_gap(overview: &Overview, nodes: &[Node]) -> Option<String> {
     if overview.disable_stats == Some(true) {
         return Some("the broker gathers no statistics".to_owned());
     }
@@ -119,7 +119,7 @@ mod tests {
         let (gathers, old) = (overview(false, "basic"), node(true, Some(90 * 86_400_000)));
         // The Erlang VM runs on while the broker in it is stopped.
         let restarted = Node { memory: [0, 0, 0, 5, 5].into_iter().collect(), ..old.clone() };
-        assert_eq!(gap(&gathers, std::slice::from_ref(&old)), None);
+        assert_eq!(coverage_gap(&gathers, std::slice::from_ref(&old)), None);
         for (overview, nodes, why) in [
             (overview(true, "basic"), vec![old.clone()], "no statistics"),
             (overview(false, "none"), vec![old.clone()], "rates_mode"),
@@ -139,17 +139,18 @@ mod tests {
             (gathers.clone(), vec![old.clone(), node(true, None)], "has no statistics"),
             (gathers, vec![old, node(false, None)], "is down"),
         ] {
-            let found = gap(&overview, &nodes).unwrap();
+            let found = coverage_gap(&overview, &nodes).unwrap();
             assert!(found.contains(why), "{found}");
         }
     }
 
     #[test]
     fn statistics_are_new_after_two_rounds_of_each_node() {
-        let mut rounds = Rounds::default();
-        let over = [5, 5, 10, 10, 15].map(|uptime| rounds.are_over(&[node(true, Some(uptime))]));
+        let mut collections = CollectionCounter::default();
+        let over =
+            [5, 5, 10, 10, 15].map(|uptime| collections.record_and_check_fresh(&[node(true, Some(uptime))]));
         assert_eq!(over, [false, false, false, false, true]);
         let nothing_to_wait_for = [node(true, None), node(false, Some(1))];
-        assert!(Rounds::default().are_over(&nothing_to_wait_for));
+        assert!(CollectionCounter::default().record_and_check_fresh(&nothing_to_wait_for));
     }
 }

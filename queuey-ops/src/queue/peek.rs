@@ -25,7 +25,7 @@ pub async fn peek(
     queue: &str,
     limit: u64,
 ) -> Result<Vec<Letter>> {
-    if is_quorum(&**backend, management, queue).await? && !is_gentle(management).await {
+    if is_quorum(&**backend, management, queue).await? && !supports_quorum_peek(management).await {
         return Err(Error::backend(format!(
             "`{queue}` is a quorum queue, and a look costs each of its jobs one of the deliveries after which the broker drops it: \
              from RabbitMQ 4.1 on this can be done, where the management API tells the version"
@@ -33,7 +33,7 @@ pub async fn peek(
     }
     let mut reading = match backend.read(queue).await {
         Err(Error::InUse { .. }) if backend.level(queue).await?.consumers > 0 => {
-            return beside_consumers(management, queue, limit).await;
+            return peek_via_management(management, queue, limit).await;
         }
         reading => reading?,
     };
@@ -41,19 +41,23 @@ pub async fn peek(
     while (letters.len() as u64) < limit
         && let Some(read) = reading.next().await?
     {
-        letters.push(Letter::read(read.message));
+        letters.push(Letter::from_message(read.message));
     }
     reading.end().await;
     Ok(letters)
 }
 
 /// Reads a queue that has consumers over the management API, because an exclusive consumer is refused.
-async fn beside_consumers(management: Option<&Management>, queue: &str, limit: u64) -> Result<Vec<Letter>> {
-    let looking = async { management.ok_or(ManagementError::NotAsked)?.messages(queue, limit).await };
-    let messages = looking.await.map_err(|error| {
+async fn peek_via_management(
+    management: Option<&Management>,
+    queue: &str,
+    limit: u64,
+) -> Result<Vec<Letter>> {
+    let request = async { management.ok_or(ManagementError::NotAsked)?.messages(queue, limit).await };
+    let messages = request.await.map_err(|error| {
         Error::backend(format!("`{queue}` has consumers, so only the management API can read it: {error}"))
     })?;
-    Ok(messages.into_iter().map(Letter::read).collect())
+    Ok(messages.into_iter().map(Letter::from_message).collect())
 }
 
 /// Returns whether a queue is a quorum queue, as the comparison with a classic one shows. The management API shows it to users who may not
@@ -79,7 +83,7 @@ pub(super) async fn is_quorum(
     Ok(kind.is_some_and(|kind| kind.found.as_deref() == Some("quorum")))
 }
 
-async fn is_gentle(management: Option<&Management>) -> bool {
+async fn supports_quorum_peek(management: Option<&Management>) -> bool {
     let Some(api) = management else { return false };
     let Ok(overview) = api.overview().await else { return false };
     let version = overview.rabbitmq_version.unwrap_or_default();

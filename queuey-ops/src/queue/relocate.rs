@@ -10,20 +10,22 @@ use queuey_core::{
 };
 
 use crate::{
-    dead::{SourceQueue, Sweep, Unpublished, Verdict, WINDOW, insist, sweep},
+    dead::{
+        LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry, sweep,
+    },
     letter::Letter,
     management::Management,
     progress::Progress,
     queue::peek::is_quorum,
     rate::Pace,
-    topology::holds_of,
+    topology::delay_queues_of,
 };
 
 /// The header that says when the wait of a job is over.
-const AVAILABLE_AT_MS: &str = "x-available-at-ms";
+const AVAILABLE_AT_HEADER: &str = "x-available-at-ms";
 
 /// The delivery mode of what is written to disk.
-const PERSISTENT: u8 = 2;
+const PERSISTENT_DELIVERY_MODE: u8 = 2;
 
 /// What is moved where.
 #[derive(Debug, Clone)]
@@ -74,150 +76,151 @@ pub struct MoveReport {
 pub async fn relocate(
     backend: &Arc<dyn Operate>,
     holds: Option<&Management>,
-    wish: &Move,
+    request: &Move,
     progress: &Progress,
 ) -> Result<MoveReport> {
-    if wish.from == wish.to.name {
-        return Err(Error::backend(format!("`{}` can't be moved to itself", wish.from)));
+    if request.from == request.to.name {
+        return Err(Error::backend(format!("`{}` can't be moved to itself", request.from)));
     }
-    let mut to = wish.to.clone();
+    let mut to = request.to.clone();
     backend.level(&to.name).await?;
     if holds.is_some() && is_quorum(&**backend, holds, &to.name).await? {
         // Jobs of quorum queues wait elsewhere than those of others, whatever the caller knows.
         to = to.kind(QueueKind::Quorum);
     }
-    let mut moving = Moving {
+    let mut mover = Mover {
         backend,
-        wish,
+        request,
         to,
         progress,
-        pace: Pace::new(wish.rate),
-        is_hold: true,
+        pace: Pace::new(request.rate),
+        from_delay_queue: true,
         moved: 0,
         unconfirmed: 0,
-        in_doubt: HashSet::new(),
+        unconfirmed_bodies: HashSet::new(),
         refused: None,
     };
     // Once those are through that wait, nothing comes to the queue but by those who still publish to it.
     if let Some(api) = holds {
         let queues = api.queues().await.map_err(|error| Error::backend(error.to_string()))?;
-        for hold in holds_of(&queues, &wish.from) {
+        for hold in delay_queues_of(&queues, &request.from) {
             match backend.level(&hold).await {
                 Ok(level) if level.ready == 0 => continue,
                 Ok(_) | Err(Error::NoQueue(_)) => {}
                 Err(error) => return Err(error),
             }
-            match moving.go_over(&hold).await {
+            match mover.move_from(&hold).await {
                 // A hold queue deletes itself.
                 Err(Error::NoQueue(_)) => {}
                 done => done?,
             }
         }
     }
-    let held = std::mem::take(&mut moving.moved);
-    moving.is_hold = false;
+    let held = std::mem::take(&mut mover.moved);
+    mover.from_delay_queue = false;
     loop {
-        let before = moving.moved;
-        if let Err(error) = moving.go_over(&wish.from).await {
+        let before = mover.moved;
+        if let Err(error) = mover.move_from(&request.from).await {
             let is_consumed =
-                matches!(error, Error::InUse { .. }) && backend.level(&wish.from).await?.consumers > 0;
+                matches!(error, Error::InUse { .. }) && backend.level(&request.from).await?.consumers > 0;
             return Err(match is_consumed {
                 true => Error::backend(format!(
                     "workers consume `{}`: pause it, or the queue that drains it, and try again",
-                    wish.from
+                    request.from
                 )),
                 false => error,
             });
         }
-        let remaining = backend.level(&wish.from).await?.ready;
-        if moving.moved == before || remaining == 0 || progress.is_stopped() {
-            let Moving { moved, unconfirmed, refused, .. } = moving;
+        let remaining = backend.level(&request.from).await?.ready;
+        if mover.moved == before || remaining == 0 || progress.is_stopped() {
+            let Mover { moved, unconfirmed, refused, .. } = mover;
             return Ok(MoveReport { moved, held, remaining, unconfirmed, refused });
         }
     }
 }
 
-struct Moving<'a> {
+struct Mover<'a> {
     backend: &'a Arc<dyn Operate>,
-    wish: &'a Move,
+    request: &'a Move,
     to: QueueConfig,
     progress: &'a Progress,
     pace: Pace,
     /// Whether the jobs are those of a hold queue.
-    is_hold: bool,
+    from_delay_queue: bool,
     moved: u64,
     unconfirmed: u64,
     /// The bodies of the jobs that were sent and not confirmed. A later pass meets these jobs again, and leaves them.
-    in_doubt: HashSet<Vec<u8>>,
+    unconfirmed_bodies: HashSet<Vec<u8>>,
     refused: Option<String>,
 }
 
-impl Moving<'_> {
+impl Mover<'_> {
     /// Moves what is on one queue now.
-    async fn go_over(&mut self, queue: &str) -> Result<()> {
+    async fn move_from(&mut self, queue: &str) -> Result<()> {
         let source = SourceQueue::new(self.backend.clone(), queue.to_owned(), self.progress.clone());
         sweep(&source, self).await.map(drop)
     }
 }
 
-impl Sweep for Moving<'_> {
-    fn window(&self) -> usize {
-        self.wish.rate.map_or(WINDOW, |rate| rate.batch(WINDOW))
+impl LetterProcessor for Mover<'_> {
+    fn batch_size(&self) -> usize {
+        self.request.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE))
     }
 
-    fn judge(&mut self, letter: &Letter) -> Verdict {
-        if self.in_doubt.contains(&letter.message.body) { Verdict::Keep } else { Verdict::Take }
+    fn select(&mut self, letter: &Letter) -> Selection {
+        if self.unconfirmed_bodies.contains(&letter.message.body) { Selection::Keep } else { Selection::Take }
     }
 
-    async fn deal(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
+    async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
         self.pace.wait(letters.len()).await;
-        let (backend, to, is_hold) = (self.backend, &self.to, self.is_hold);
-        let messages: Vec<Message> = letters.iter().map(|letter| for_queue(&letter.message, to)).collect();
+        let (backend, to, from_delay_queue) = (self.backend, &self.to, self.from_delay_queue);
+        let messages: Vec<Message> =
+            letters.iter().map(|letter| with_delivery_mode(&letter.message, to)).collect();
         let put = |messages: Vec<Message>| {
             let backend = backend.clone();
             let to = to.clone();
             async move {
-                if is_hold {
+                if from_delay_queue {
                     let held = messages
                         .iter()
-                        .map(|message| backend.put_after(&to, message, left(message, now_ms())));
+                        .map(|message| backend.put_after(&to, message, remaining_delay(message, now_ms())));
                     join_all(held).await
                 } else {
                     backend.put(&to.name, &messages).await
                 }
             }
         };
-        let results = insist(self.progress, &messages, put).await;
-        let may_go: Vec<bool> = results.iter().map(Result::is_ok).collect();
-        self.moved += may_go.iter().filter(|gone| **gone).count() as u64;
+        let results = publish_with_retry(self.progress, &messages, put).await;
+        let removable: Vec<bool> = results.iter().map(Result::is_ok).collect();
+        self.moved += removable.iter().filter(|is_moved| **is_moved).count() as u64;
         for (message, result) in messages.into_iter().zip(results) {
             match result {
                 Ok(()) => {}
-                Err(Unpublished { may_arrive: true, .. }) => {
+                Err(PublishFailure { may_arrive: true, .. }) => {
                     self.unconfirmed += 1;
-                    self.in_doubt.insert(message.body);
+                    self.unconfirmed_bodies.insert(message.body);
                 }
-                Err(Unpublished { why, .. }) => {
-                    self.refused.get_or_insert(why);
+                Err(PublishFailure { reason, .. }) => {
+                    self.refused.get_or_insert(reason);
                 }
             }
         }
-        Ok(may_go)
+        Ok(removable)
     }
 }
 
 /// A message as it is to be on this queue: one that outlives a restart has none that would not.
-fn for_queue(message: &Message, to: &QueueConfig) -> Message {
+fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
     let mut message = message.clone();
     if to.durable {
-        message.properties.insert("delivery-mode".to_owned(), PERSISTENT.into());
+        message.properties.insert("delivery-mode".to_owned(), PERSISTENT_DELIVERY_MODE.into());
     }
     message
 }
 
 /// What is left of the time for which a job is held. Pure.
-fn left(message: &Message, now_ms: u64) -> Duration {
-    let due = message.headers.get(AVAILABLE_AT_MS).and_then(serde_json::Value::as_u64);
+fn remaining_delay(message: &Message, now_ms: u64) -> Duration {
+    let due = message.headers.get(AVAILABLE_AT_HEADER).and_then(serde_json::Value::as_u64);
     Duration::from_millis(due.unwrap_or_default().saturating_sub(now_ms))
 }
 
@@ -231,7 +234,7 @@ mod tests {
         message.properties.insert("delivery-mode".to_owned(), 1.into());
         let mode = |durable| {
             let to = QueueConfig::new("q").durable(durable);
-            for_queue(&message, &to).properties["delivery-mode"].as_u64()
+            with_delivery_mode(&message, &to).properties["delivery-mode"].as_u64()
         };
         assert_eq!((mode(true), mode(false)), (Some(2), Some(1)));
     }
@@ -239,10 +242,10 @@ mod tests {
     #[test]
     fn a_job_waits_for_what_is_left_of_its_time() {
         let mut message = Message::new("x");
-        assert_eq!(left(&message, 5), Duration::ZERO, "nobody has said for how long");
-        message.headers.insert(AVAILABLE_AT_MS.to_owned(), 1_500.into());
+        assert_eq!(remaining_delay(&message, 5), Duration::ZERO, "nobody has said for how long");
+        message.headers.insert(AVAILABLE_AT_HEADER.to_owned(), 1_500.into());
         for (now, expected) in [(1_000, 500), (1_500, 0), (2_000, 0)] {
-            assert_eq!(left(&message, now).as_millis(), expected);
+            assert_eq!(remaining_delay(&message, now).as_millis(), expected);
         }
     }
 }

@@ -34,23 +34,23 @@ pub enum Retired {
 
 /// What is known of a queue that is to go. What is `None` could not be seen.
 #[derive(Debug, Clone, Default)]
-struct Facts {
+struct QueueUsage {
     level: Level,
     unacknowledged: Option<u64>,
-    held: Option<u64>,
-    arrived: Option<u64>,
+    delayed: Option<u64>,
+    recent_arrivals: Option<u64>,
 }
 
 /// Reasons why facts could not be checked. `None` for a fact that was checked.
 #[derive(Debug, Clone, Default)]
-struct Unseen {
+struct UsageErrors {
     /// For the delayed and unacknowledged jobs.
     jobs: Option<ManagementError>,
     /// For the jobs that were published within the last ten minutes.
     arrivals: Option<ManagementError>,
 }
 
-impl Unseen {
+impl UsageErrors {
     fn is_empty(&self) -> bool {
         self.jobs.is_none() && self.arrivals.is_none()
     }
@@ -88,20 +88,20 @@ pub async fn retire(
     queue: &str,
     blind: bool,
 ) -> Result<Retired> {
-    let (mut seen, mut unseen) = facts(backend, management, queue).await?;
+    let (mut seen, mut errors) = fetch_usage(backend, management, queue).await?;
     if let Some(api) = management
-        && obstacles(&seen).is_empty()
-        && unseen.jobs.is_none()
-        && (blind || unseen.is_empty())
+        && reasons_to_keep(&seen).is_empty()
+        && errors.jobs.is_none()
+        && (blind || errors.is_empty())
     {
         let refreshed = api.refreshed().await;
-        (seen, unseen) = facts(backend, management, queue).await?;
-        unseen.arrivals = unseen.arrivals.or(refreshed.err());
+        (seen, errors) = fetch_usage(backend, management, queue).await?;
+        errors.arrivals = errors.arrivals.or(refreshed.err());
     }
-    let mut obstacles = obstacles(&seen);
-    obstacles.extend(unseen.reasons(blind));
-    if !obstacles.is_empty() {
-        return Ok(Retired::Refused(obstacles));
+    let mut reasons = reasons_to_keep(&seen);
+    reasons.extend(errors.reasons(blind));
+    if !reasons.is_empty() {
+        return Ok(Retired::Refused(reasons));
     }
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
@@ -126,21 +126,21 @@ pub async fn retire(
     if left.is_empty() {
         return Ok(Retired::Deleted { dead_letters });
     }
-    Ok(Retired::PartlyDeleted { dead_letters, why: left.why(), left: left.queues })
+    Ok(Retired::PartlyDeleted { dead_letters, why: left.reason(), left: left.queues })
 }
 
-async fn facts(
+async fn fetch_usage(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
     queue: &str,
-) -> Result<(Facts, Unseen)> {
-    let mut facts = Facts { level: backend.level(queue).await?, ..Facts::default() };
+) -> Result<(QueueUsage, UsageErrors)> {
+    let mut usage = QueueUsage { level: backend.level(queue).await?, ..QueueUsage::default() };
     let jobs = async {
         let queues = management.ok_or(ManagementError::NotAsked)?.queues().await?;
         let this = queues.iter().find(|seen| seen.name == queue);
-        facts.unacknowledged = this.and_then(|seen| seen.messages_unacknowledged);
-        facts.held = held_for(&queues, queue);
-        if facts.unacknowledged.is_none() || facts.held.is_none() {
+        usage.unacknowledged = this.and_then(|seen| seen.messages_unacknowledged);
+        usage.delayed = held_for(&queues, queue);
+        if usage.unacknowledged.is_none() || usage.delayed.is_none() {
             let why = "the broker does not report the number of jobs of each queue that belongs to it; try again when all \
                        nodes run and none is overloaded";
             return Err(ManagementError::NoFigures { why: why.to_owned() });
@@ -150,40 +150,48 @@ async fn facts(
     let jobs = jobs.await.err();
     let arrivals = async {
         let api = management.ok_or(ManagementError::NotAsked)?;
-        facts.arrived = Some(api.arrivals(queue).await?);
-        api.check_window().await
+        usage.recent_arrivals = Some(api.recent_arrivals(queue).await?);
+        api.check_statistics_coverage().await
     };
     let arrivals = arrivals.await.err();
-    if facts.held.is_none() {
-        facts.held = Some(held_by_companions(backend, queue).await?);
+    if usage.delayed.is_none() {
+        usage.delayed = Some(count_in_delay_levels(backend, queue).await?);
     }
-    Ok((facts, Unseen { jobs, arrivals }))
+    Ok((usage, UsageErrors { jobs, arrivals }))
 }
 
 /// Returns the number of jobs in the delay levels of a queue. The names of hold queues contain the delay, so hold
 /// queues can't be found by name.
-async fn held_by_companions(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
-    let mut held = 0;
+async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
+    let mut delayed = 0;
     for companion in backend.companions(queue).iter().filter(|name| !name.ends_with(".cron")) {
         match backend.level(companion).await {
-            Ok(level) => held += level.ready,
+            Ok(level) => delayed += level.ready,
             Err(Error::NoQueue(_)) => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(held)
+    Ok(delayed)
 }
 
 /// Why a queue must stay. Pure.
-fn obstacles(facts: &Facts) -> Vec<String> {
-    let Facts { level, unacknowledged, held, arrived } = facts;
+fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
+    let QueueUsage { level, unacknowledged, delayed, recent_arrivals } = usage;
     let seen = |number: Option<u64>| number.unwrap_or_default();
     [
         (level.ready, "jobs are ready on it", "run a worker that consumes it, or move them"),
         (seen(*unacknowledged), "jobs are in the hands of workers", "wait until they end"),
-        (seen(*held), "jobs are held for it", "wait until their time is over, or move them with `--holds`"),
+        (
+            seen(*delayed),
+            "jobs are held for it",
+            "wait until their time is over, or move them with `--holds`",
+        ),
         (level.consumers, "workers consume it", "stop them, or deploy them without `drains`"),
-        (seen(*arrived), "jobs came within the last ten minutes", "find out who still publishes to it"),
+        (
+            seen(*recent_arrivals),
+            "jobs came within the last ten minutes",
+            "find out who still publishes to it",
+        ),
     ]
     .into_iter()
     .filter(|(number, ..)| *number > 0)
@@ -198,7 +206,7 @@ mod tests {
     #[test]
     fn blind_does_not_delete_jobs_that_the_broker_has_yet_to_count() {
         let uncounted = || Some(ManagementError::NoFigures { why: "a node is busy".to_owned() });
-        let told = |jobs, arrivals, blind| Unseen { jobs, arrivals }.reasons(blind).len();
+        let told = |jobs, arrivals, blind| UsageErrors { jobs, arrivals }.reasons(blind).len();
         assert_eq!(told(uncounted(), uncounted(), false), 2);
         assert_eq!(told(uncounted(), uncounted(), true), 1, "the delayed jobs");
         assert_eq!(told(Some(ManagementError::NotAsked), Some(ManagementError::NotAsked), true), 0);
@@ -206,17 +214,22 @@ mod tests {
 
     #[test]
     fn each_reason_to_stay_is_told() {
-        let free = Facts { unacknowledged: Some(0), held: Some(0), arrived: Some(0), ..Facts::default() };
-        assert_eq!(obstacles(&free), [""; 0]);
-        for (facts, told) in [
-            (Facts { level: Level::new(2, 0), ..free.clone() }, "jobs are ready on it (2)"),
-            (Facts { level: Level::new(0, 1), ..free.clone() }, "workers consume it (1)"),
-            (Facts { unacknowledged: Some(3), ..free.clone() }, "jobs are in the hands of workers (3)"),
-            (Facts { held: Some(4), ..free.clone() }, "jobs are held for it (4)"),
-            (Facts { arrived: Some(5), ..free }, "jobs came within the last ten minutes (5)"),
+        let free = QueueUsage {
+            unacknowledged: Some(0),
+            delayed: Some(0),
+            recent_arrivals: Some(0),
+            ..QueueUsage::default()
+        };
+        assert_eq!(reasons_to_keep(&free), [""; 0]);
+        for (usage, told) in [
+            (QueueUsage { level: Level::new(2, 0), ..free.clone() }, "jobs are ready on it (2)"),
+            (QueueUsage { level: Level::new(0, 1), ..free.clone() }, "workers consume it (1)"),
+            (QueueUsage { unacknowledged: Some(3), ..free.clone() }, "jobs are in the hands of workers (3)"),
+            (QueueUsage { delayed: Some(4), ..free.clone() }, "jobs are held for it (4)"),
+            (QueueUsage { recent_arrivals: Some(5), ..free }, "jobs came within the last ten minutes (5)"),
         ] {
-            let obstacles = obstacles(&facts);
-            assert!(obstacles.len() == 1 && obstacles[0].starts_with(told), "{obstacles:?}");
+            let reasons = reasons_to_keep(&usage);
+            assert!(reasons.len() == 1 && reasons[0].starts_with(told), "{reasons:?}");
         }
     }
 }

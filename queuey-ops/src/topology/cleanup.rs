@@ -8,7 +8,7 @@ use queuey_core::{
 };
 
 use super::judge;
-use crate::{management::Management, queue_role::waited_for};
+use crate::{management::Management, queue_role::delay_queue_owner};
 
 /// Result of [`clean_up`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,23 +45,26 @@ pub async fn clean_up(
     management: &Management,
     dry_run: bool,
 ) -> Result<CleanUp> {
-    let look = async || match management.queues().await {
-        Ok(queues) => Ok(judge::gone(&queues)),
+    let find_owners = async || match management.queues().await {
+        Ok(queues) => Ok(judge::owners_of_orphans(&queues)),
         Err(error) => Err(Error::backend(error.to_string())),
     };
-    let mut found = look().await?;
+    let mut found = find_owners().await?;
     if !dry_run && !found.is_empty() {
         // What came a moment ago is not counted yet.
         management.refreshed().await.map_err(|error| Error::backend(error.to_string()))?;
-        found = look().await?;
+        found = find_owners().await?;
     }
     let mut cleaned = CleanUp::default();
-    for gone in found {
-        let left =
-            if dry_run { Left::default() } else { delete_companions(backend, Some(management), &gone).await };
+    for owner in found {
+        let left = if dry_run {
+            UndeletedQueues::default()
+        } else {
+            delete_companions(backend, Some(management), &owner).await
+        };
         match left.is_empty() {
-            true => cleaned.deleted.push(gone),
-            false => cleaned.left.push((gone, left.why())),
+            true => cleaned.deleted.push(owner),
+            false => cleaned.left.push((owner, left.reason())),
         }
     }
     Ok(cleaned)
@@ -69,17 +72,17 @@ pub async fn clean_up(
 
 /// The queues that stay beside a queue that is gone.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Left {
+pub(crate) struct UndeletedQueues {
     pub(crate) queues: Vec<String>,
     reasons: BTreeSet<String>,
 }
 
-impl Left {
+impl UndeletedQueues {
     pub(crate) fn is_empty(&self) -> bool {
         self.queues.is_empty()
     }
 
-    pub(crate) fn why(&self) -> String {
+    pub(crate) fn reason(&self) -> String {
         self.reasons.iter().map(String::as_str).collect::<Vec<_>>().join("; ")
     }
 
@@ -97,7 +100,7 @@ pub(crate) async fn delete_companions(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
     queue: &str,
-) -> Left {
+) -> UndeletedQueues {
     let mut companions = backend.companions(queue);
     companions.sort_unstable_by(|one, other| other.cmp(one));
     // A user who may not delete a queue is refused even if there is none.
@@ -105,7 +108,7 @@ pub(crate) async fn delete_companions(
         && let Ok(queues) = api.queues().await
     {
         let existing = queues.iter().map(|queue| queue.name.as_str()).collect();
-        companions = to_delete(companions, &existing);
+        companions = possibly_existing(companions, &existing);
     }
     delete_each(companions, async |companion| match backend.delete(companion).await {
         Err(Error::InUse { .. }) if remove_schedules(backend, management, companion).await? => {
@@ -118,11 +121,11 @@ pub(crate) async fn delete_companions(
 
 /// Returns those companions that may exist, of all in descending order. A delay level through which jobs only passed has an exchange and no
 /// queue. Such levels are below one that has a queue.
-fn to_delete(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<String> {
+fn possibly_existing(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<String> {
     let mut has_higher_level = false;
     let may_exist = |name: &String| {
         let exists = existing.contains(name.as_str());
-        let is_level = waited_for(name).is_some();
+        let is_level = delay_queue_owner(name).is_some();
         has_higher_level |= exists && is_level;
         exists || is_level && has_higher_level
     };
@@ -131,14 +134,14 @@ fn to_delete(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<String> 
 
 /// Deletes companions from the highest delay level on, so that no level leads to one that is gone. If a level stays, the lower ones stay as
 /// well, because its jobs pass through them.
-async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Result<()>) -> Left {
-    let (mut left, mut is_way_needed) = (Left::default(), false);
+async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Result<()>) -> UndeletedQueues {
+    let (mut left, mut higher_level_remains) = (UndeletedQueues::default(), false);
     for companion in companions {
-        let is_level = waited_for(&companion).is_some();
-        if is_level && is_way_needed {
+        let is_level = delay_queue_owner(&companion).is_some();
+        if is_level && higher_level_remains {
             left.queues.push(companion);
         } else if let Err(error) = delete(&companion).await {
-            is_way_needed |= is_level;
+            higher_level_remains |= is_level;
             left.add(companion, &error);
         }
     }
@@ -146,7 +149,7 @@ async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Resu
 }
 
 /// Maximum number of messages that are read to find jobs among the schedules.
-const MAX_SCHEDULES: u64 = 1_000;
+const MAX_SCHEDULE_MESSAGES: u64 = 1_000;
 
 /// Empties a queue without consumers that has nothing on it but notes about schedules. They are of no use without the queue of their jobs.
 /// Returns false if the queue has anything else, and stays as it is.
@@ -159,32 +162,32 @@ async fn remove_schedules(
         return Ok(false);
     }
     let level = backend.level(queue).await?;
-    if level.consumers > 0 || level.ready > MAX_SCHEDULES {
+    if level.consumers > 0 || level.ready > MAX_SCHEDULE_MESSAGES {
         return Ok(false);
     }
     if let Some(api) = management
-        && let Ok(messages) = api.messages(queue, MAX_SCHEDULES).await
+        && let Ok(messages) = api.messages(queue, MAX_SCHEDULE_MESSAGES).await
     {
-        let has_only_notes = messages.len() as u64 == level.ready && messages.iter().all(is_note);
-        if has_only_notes {
+        let has_only_state = messages.len() as u64 == level.ready && messages.iter().all(is_schedule_state);
+        if has_only_state {
             backend.purge(queue).await?;
         }
-        return Ok(has_only_notes);
+        return Ok(has_only_state);
     }
     // With a single active consumer the broker refuses `basic.get`, which the API uses, on a quorum queue, and an exclusive consumer on a
     // classic one.
     let mut reading = backend.read(queue).await?;
-    let (mut notes, mut has_only_notes) = (Vec::new(), true);
-    while has_only_notes && let Some(read) = reading.next().await? {
-        has_only_notes = is_note(&read.message);
-        notes.push(read.number);
+    let (mut numbers, mut has_only_state) = (Vec::new(), true);
+    while has_only_state && let Some(read) = reading.next().await? {
+        has_only_state = is_schedule_state(&read.message);
+        numbers.push(read.number);
     }
-    let removed = if has_only_notes { reading.remove(&notes).await } else { Ok(()) };
+    let removed = if has_only_state { reading.remove(&numbers).await } else { Ok(()) };
     reading.end().await;
-    removed.map(|()| has_only_notes)
+    removed.map(|()| has_only_state)
 }
 
-fn is_note(message: &Message) -> bool {
+fn is_schedule_state(message: &Message) -> bool {
     let has = |header| message.headers.contains_key(header);
     // A job in doubt may be nowhere else.
     (has("x-schedule") || has("x-barrier")) && !has("x-doubt")
@@ -202,9 +205,9 @@ mod tests {
     fn delay_levels_that_have_only_an_exchange_are_deleted_too() {
         let companions =
             names(&["q.delay.04", "q.delay.03", "q.delay.02", "q.delay.01", "q.delay.00", "q.cron"]);
-        let found = to_delete(companions.clone(), &BTreeSet::from(["q", "q.delay.03", "q.delay.01"]));
+        let found = possibly_existing(companions.clone(), &BTreeSet::from(["q", "q.delay.03", "q.delay.01"]));
         assert_eq!(found, names(&["q.delay.03", "q.delay.02", "q.delay.01", "q.delay.00"]));
-        assert_eq!(to_delete(companions, &BTreeSet::from(["q.cron"])), names(&["q.cron"]));
+        assert_eq!(possibly_existing(companions, &BTreeSet::from(["q.cron"])), names(&["q.cron"]));
     }
 
     #[tokio::test]
@@ -221,7 +224,7 @@ mod tests {
                 Ok(())
             })
             .await;
-            assert!(left.why().contains(name), "{left:?}");
+            assert!(left.reason().contains(name), "{left:?}");
             (left.queues, deleted.into_inner())
         };
         let in_use = Error::InUse { queue: "q.delay.01".to_owned() };

@@ -12,31 +12,35 @@ use super::report::{Planned, Standing};
 use crate::{
     management::{Policy, QueueSeen},
     policies::harmful_policies,
-    queue_role::{ByRole, Role, owner, waited_for},
+    queue_role::{QueueRole, QueuesByRole, delay_queue_owner, owner_and_role},
 };
 
 /// The queues and the effective policies that the management API lists.
-pub(super) struct Listed {
+pub(super) struct BrokerListing {
     pub(super) queues: Vec<QueueSeen>,
     pub(super) policies: Vec<Policy>,
 }
 
 /// The declared queues, each with the result of its inspection on the broker.
-type Compared<'a> = [(&'a QueueConfig, Vec<Inspected>)];
+type Inspections<'a> = [(&'a QueueConfig, Vec<Inspected>)];
 
-pub(super) fn judge(compared: &Compared<'_>, listed: Option<&Listed>, dead_suffix: &str) -> Vec<Planned> {
-    let held = listed.map(|listed| held(&listed.queues));
-    let none = || Some(Held::default());
+pub(super) fn judge(
+    inspections: &Inspections<'_>,
+    listing: Option<&BrokerListing>,
+    dead_suffix: &str,
+) -> Vec<Planned> {
+    let held = listing.map(|listing| delayed_by_target(&listing.queues));
+    let none = || Some(DelayedJobs::default());
     let held_for = |queue: &str| held.as_ref().and_then(|held| held.get(queue).copied().unwrap_or_else(none));
-    let ours = compared.iter().flat_map(|(_, both)| both);
-    let mut planned: Vec<Planned> = ours.map(|one| own(one, held_for(&one.queue))).collect();
-    if let Some(listed) = listed {
-        planned.extend(others(compared, listed, dead_suffix));
-        let mut names: Vec<String> = listed.queues.iter().map(|queue| queue.name.clone()).collect();
-        let to_come = compared.iter().flat_map(|(_, both)| both.iter().map(|one| &one.queue));
-        names.extend(to_come.filter(|name| !names.contains(name)).cloned().collect::<Vec<_>>());
+    let ours = inspections.iter().flat_map(|(_, both)| both);
+    let mut planned: Vec<Planned> = ours.map(|one| judge_declared(one, held_for(&one.queue))).collect();
+    if let Some(listing) = listing {
+        planned.extend(judge_undeclared(inspections, listing, dead_suffix));
+        let mut names: Vec<String> = listing.queues.iter().map(|queue| queue.name.clone()).collect();
+        let expected = inspections.iter().flat_map(|(_, both)| both.iter().map(|one| &one.queue));
+        names.extend(expected.filter(|name| !names.contains(name)).cloned().collect::<Vec<_>>());
         planned.extend(
-            harmful_policies(&listed.policies, &ByRole::new(&names, dead_suffix)).into_iter().map(
+            harmful_policies(&listing.policies, &QueuesByRole::new(&names, dead_suffix)).into_iter().map(
                 |(policy, detail)| Planned {
                     state: Standing::Problem,
                     queue: policy,
@@ -54,19 +58,22 @@ pub(super) fn judge(compared: &Compared<'_>, listed: Option<&Listed>, dead_suffi
 
 /// How many jobs wait for a queue, and in how many others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Held {
+struct DelayedJobs {
     jobs: u64,
     queues: u64,
 }
 
 /// The jobs that are held, by the queue that they go to. `None` where not all of them can be counted.
-fn held(queues: &[QueueSeen]) -> BTreeMap<String, Option<Held>> {
+fn delayed_by_target(queues: &[QueueSeen]) -> BTreeMap<String, Option<DelayedJobs>> {
     let mut held = BTreeMap::new();
     for queue in queues {
-        let (Some(to), jobs) = (leads_to(queue), queue.all()) else { continue };
+        let (Some(to), jobs) = (delay_target(queue), queue.total_messages()) else { continue };
         if jobs != Some(0) {
-            let all = held.entry(to).or_insert(Some(Held::default()));
-            let more = |(all, jobs): (Held, u64)| Held { jobs: all.jobs + jobs, queues: all.queues + 1 };
+            let all = held.entry(to).or_insert(Some(DelayedJobs::default()));
+            let more = |(all, jobs): (DelayedJobs, u64)| DelayedJobs {
+                jobs: all.jobs + jobs,
+                queues: all.queues + 1,
+            };
             *all = all.zip(jobs).map(more);
         }
     }
@@ -74,7 +81,7 @@ fn held(queues: &[QueueSeen]) -> BTreeMap<String, Option<Held>> {
 }
 
 /// The queue that jobs in this one wait for.
-pub(crate) fn leads_to(queue: &QueueSeen) -> Option<String> {
+pub(crate) fn delay_target(queue: &QueueSeen) -> Option<String> {
     let argument = |name| queue.arguments.as_ref()?.get(name);
     let key = argument("x-dead-letter-routing-key").and_then(Value::as_str);
     // Whatever hold queues are called, such a one is named after the queue and the time that it keeps jobs.
@@ -83,23 +90,23 @@ pub(crate) fn leads_to(queue: &QueueSeen) -> Option<String> {
         let rest = queue.name.strip_prefix(key).filter(|rest| rest.starts_with('.'));
         rest.zip(time).is_some_and(|(rest, time)| rest.ends_with(&format!(".{time}")))
     };
-    let owner = waited_for(&queue.name).or_else(|| key.filter(|key| is_hold(key)))?;
+    let owner = delay_queue_owner(&queue.name).or_else(|| key.filter(|key| is_hold(key)))?;
     // A level leads to an exchange, and over others to the queue that it is named after.
     Some(key.unwrap_or(owner).to_owned())
 }
 
-fn own(inspected: &Inspected, held: Option<Held>) -> Planned {
+fn judge_declared(inspected: &Inspected, held: Option<DelayedJobs>) -> Planned {
     let Inspected { queue, level, differences, drawback, .. } = inspected;
     let (state, detail) = match level {
-        None => (Standing::Create, arguments(differences)),
+        None => (Standing::Create, describe_arguments(differences)),
         Some(_) if differences.is_empty() => (Standing::Fine, drawback.clone().unwrap_or_default()),
         Some(level) => {
-            let mut there = vec![format!("{} ready", level.ready), format!("{} consumers", level.consumers)];
+            let mut counts = vec![format!("{} ready", level.ready), format!("{} consumers", level.consumers)];
             if let Some(held) = held.filter(|held| held.jobs > 0) {
-                there.push(format!("{} held in {} queues", held.jobs, held.queues));
+                counts.push(format!("{} held in {} queues", held.jobs, held.queues));
             }
             let what = "no broker changes that: give the queue a new name that `drains` this one";
-            (Standing::Change, format!("{}; {what} ({})", changes(differences), there.join(", ")))
+            (Standing::Change, format!("{}; {what} ({})", describe_changes(differences), counts.join(", ")))
         }
     };
     Planned {
@@ -113,7 +120,7 @@ fn own(inspected: &Inspected, held: Option<Held>) -> Planned {
     }
 }
 
-fn arguments(differences: &[Difference]) -> String {
+fn describe_arguments(differences: &[Difference]) -> String {
     let kind = differences.iter().find(|one| one.argument == "x-queue-type").map(|one| one.wanted.clone());
     let is_shown = |one: &&Difference| {
         one.argument != "x-queue-type" && one.argument != "durable" && !["", "none"].contains(&&*one.wanted)
@@ -122,7 +129,7 @@ fn arguments(differences: &[Difference]) -> String {
     kind.into_iter().chain(others).collect::<Vec<_>>().join(", ")
 }
 
-fn changes(differences: &[Difference]) -> String {
+fn describe_changes(differences: &[Difference]) -> String {
     let change = |one: &Difference| {
         format!("{} {} → {}", one.argument, one.found.as_deref().unwrap_or("another value"), one.wanted)
     };
@@ -130,18 +137,22 @@ fn changes(differences: &[Difference]) -> String {
 }
 
 /// The queues that the program does not know by their names.
-fn others(compared: &Compared<'_>, listed: &Listed, dead_suffix: &str) -> Vec<Planned> {
-    let known = Names {
-        there: listed.queues.iter().map(|queue| queue.name.as_str()).collect(),
-        declared: compared.iter().map(|(config, _)| config.name.as_str()).collect(),
-        replaced: compared
+fn judge_undeclared(
+    inspections: &Inspections<'_>,
+    listing: &BrokerListing,
+    dead_suffix: &str,
+) -> Vec<Planned> {
+    let known = KnownQueues {
+        existing: listing.queues.iter().map(|queue| queue.name.as_str()).collect(),
+        declared: inspections.iter().map(|(config, _)| config.name.as_str()).collect(),
+        replaced_by: inspections
             .iter()
             .filter_map(|(config, _)| Some((config.drains.as_deref()?, config.name.as_str())))
             .collect(),
         dead_suffix,
     };
-    let said = |queue: &QueueSeen| {
-        let (state, detail) = known.say_of(queue)?;
+    let to_planned = |queue: &QueueSeen| {
+        let (state, detail) = known.judge_queue(queue)?;
         Some(Planned {
             state,
             queue: queue.name.clone(),
@@ -152,49 +163,51 @@ fn others(compared: &Compared<'_>, listed: &Listed, dead_suffix: &str) -> Vec<Pl
             held: None,
         })
     };
-    listed.queues.iter().filter_map(said).collect()
+    listing.queues.iter().filter_map(to_planned).collect()
 }
 
 /// The names that say what another queue is.
-struct Names<'a> {
-    there: HashSet<&'a str>,
+struct KnownQueues<'a> {
+    existing: HashSet<&'a str>,
     declared: HashSet<&'a str>,
     /// Those that others take the place of, with the others.
-    replaced: BTreeMap<&'a str, &'a str>,
+    replaced_by: BTreeMap<&'a str, &'a str>,
     dead_suffix: &'a str,
 }
 
-impl Names<'_> {
-    fn say_of(&self, queue: &QueueSeen) -> Option<(Standing, String)> {
+impl KnownQueues<'_> {
+    fn judge_queue(&self, queue: &QueueSeen) -> Option<(Standing, String)> {
         let name = queue.name.as_str();
         if self.declared.contains(name) || is_stream(queue) {
             return None;
         }
-        if let Some(by) = self.replaced.get(name) {
-            let load = load(queue);
+        if let Some(by) = self.replaced_by.get(name) {
+            let load = describe_ready(queue);
             let detail =
                 format!("`{by}` takes its place: {load}; once it is empty, `queue retire` deletes it");
             return Some((Standing::Replaced, detail));
         }
-        let is_ours =
-            family(name).is_some_and(|own| self.declared.iter().any(|name| family(name) == Some(own)));
-        match owner(name, self.dead_suffix) {
-            Some((owner, Role::Hold)) if is_ours || self.declared.contains(owner) => {
-                self.say_of_hold(queue, owner)
+        let is_ours = name_prefix(name)
+            .is_some_and(|own| self.declared.iter().any(|name| name_prefix(name) == Some(own)));
+        match owner_and_role(name, self.dead_suffix) {
+            Some((owner, QueueRole::Hold)) if is_ours || self.declared.contains(owner) => {
+                self.judge_delay_queue(queue, owner)
             }
-            Some((owner, Role::Dead)) if is_ours && !self.is_known(owner) => Some((
+            Some((owner, QueueRole::Dead)) if is_ours && !self.is_known(owner) => Some((
                 Standing::Unknown,
-                format!("{} dead letters of a queue that is gone", number(queue.all())),
+                format!("{} dead letters of a queue that is gone", describe_count(queue.total_messages())),
             )),
-            None if is_ours => Some((Standing::Unknown, format!("unknown to the program: {}", load(queue)))),
+            None if is_ours => {
+                Some((Standing::Unknown, format!("unknown to the program: {}", describe_ready(queue))))
+            }
             _ => None,
         }
     }
 
-    fn say_of_hold(&self, hold: &QueueSeen, owner: &str) -> Option<(Standing, String)> {
-        let to = leads_to(hold)?;
-        let detail = if hold.all() != Some(0) && !self.is_known(&to) {
-            let jobs = number(hold.all());
+    fn judge_delay_queue(&self, hold: &QueueSeen, owner: &str) -> Option<(Standing, String)> {
+        let to = delay_target(hold)?;
+        let detail = if hold.total_messages() != Some(0) && !self.is_known(&to) {
+            let jobs = describe_count(hold.total_messages());
             format!(
                 "{jobs} jobs wait for `{to}`, which is gone: they are lost when their time is over; make it again"
             )
@@ -207,7 +220,7 @@ impl Names<'_> {
     }
 
     fn is_known(&self, name: &str) -> bool {
-        self.there.contains(name) || self.declared.contains(name)
+        self.existing.contains(name) || self.declared.contains(name)
     }
 }
 
@@ -218,52 +231,52 @@ fn is_stream(queue: &QueueSeen) -> bool {
 }
 
 /// What the names of a program's queues begin with.
-fn family(name: &str) -> Option<&str> {
+fn name_prefix(name: &str) -> Option<&str> {
     name.split_once('.').map(|(first, _)| first)
 }
 
-fn load(queue: &QueueSeen) -> String {
-    format!("{} ready", number(queue.messages_ready))
+fn describe_ready(queue: &QueueSeen) -> String {
+    format!("{} ready", describe_count(queue.messages_ready))
 }
 
 /// Nobody knows the one of a queue whose node is down.
-fn number(known: Option<u64>) -> String {
+fn describe_count(known: Option<u64>) -> String {
     known.map_or_else(|| "an unknown number of".to_owned(), |known| known.to_string())
 }
 
 /// Whether jobs wait in it as they do in a level, and not those of somebody else who calls his queues so.
-fn is_level(queue: &QueueSeen) -> bool {
-    let told = || {
+fn is_delay_level(queue: &QueueSeen) -> bool {
+    let check = || {
         let (arguments, level) = (queue.arguments.as_ref()?, queue.name.rsplit_once('.')?.1.parse().ok()?);
         let waits = arguments.get("x-message-ttl")?.as_u64()? == 1_000_u64.checked_shl(level)?;
         Some(waits && arguments.get("x-dead-letter-strategy")? == "at-least-once")
     };
-    told().unwrap_or(false)
+    check().unwrap_or(false)
 }
 
 /// Returns `true` if the queue contains the schedules of a queue. Another program may use such a name for its own
 /// queue.
-fn is_schedules(queue: &QueueSeen) -> bool {
+fn is_schedule_queue(queue: &QueueSeen) -> bool {
     let arguments = queue.arguments.as_ref();
     arguments.and_then(|arguments| arguments.get("x-single-active-consumer")) == Some(&Value::Bool(true))
 }
 
 /// Returns the names of deleted queues whose delay levels or schedules still exist, if the levels are empty and no
 /// worker keeps the schedules.
-pub(super) fn gone(queues: &[QueueSeen]) -> BTreeSet<String> {
-    let there: HashSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
+pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
+    let existing: HashSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
     // Name of the deleted queue, and whether the remaining queue is certainly unused.
     let left = queues.iter().filter_map(|queue| match queue.name.rsplit_once(".delay.") {
-        Some((of, _)) => Some((of, queue.all() == Some(0) && is_level(queue))),
+        Some((owner, _)) => Some((owner, queue.total_messages() == Some(0) && is_delay_level(queue))),
         None => {
-            let of = queue.name.strip_suffix(".cron").filter(|_| is_schedules(queue))?;
-            Some((of, queue.messages_unacknowledged == Some(0)))
+            let owner = queue.name.strip_suffix(".cron").filter(|_| is_schedule_queue(queue))?;
+            Some((owner, queue.messages_unacknowledged == Some(0)))
         }
     });
     let (free, needed): (Vec<_>, Vec<_>) = left.partition(|(_, is_free)| *is_free);
-    let needed: HashSet<&str> = needed.into_iter().map(|(of, _)| of).collect();
-    let free = free.into_iter().map(|(of, _)| of);
-    free.filter(|of| !there.contains(of) && !needed.contains(of)).map(str::to_owned).collect()
+    let needed: HashSet<&str> = needed.into_iter().map(|(owner, _)| owner).collect();
+    let free = free.into_iter().map(|(owner, _)| owner);
+    free.filter(|owner| !existing.contains(owner) && !needed.contains(owner)).map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -282,7 +295,7 @@ mod tests {
     #[test]
     fn only_levels_of_ours_that_are_empty_for_certain_are_left_behind() {
         let mine = || level("app.mails.delay.01", 2_000, Some(0));
-        assert_eq!(gone(&[mine()]), BTreeSet::from(["app.mails".to_owned()]));
+        assert_eq!(owners_of_orphans(&[mine()]), BTreeSet::from(["app.mails".to_owned()]));
         for other in [
             level("app.mails.delay.00", 1_000, Some(1)),
             // Its node is down.
@@ -293,7 +306,7 @@ mod tests {
             QueueSeen { arguments: None, ..mine() },
             QueueSeen { name: "app.mails".to_owned(), ..QueueSeen::default() },
         ] {
-            assert_eq!(gone(&[mine(), other.clone()]), BTreeSet::new(), "{other:?}");
+            assert_eq!(owners_of_orphans(&[mine(), other.clone()]), BTreeSet::new(), "{other:?}");
         }
     }
 
@@ -306,10 +319,10 @@ mod tests {
             messages: Some(2),
             ..QueueSeen::default()
         };
-        assert_eq!(gone(&[schedules(Some(0))]), BTreeSet::from(["app.mails".to_owned()]));
+        assert_eq!(owners_of_orphans(&[schedules(Some(0))]), BTreeSet::from(["app.mails".to_owned()]));
         let of_somebody_else = QueueSeen { arguments: None, ..schedules(Some(0)) };
         for kept in [schedules(Some(1)), schedules(None), of_somebody_else] {
-            assert_eq!(gone(std::slice::from_ref(&kept)), BTreeSet::new(), "{kept:?}");
+            assert_eq!(owners_of_orphans(std::slice::from_ref(&kept)), BTreeSet::new(), "{kept:?}");
         }
     }
 
@@ -317,8 +330,8 @@ mod tests {
     fn jobs_that_nobody_has_counted_are_not_taken_for_none() {
         let holds =
             |messages| [level("q.deferred.1000", 1_000, Some(2)), level("q.deferred.2000", 2_000, messages)];
-        let all = |messages| held(&holds(messages))["q"];
-        assert_eq!(all(Some(3)), Some(Held { jobs: 5, queues: 2 }));
+        let all = |messages| delayed_by_target(&holds(messages))["q"];
+        assert_eq!(all(Some(3)), Some(DelayedJobs { jobs: 5, queues: 2 }));
         assert_eq!((all(None), super::super::held_for(&holds(None), "q")), (None, None));
         assert_eq!(super::super::held_for(&holds(Some(0)), "q"), Some(2));
     }

@@ -8,35 +8,35 @@ mod cleanup;
 
 pub(crate) use cleanup::delete_companions;
 pub use cleanup::{CleanUp, clean_up, prune};
-use judge::Listed;
+use judge::BrokerListing;
 pub use report::{Plan, Planned, Standing};
 
 use crate::{
     management::{Management, ManagementError, QueueSeen},
-    policies::in_effect,
+    policies::effective_policies,
 };
 
 /// How many jobs wait for a time to be on a queue, as the management API tells. `None` where it does not know it of all queues that hold
 /// some, as of those whose node is down.
 pub fn held_for(queues: &[QueueSeen], queue: &str) -> Option<u64> {
-    let holds = queues.iter().filter(|hold| judge::leads_to(hold).as_deref() == Some(queue));
-    holds.map(QueueSeen::all).sum()
+    let holds = queues.iter().filter(|hold| judge::delay_target(hold).as_deref() == Some(queue));
+    holds.map(QueueSeen::total_messages).sum()
 }
 
 /// The queues in which jobs wait for another one, or may: how many there are is told too late. The highest delay level is the first, for
 /// jobs go down from there.
-pub(crate) fn holds_of(queues: &[QueueSeen], queue: &str) -> Vec<String> {
-    let holds = queues.iter().filter(|hold| judge::leads_to(hold).as_deref() == Some(queue));
+pub(crate) fn delay_queues_of(queues: &[QueueSeen], queue: &str) -> Vec<String> {
+    let holds = queues.iter().filter(|hold| judge::delay_target(hold).as_deref() == Some(queue));
     let mut names: Vec<String> = holds.map(|hold| hold.name.clone()).collect();
     names.sort_unstable_by(|one, other| other.cmp(one));
     names
 }
 
 /// Lists the queues and the effective policies over the management API.
-async fn fetch_listing(management: Option<&Management>) -> Result<Listed, ManagementError> {
+async fn fetch_listing(management: Option<&Management>) -> Result<BrokerListing, ManagementError> {
     let Some(api) = management else { return Err(ManagementError::NotAsked) };
     let (queues, policies, overview) = (api.queues().await?, api.policies().await?, api.overview().await?);
-    Ok(Listed { queues, policies: in_effect(policies, overview.rabbitmq_version.as_deref()) })
+    Ok(BrokerListing { queues, policies: effective_policies(policies, overview.rabbitmq_version.as_deref()) })
 }
 
 /// Compares queues with how a program would declare them. It makes and changes nothing.
@@ -56,9 +56,10 @@ pub async fn plan(
         inspected.push((queue, backend.inspect(queue).await?));
     }
     let dead_suffix = backend.dead_letter_queue("");
-    let listed = fetch_listing(management).await;
-    let queues = judge::judge(&inspected, listed.as_ref().ok(), &dead_suffix);
-    let unseen = listed.err().map(|error| format!("other queues, jobs that are held, and policies: {error}"));
+    let listing = fetch_listing(management).await;
+    let queues = judge::judge(&inspected, listing.as_ref().ok(), &dead_suffix);
+    let unseen =
+        listing.err().map(|error| format!("other queues, jobs that are held, and policies: {error}"));
     Ok(Plan { queues, unseen })
 }
 
