@@ -4,22 +4,22 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::{
-    dead::arguments::Dead,
-    exit::CODES,
-    options::General,
+    dead::arguments::DeadArgs,
+    exit::EXIT_CODES_HELP,
+    options::GlobalOptions,
     queue::QueueCommand,
-    schedules::Schedules,
-    stats::Stats,
-    topology::Topology,
-    workers::{WorkerCommand, Workers},
+    schedules::SchedulesArgs,
+    stats::StatsArgs,
+    topology::TopologyCommand,
+    workers::{WorkerCommand, WorkersArgs},
 };
 
 /// Looks at and mends what jobs leave on RabbitMQ.
 #[derive(Debug, Parser)]
-#[command(name = "queuey", version, after_help = CODES, arg_required_else_help = true)]
+#[command(name = "queuey", version, after_help = EXIT_CODES_HELP, arg_required_else_help = true)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    pub(crate) general: General,
+    pub(crate) options: GlobalOptions,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
@@ -28,22 +28,22 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Dead letters: why jobs died, and what becomes of them. Without a command: how many each queue has, which takes `--spec`
     /// or the management API
-    Dead(Box<Dead>),
+    Dead(Box<DeadArgs>),
     /// Queues while their workers run
     #[command(subcommand)]
     Queue(QueueCommand),
     /// Lists the workers, and what each does
-    Workers(Workers),
+    Workers(WorkersArgs),
     /// One worker
     #[command(subcommand)]
     Worker(WorkerCommand),
     /// How much each queue has, and who works on it
-    Stats(Stats),
+    Stats(StatsArgs),
     /// The queues that programs declare
     #[command(subcommand)]
-    Topology(Topology),
+    Topology(TopologyCommand),
     /// The schedules of a queue: when each was fired last, and when it comes round next
-    Schedules(Schedules),
+    Schedules(SchedulesArgs),
     /// Says what is wrong with the broker, or will be
     Doctor,
     /// Writes the completions of a shell

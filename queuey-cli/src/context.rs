@@ -8,37 +8,37 @@ use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
 use crate::{
     exit::{Exit, Failure},
-    options::General,
+    options::GlobalOptions,
 };
 
 /// Where the broker is, and what is known without it.
-pub(crate) struct Access {
+pub(crate) struct Context {
     url: Option<String>,
     mgmt_url: Option<String>,
     dead_suffix: String,
-    pub(crate) yes: bool,
+    pub(crate) assume_yes: bool,
     /// The queues that the program or a file names.
-    pub(crate) known: Vec<QueueConfig>,
+    pub(crate) known_queues: Vec<QueueConfig>,
     /// Connections of the command, to close at its end.
-    connected: Mutex<Vec<RabbitMqBackend>>,
+    connections: Mutex<Vec<RabbitMqBackend>>,
 }
 
-impl Access {
-    pub(crate) fn new(general: &General, known: Vec<QueueConfig>) -> Self {
-        let set = |name| std::env::var(name).ok().filter(|url| !url.is_empty());
-        Access {
-            url: general.url.clone().or_else(|| set("QUEUEY_URL")).or_else(|| set("AMQP_URL")),
-            mgmt_url: general.mgmt_url.clone().or_else(|| set("QUEUEY_MGMT_URL")),
-            dead_suffix: general.dead_suffix.clone(),
-            yes: general.yes,
-            known,
-            connected: Mutex::default(),
+impl Context {
+    pub(crate) fn new(options: &GlobalOptions, known_queues: Vec<QueueConfig>) -> Self {
+        let env_var = |name| std::env::var(name).ok().filter(|url| !url.is_empty());
+        Context {
+            url: options.url.clone().or_else(|| env_var("QUEUEY_URL")).or_else(|| env_var("AMQP_URL")),
+            mgmt_url: options.mgmt_url.clone().or_else(|| env_var("QUEUEY_MGMT_URL")),
+            dead_suffix: options.dead_suffix.clone(),
+            assume_yes: options.yes,
+            known_queues,
+            connections: Mutex::default(),
         }
     }
 
     /// Closes all connections with the AMQP handshake. The broker logs a warning for each connection without it.
     pub(crate) async fn close(&self) {
-        let connected = std::mem::take(&mut *self.connected.lock().unwrap_or_else(PoisonError::into_inner));
+        let connected = std::mem::take(&mut *self.connections.lock().unwrap_or_else(PoisonError::into_inner));
         for backend in connected {
             // The command ends even if the broker does not answer.
             let _ = backend.close().await;
@@ -68,7 +68,7 @@ impl Access {
             let Failure { exit, why } = error.into();
             Failure { exit: if exit == Exit::Failed { Exit::NoAccess } else { exit }, why }
         })?;
-        self.connected.lock().unwrap_or_else(PoisonError::into_inner).push(backend.clone());
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(backend.clone());
         Ok(backend)
     }
 
@@ -95,8 +95,8 @@ impl Access {
 
     /// The queues that have dead letters, or may have: those that are known, else those that the management API tells of.
     pub(crate) async fn queues_with_dead_letters(&self) -> Result<Vec<String>, Failure> {
-        if !self.known.is_empty() {
-            return Ok(self.known.iter().map(|queue| queue.name.clone()).collect());
+        if !self.known_queues.is_empty() {
+            return Ok(self.known_queues.iter().map(|queue| queue.name.clone()).collect());
         }
         let queues = self.management()?.queues().await.map_err(|error| {
             let hint = "name a queue instead: `queuey dead ls QUEUE`, or give `--spec` or `--mgmt-url`";

@@ -4,18 +4,18 @@ use queuey_ops::{Finding, Severity, examine};
 use serde_json::json;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
     output::Output,
 };
 
-const HEADS: [&str; 3] = ["state", "about", "detail"];
+const COLUMNS: [&str; 3] = ["state", "about", "detail"];
 
-pub(crate) async fn run(access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let backend = access.connect().await?;
-    let findings = examine(&backend, Some(&access.management()?)).await;
+pub(crate) async fn run(context: &Context, output: &Output) -> Result<Exit, Failure> {
+    let backend = context.connect().await?;
+    let findings = examine(&backend, Some(&context.management()?)).await;
     let object = |finding: &Finding| json!({ "state": finding.severity.as_str(), "about": finding.about, "detail": finding.detail });
-    output.list(&HEADS, findings.iter().map(object))?;
+    output.list(&COLUMNS, findings.iter().map(object))?;
     let has_problem = findings.iter().any(|finding| finding.severity == Severity::Problem);
-    Ok(if has_problem { Exit::Found } else { Exit::Done })
+    Ok(if has_problem { Exit::ProblemFound } else { Exit::Done })
 }

@@ -11,9 +11,9 @@ pub(crate) enum Exit {
     Failed = 1,
     Usage = 2,
     /// It has found something: a problem, a difference.
-    Found = 3,
+    ProblemFound = 3,
     /// Some is done, and the report says how far.
-    Partly = 4,
+    PartlyDone = 4,
     /// It was refused for safety.
     Refused = 5,
     /// No connection, or no permission.
@@ -23,7 +23,7 @@ pub(crate) enum Exit {
 }
 
 /// For `--help`.
-pub(crate) const CODES: &str = "\
+pub(crate) const EXIT_CODES_HELP: &str = "\
 Ends with 0: done; 1: failed; 2: wrong usage; 3: found something (a problem, a difference); 4: partly done, the report says \
 how far; 5: refused for safety; 6: no connection or no permission; 130: interrupted; everything was returned, unless a second Ctrl-C ended it at once.";
 
@@ -47,7 +47,7 @@ impl Failure {
 }
 
 /// Formats a path for messages. A path that begins or ends with white space is put in quotes.
-pub(crate) fn shown(path: &Path) -> String {
+pub(crate) fn display_path(path: &Path) -> String {
     let text = path.display().to_string();
     if text.trim() == text { text } else { format!("{text:?}") }
 }
@@ -59,7 +59,7 @@ impl Failure {
     }
 
     /// Whoever read the data has had enough, as `head` does. There is nobody to tell, and nothing is wrong.
-    pub(crate) fn unread() -> Self {
+    pub(crate) fn broken_pipe() -> Self {
         Failure::new(Exit::Done, "")
     }
 }
@@ -78,7 +78,7 @@ impl From<Error> for Failure {
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
         if error.kind() == std::io::ErrorKind::BrokenPipe {
-            return Failure::unread();
+            return Failure::broken_pipe();
         }
         Failure::new(Exit::Failed, format!("it could not be written: {error}"))
     }

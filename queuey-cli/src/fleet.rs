@@ -8,23 +8,23 @@ use queuey_ops::Fleet;
 use queuey_rabbitmq::RabbitMqBackend;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
 };
 
 /// Time limit for the answers of workers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(6);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Which workers are meant.
 #[derive(Debug, Args)]
-pub(crate) struct Of {
+pub(crate) struct ControlLogArg {
     /// The control log that they hear, such as myapp.control. Without it, the one that the queue leads to
     #[arg(long, value_name = "LOG")]
     pub(crate) log: Option<String>,
 }
 
 /// Who somebody is to others: `ana@host`.
-pub(crate) fn own_name() -> String {
+pub(crate) fn operator_name() -> String {
     let user = ["USER", "LOGNAME", "USERNAME"].into_iter().find_map(|name| std::env::var(name).ok());
     format!("{}@{}", user.unwrap_or_else(|| "somebody".to_owned()), host())
 }
@@ -34,9 +34,9 @@ pub(crate) fn own_name() -> String {
 /// # Errors
 ///
 /// The reason for missing answers.
-pub(crate) async fn answered<T, E: Into<Failure>>(
+pub(crate) async fn await_replies<T, E: Into<Failure>>(
     backend: &RabbitMqBackend,
-    asking: impl Future<Output = Result<T, E>>,
+    request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, Failure> {
     let blocked = async || {
         let reason = backend.health().await.blocked?;
@@ -46,7 +46,7 @@ pub(crate) async fn answered<T, E: Into<Failure>>(
     if let Some(failure) = blocked().await {
         return Err(failure);
     }
-    let failure = match tokio::time::timeout(ANSWER_TIMEOUT, asking).await {
+    let failure = match tokio::time::timeout(REPLY_TIMEOUT, request).await {
         Ok(Ok(answer)) => return Ok(answer),
         Ok(Err(error)) => error.into(),
         Err(_) => Failure::new(Exit::NoAccess, "the workers did not answer in time"),
@@ -55,30 +55,34 @@ pub(crate) async fn answered<T, E: Into<Failure>>(
 }
 
 /// Joins the workers of a queue.
-pub(crate) async fn of_queue(backend: &Arc<RabbitMqBackend>, queue: &str, of: &Of) -> Result<Fleet, Failure> {
-    let log = match &of.log {
+pub(crate) async fn join_for_queue(
+    backend: &Arc<RabbitMqBackend>,
+    queue: &str,
+    control: &ControlLogArg,
+) -> Result<Fleet, Failure> {
+    let log = match &control.log {
         Some(log) => Some(log.clone()),
         None => Fleet::log_of(&**backend, queue).await?,
     };
     let why = "it has no control log: its workers need `WorkerBuilder::control(true)`, and must have been started once";
     let log = log.ok_or_else(|| Failure::new(Exit::Failed, format!("{queue}: {why}")))?;
-    Ok(Fleet::join(backend, &log, &own_name()).await?)
+    Ok(Fleet::join(backend, &log, &operator_name()).await?)
 }
 
 /// Joins all workers there are: those of the known queues, else all that the management API tells of.
-pub(crate) async fn all(
-    access: &Access,
+pub(crate) async fn join_all(
+    context: &Context,
     backend: &Arc<RabbitMqBackend>,
-    of: &Of,
+    control: &ControlLogArg,
 ) -> Result<Vec<(String, Fleet)>, Failure> {
-    let mut logs: BTreeSet<String> = of.log.iter().cloned().collect();
+    let mut logs: BTreeSet<String> = control.log.iter().cloned().collect();
     if logs.is_empty() {
-        for queue in &access.known {
+        for queue in &context.known_queues {
             logs.extend(Fleet::log_of(&**backend, &queue.name).await?);
         }
     }
-    if logs.is_empty() && access.known.is_empty() {
-        logs = told_of(access).await?;
+    if logs.is_empty() && context.known_queues.is_empty() {
+        logs = list_control_logs(context).await?;
     }
     if logs.is_empty() {
         let why = "no worker can be asked: none had `WorkerBuilder::control(true)`";
@@ -86,15 +90,15 @@ pub(crate) async fn all(
     }
     let mut fleets = Vec::new();
     for log in logs {
-        let fleet = Fleet::join(backend, &log, &own_name()).await?;
+        let fleet = Fleet::join(backend, &log, &operator_name()).await?;
         fleets.push((log, fleet));
     }
     Ok(fleets)
 }
 
 /// The control logs that the management API knows.
-async fn told_of(access: &Access) -> Result<BTreeSet<String>, Failure> {
-    let queues = access.management()?.queues().await.map_err(|error| {
+async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failure> {
+    let queues = context.management()?.queues().await.map_err(|error| {
         let hint = "name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
         Failure::new(Exit::NoAccess, format!("{error}; {hint}"))
     })?;
@@ -108,7 +112,7 @@ async fn told_of(access: &Access) -> Result<BTreeSet<String>, Failure> {
 }
 
 /// What all of them report.
-pub(crate) async fn reports(fleets: &mut [(String, Fleet)]) -> Result<Vec<WorkerReport>, Failure> {
+pub(crate) async fn worker_reports(fleets: &mut [(String, Fleet)]) -> Result<Vec<WorkerReport>, Failure> {
     let mut reports = Vec::new();
     for (_, fleet) in fleets {
         reports.extend(fleet.workers().await?);

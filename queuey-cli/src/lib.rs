@@ -29,7 +29,7 @@ mod arguments;
 mod generate;
 
 use arguments::{Arguments, Command};
-use context::Access;
+use context::Context;
 use exit::{Exit, Failure};
 use output::Output;
 use signal::unless_interrupted;
@@ -52,16 +52,17 @@ pub async fn run(arguments: impl IntoIterator<Item = OsString>, known: Vec<Queue
         Err(error) => {
             // Where nobody reads what is printed, there is nobody to tell.
             let _ = error.print();
-            let is_answer = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-            return if is_answer { Exit::Done } else { Exit::Usage }.into();
+            let is_help_or_version =
+                matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
+            return if is_help_or_version { Exit::Done } else { Exit::Usage }.into();
         }
     };
-    let output = Output::new(&arguments.general);
+    let output = Output::new(&arguments.options);
     match execute(arguments, known, &output).await {
         Ok(exit) => exit.into(),
         Err(Failure { exit, why }) => {
             if !why.is_empty() {
-                output.say(&format!("queuey: {why}"));
+                output.print_message(&format!("queuey: {why}"));
             }
             exit.into()
         }
@@ -69,20 +70,20 @@ pub async fn run(arguments: impl IntoIterator<Item = OsString>, known: Vec<Queue
 }
 
 async fn execute(arguments: Arguments, known: Vec<QueueConfig>, output: &Output) -> Result<Exit, Failure> {
-    let known = spec::with_file(known, arguments.general.spec.as_deref())?;
-    let access = Access::new(&arguments.general, known);
-    let ended = match arguments.command {
-        Command::Dead(dead) => dead::run(*dead, &access, output).await,
-        Command::Queue(command) => queue::run(command, &access, output).await,
-        Command::Workers(of) => workers::list(&of, &access, output).await,
-        Command::Worker(command) => unless_interrupted(workers::run(command, &access, output)).await,
-        Command::Stats(wish) => stats::run(&wish, &access, output).await,
-        Command::Topology(topology) => unless_interrupted(topology::run(&topology, &access, output)).await,
-        Command::Schedules(wish) => schedules::run(&wish, &access, output).await,
-        Command::Doctor => doctor::run(&access, output).await,
+    let known = spec::extend_from_file(known, arguments.options.spec.as_deref())?;
+    let context = Context::new(&arguments.options, known);
+    let result = match arguments.command {
+        Command::Dead(dead) => dead::run(*dead, &context, output).await,
+        Command::Queue(command) => queue::run(command, &context, output).await,
+        Command::Workers(args) => workers::list(&args, &context, output).await,
+        Command::Worker(command) => unless_interrupted(workers::run(command, &context, output)).await,
+        Command::Stats(args) => stats::run(&args, &context, output).await,
+        Command::Topology(topology) => unless_interrupted(topology::run(&topology, &context, output)).await,
+        Command::Schedules(args) => schedules::run(&args, &context, output).await,
+        Command::Doctor => doctor::run(&context, output).await,
         Command::Completions { shell } => generate::completions(shell),
         Command::Man => generate::man(),
     };
-    access.close().await;
-    ended
+    context.close().await;
+    result
 }

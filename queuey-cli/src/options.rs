@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "For every command")]
-pub(crate) struct General {
+pub(crate) struct GlobalOptions {
     /// The broker, amqp://user:password@host:port/vhost. Without it, $QUEUEY_URL or $AMQP_URL
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) url: Option<String>,
@@ -30,11 +30,11 @@ pub(crate) struct General {
     pub(crate) yes: bool,
     /// Colours and progress bars
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
-    pub(crate) color: Colour,
+    pub(crate) color: ColorMode,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Colour {
+pub(crate) enum ColorMode {
     Auto,
     Always,
     Never,

@@ -5,26 +5,30 @@ use std::{future::Future, time::Duration};
 use indicatif::{ProgressBar, ProgressStyle};
 use queuey_ops::Progress;
 
-use crate::{output::Output, signal::asked_to_end};
+use crate::{output::Output, signal::shutdown_signal};
 
 /// How long something may take before a bar is shown.
-const SHORT: Duration = Duration::from_secs(1);
+const PROGRESS_BAR_DELAY: Duration = Duration::from_secs(1);
 
 /// Time after a signal in which further signals belong to the same request: process groups may deliver one stop as two
 /// signals.
-const SAME_REQUEST: Duration = Duration::from_secs(1);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// How often the bar moves.
-const TICK: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits for `work`. The first signal stops it in order: all messages that it has read are returned to their queue.
 /// Another signal, at least a second later, ends the process at once.
-pub(crate) async fn watch<T>(output: &Output, progress: &Progress, work: impl Future<Output = T>) -> T {
+pub(crate) async fn with_progress<T>(
+    output: &Output,
+    progress: &Progress,
+    work: impl Future<Output = T>,
+) -> T {
     tokio::pin!(work);
     let started = tokio::time::Instant::now();
     let bar = ProgressBar::hidden();
     // Heard all the time, for a signal may come at any moment.
-    let mut ended = Box::pin(asked_to_end());
+    let mut signal = Box::pin(shutdown_signal());
     let mut stopped_at: Option<tokio::time::Instant> = None;
     loop {
         tokio::select! {
@@ -33,29 +37,29 @@ pub(crate) async fn watch<T>(output: &Output, progress: &Progress, work: impl Fu
                 bar.finish_and_clear();
                 return result;
             }
-            () = &mut ended => {
-                ended.set(asked_to_end());
+            () = &mut signal => {
+                signal.set(shutdown_signal());
                 if let Some(stopped_at) = stopped_at {
-                    if stopped_at.elapsed() < SAME_REQUEST {
+                    if stopped_at.elapsed() < SIGNAL_DEBOUNCE {
                         continue;
                     }
-                    output.say("ended at once: what was sent may still arrive, and its originals stay");
+                    output.print_message("ended at once: what was sent may still arrive, and its originals stay");
                     std::process::exit(crate::exit::Exit::Interrupted as i32);
                 }
                 stopped_at = Some(tokio::time::Instant::now());
-                output.say("interrupted: what is in hand is finished, and the rest goes back");
+                output.print_message("interrupted: what is in hand is finished, and the rest goes back");
                 progress.stop();
             }
-            () = tokio::time::sleep(TICK) => {
-                if output.is_lively && started.elapsed() > SHORT {
-                    show(&bar, progress);
+            () = tokio::time::sleep(REDRAW_INTERVAL) => {
+                if output.shows_progress && started.elapsed() > PROGRESS_BAR_DELAY {
+                    draw_bar(&bar, progress);
                 }
             }
         }
     }
 }
 
-fn show(bar: &ProgressBar, progress: &Progress) {
+fn draw_bar(bar: &ProgressBar, progress: &Progress) {
     if bar.is_hidden() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template("{bar:30} {pos}/{len} looked at, {msg}, {elapsed}");

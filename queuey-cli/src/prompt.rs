@@ -5,13 +5,13 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use tokio::sync::oneshot;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    signal::asked_to_end,
+    signal::shutdown_signal,
 };
 
 /// Whether somebody could answer.
-pub(crate) fn can_ask() -> bool {
+pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
@@ -20,11 +20,11 @@ pub(crate) fn can_ask() -> bool {
 /// # Errors
 ///
 /// [`Exit::Refused`] without `--yes` where there is no terminal.
-pub(crate) fn check(access: &Access, what: &str) -> Result<(), Failure> {
-    if access.yes || can_ask() {
+pub(crate) fn ensure_confirmable(context: &Context, action: &str) -> Result<(), Failure> {
+    if context.assume_yes || is_interactive() {
         return Ok(());
     }
-    Err(Failure::new(Exit::Refused, format!("{what} needs `--yes` where there is no terminal to ask on")))
+    Err(Failure::new(Exit::Refused, format!("{action} needs `--yes` where there is no terminal to ask on")))
 }
 
 /// Asks, unless `--yes` was given.
@@ -32,21 +32,21 @@ pub(crate) fn check(access: &Access, what: &str) -> Result<(), Failure> {
 /// # Errors
 ///
 /// [`Exit::Refused`] for every answer but yes; [`Exit::Interrupted`] after a signal.
-pub(crate) async fn confirm(access: &Access, question: &str) -> Result<(), Failure> {
-    if access.yes {
+pub(crate) async fn confirm(context: &Context, question: &str) -> Result<(), Failure> {
+    if context.assume_yes {
         return Ok(());
     }
     eprint!("{question} [y/N] ");
     io::stderr().flush()?;
-    let (answered, answer) = oneshot::channel();
+    let (sender, answer) = oneshot::channel();
     // A thread that the end of the program does not wait for: nobody can end a read.
     std::thread::spawn(move || {
         let mut line = String::new();
-        let _ = answered.send(io::stdin().lock().read_line(&mut line).map(|_| line));
+        let _ = sender.send(io::stdin().lock().read_line(&mut line).map(|_| line));
     });
     let answer = tokio::select! {
         answer = answer => answer.unwrap_or_else(|_| Ok(String::new()))?,
-        () = asked_to_end() => {
+        () = shutdown_signal() => {
             eprintln!();
             return Err(Failure::interrupted());
         }

@@ -7,20 +7,20 @@ use queuey_core::{Backend, operate::Operate};
 use serde_json::json;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    fleet::{Of, answered, of_queue},
+    fleet::{ControlLogArg, await_replies, join_for_queue},
     output::Output,
     prompt,
     stats::show_if_blocked,
-    time::written,
+    time::format_time,
 };
 
-const HEADS: [&str; 5] = ["schedule", "rule", "last", "next", "fired_by"];
+const COLUMNS: [&str; 5] = ["schedule", "rule", "last", "next", "fired_by"];
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, arg_required_else_help = true)]
-pub(crate) struct Schedules {
+pub(crate) struct SchedulesArgs {
     #[command(subcommand)]
     command: Option<ScheduleCommand>,
     /// The queue, such as myapp.reports
@@ -40,35 +40,35 @@ enum ScheduleCommand {
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
-        of: Of,
+        control: ControlLogArg,
     },
 }
 
-pub(crate) async fn run(wish: &Schedules, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    match &wish.command {
-        Some(ScheduleCommand::Run { queue, schedule, dry_run, of }) => {
-            run_now((queue, schedule), *dry_run, of, access, output).await
+pub(crate) async fn run(args: &SchedulesArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    match &args.command {
+        Some(ScheduleCommand::Run { queue, schedule, dry_run, control }) => {
+            run_now((queue, schedule), *dry_run, control, context, output).await
         }
-        None => list(&wish.queue, access, output).await,
+        None => list(&args.queue, context, output).await,
     }
 }
 
 async fn run_now(
     (queue, schedule): (&str, &str),
     dry_run: bool,
-    of: &Of,
-    access: &Access,
+    control: &ControlLogArg,
+    context: &Context,
     output: &Output,
 ) -> Result<Exit, Failure> {
     if !dry_run {
-        prompt::check(access, "running a scheduled job")?;
+        prompt::ensure_confirmable(context, "running a scheduled job")?;
     }
-    let backend = Arc::new(access.connect().await?);
-    let asking = async {
-        let mut fleet = of_queue(&backend, queue, of).await?;
+    let backend = Arc::new(context.connect().await?);
+    let request = async {
+        let mut fleet = join_for_queue(&backend, queue, control).await?;
         Ok::<_, Failure>(fleet.scheduled_job(queue, schedule).await?)
     };
-    let job = answered(&backend, asking).await?.ok_or_else(|| {
+    let job = await_replies(&backend, request).await?.ok_or_else(|| {
         let why = format!(
             "no worker knows the schedule {schedule} of {queue}; `queuey schedules {queue}` lists them"
         );
@@ -76,7 +76,7 @@ async fn run_now(
     })?;
     let verb = if dry_run { "would be" } else { "is" };
     if !dry_run {
-        prompt::confirm(access, &format!("Run {} of {queue} now?", job.job_type)).await?;
+        prompt::confirm(context, &format!("Run {} of {queue} now?", job.job_type)).await?;
         backend.publish(&job, None).await?;
     }
     output.report(
@@ -86,11 +86,11 @@ async fn run_now(
     Ok(Exit::Done)
 }
 
-async fn list(queue: &str, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let backend = access.connect().await?;
-    let listing = match answered(&backend, backend.schedules(queue)).await {
+async fn list(queue: &str, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    let backend = context.connect().await?;
+    let listing = match await_replies(&backend, backend.schedules(queue)).await {
         Ok(listing) => listing,
-        Err(failure) => return show_if_blocked(&backend, failure, Some(queue), access, output).await,
+        Err(failure) => return show_if_blocked(&backend, failure, Some(queue), context, output).await,
     };
     if listing.schedules.is_empty() {
         // A queue that does not exist has none either.
@@ -98,17 +98,17 @@ async fn list(queue: &str, access: &Access, output: &Output) -> Result<Exit, Fai
     }
     for firing in &listing.schedules {
         let object = json!({
-            "schedule": firing.schedule, "rule": firing.rule, "last": firing.last().and_then(written),
-            "next": firing.next().and_then(written), "fired_by": Some(&firing.by).filter(|by| !by.is_empty()),
+            "schedule": firing.schedule, "rule": firing.rule, "last": firing.last().and_then(format_time),
+            "next": firing.next().and_then(format_time), "fired_by": Some(&firing.by).filter(|by| !by.is_empty()),
             "leader": listing.leader,
         });
-        output.row(&HEADS, &object)?;
+        output.row(&COLUMNS, &object)?;
     }
-    output.end(&HEADS)?;
+    output.finish_table(&COLUMNS)?;
     match &listing.leader {
-        None if listing.schedules.is_empty() => output.say(&format!("{queue} has no schedules")),
-        None => output.say("no worker fires them now"),
-        Some(leader) => output.say(&format!("{leader} fires them")),
+        None if listing.schedules.is_empty() => output.print_message(&format!("{queue} has no schedules")),
+        None => output.print_message("no worker fires them now"),
+        Some(leader) => output.print_message(&format!("{leader} fires them")),
     }
     Ok(Exit::Done)
 }

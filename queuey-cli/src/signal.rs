@@ -11,12 +11,12 @@ pub(crate) async fn unless_interrupted<T>(
     tokio::select! {
         biased;
         done = work => done,
-        () = asked_to_end() => Err(Failure::interrupted()),
+        () = shutdown_signal() => Err(Failure::interrupted()),
     }
 }
 
 /// Resolves at Ctrl-C, and when a platform wants the program to end.
-pub(crate) async fn asked_to_end() {
+pub(crate) async fn shutdown_signal() {
     #[cfg(unix)]
     let terminated = async {
         use tokio::signal::unix::{SignalKind, signal};

@@ -6,7 +6,7 @@ use queuey_core::QueueConfig;
 use queuey_ops::{other_format, without_mark};
 use serde::{Deserialize, Serialize};
 
-use crate::exit::{Exit, Failure, shown};
+use crate::exit::{Exit, Failure, display_path};
 
 const VERSION: u32 = 1;
 
@@ -17,23 +17,23 @@ struct Spec {
 }
 
 /// Adds the queues of a file to those that are known.
-pub(crate) fn with_file(
+pub(crate) fn extend_from_file(
     mut known: Vec<QueueConfig>,
     file: Option<&Path>,
 ) -> Result<Vec<QueueConfig>, Failure> {
     let Some(file) = file else { return Ok(known) };
-    let wrong = |why: String| Failure::new(Exit::Usage, format!("{}: {why}", shown(file)));
-    let bytes = std::fs::read(file).map_err(|error| wrong(error.to_string()))?;
-    let spec = read(&bytes).map_err(wrong)?;
+    let usage_error = |why: String| Failure::new(Exit::Usage, format!("{}: {why}", display_path(file)));
+    let bytes = std::fs::read(file).map_err(|error| usage_error(error.to_string()))?;
+    let spec = parse(&bytes).map_err(usage_error)?;
     if spec.v != VERSION {
-        return Err(wrong(format!("it is of version {}, and this program knows {VERSION}", spec.v)));
+        return Err(usage_error(format!("it is of version {}, and this program knows {VERSION}", spec.v)));
     }
     known.extend(spec.queues);
     Ok(known)
 }
 
 /// Parses the file. It may begin with a byte-order mark.
-fn read(bytes: &[u8]) -> Result<Spec, String> {
+fn parse(bytes: &[u8]) -> Result<Spec, String> {
     if let Some(format) = other_format(bytes) {
         return Err(format.to_owned());
     }
@@ -43,7 +43,7 @@ fn read(bytes: &[u8]) -> Result<Spec, String> {
 }
 
 /// The queues as such a file.
-pub(crate) fn written(queues: &[QueueConfig]) -> String {
+pub(crate) fn to_json(queues: &[QueueConfig]) -> String {
     let spec = Spec { v: VERSION, queues: queues.to_vec() };
     let text = serde_json::to_string_pretty(&spec);
     text.unwrap_or_else(|error| unreachable!("a configuration is always JSON: {error}")) + "\n"
@@ -59,7 +59,8 @@ mod tests {
 
     #[test]
     fn white_space_around_the_name_of_a_file_is_shown() {
-        let Failure { why, .. } = with_file(Vec::new(), Some(Path::new("/missing.json\n"))).unwrap_err();
+        let Failure { why, .. } =
+            extend_from_file(Vec::new(), Some(Path::new("/missing.json\n"))).unwrap_err();
         assert!(why.starts_with(r#""/missing.json\n": "#), "{why}");
     }
 
@@ -70,12 +71,12 @@ mod tests {
             QueueConfig::new("b").kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(60)),
             QueueConfig::new("c").max_priority(0).durable(false).message_ttl(Duration::from_secs(5)),
         ];
-        let text = written(&queues);
+        let text = to_json(&queues);
         for saved in [text.clone(), format!("\u{feff}{}", text.replace('\n', "\r\n"))] {
-            let spec = read(saved.as_bytes()).unwrap();
+            let spec = parse(saved.as_bytes()).unwrap();
             assert_eq!((spec.v, &spec.queues[..]), (1, &queues[..]));
         }
         let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert!(read(&utf_16).unwrap_err().contains("UTF-16"));
+        assert!(parse(&utf_16).unwrap_err().contains("UTF-16"));
     }
 }

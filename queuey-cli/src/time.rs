@@ -6,32 +6,32 @@ use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
 
 /// Parses a point in time. Accepts `2026-12-18T03:00:00Z`, the same text without an offset for UTC, and how long ago it
 /// was: `90m`, `2h 30m`, `30d`.
-pub(crate) fn point(text: &str) -> Result<SystemTime, String> {
+pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
     if let Ok(time) = text.parse::<Timestamp>() {
-        return system(time);
+        return to_system_time(time);
     }
     if let Ok(time) = text.parse::<DateTime>() {
         let zoned = time.to_zoned_datetime(TimeZone::UTC).map_err(|error| error.to_string())?;
-        return system(zoned.timestamp());
+        return to_system_time(zoned.timestamp());
     }
-    let wrong =
+    let invalid =
         || format!("`{text}` is no time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`");
-    let ago = text.parse::<Span>().map_err(|_| wrong())?;
-    let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| wrong())?;
-    let ago = ago.abs().try_into().map_err(|_| wrong())?;
-    SystemTime::now().checked_sub(ago).ok_or_else(wrong)
+    let ago = text.parse::<Span>().map_err(|_| invalid())?;
+    let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
+    let ago = ago.abs().try_into().map_err(|_| invalid())?;
+    SystemTime::now().checked_sub(ago).ok_or_else(invalid)
 }
 
 /// Reads a length of time: `30s`, `10m`, `2h 30m`.
-pub(crate) fn length(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is no time; write `30s`, `10m` or `2h 30m`");
-    let span = text.parse::<Span>().map_err(|_| wrong())?;
-    let length = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| wrong())?;
-    length.try_into().ok().filter(|length: &Duration| !length.is_zero()).ok_or_else(wrong)
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let invalid = || format!("`{text}` is no time; write `30s`, `10m` or `2h 30m`");
+    let span = text.parse::<Span>().map_err(|_| invalid())?;
+    let length = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
+    length.try_into().ok().filter(|length: &Duration| !length.is_zero()).ok_or_else(invalid)
 }
 
 /// A length of time as people read it, in its largest unit: `45s`, `12m`, `3h`.
-pub(crate) fn short(length: Duration) -> String {
+pub(crate) fn format_duration(length: Duration) -> String {
     match length.as_secs() {
         seconds @ 0..120 => format!("{seconds}s"),
         seconds @ 120..7_200 => format!("{}m", seconds / 60),
@@ -39,12 +39,12 @@ pub(crate) fn short(length: Duration) -> String {
     }
 }
 
-fn system(time: Timestamp) -> Result<SystemTime, String> {
+fn to_system_time(time: Timestamp) -> Result<SystemTime, String> {
     time.try_into().map_err(|_| format!("{time} is no time that this machine knows"))
 }
 
 /// A time as it is written in every answer.
-pub(crate) fn written(time: SystemTime) -> Option<String> {
+pub(crate) fn format_time(time: SystemTime) -> Option<String> {
     Timestamp::try_from(time).ok().map(|time| time.to_string())
 }
 
@@ -55,21 +55,23 @@ mod tests {
     #[test]
     fn a_time_is_a_point_or_how_long_ago() {
         let seconds = |text| {
-            let time = point(text).unwrap();
+            let time = parse_time(text).unwrap();
             time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs()
         };
         assert_eq!(seconds("2023-11-14T22:13:20Z"), 1_700_000_000);
         assert_eq!(seconds("2023-11-14T23:13:20+01:00"), 1_700_000_000);
         assert_eq!(seconds("2023-11-14 22:13:20"), 1_700_000_000);
         for (text, ago) in [("90m", 5_400), ("2h 30m", 9_000), ("30d", 2_592_000), ("1w", 604_800)] {
-            let found = SystemTime::now().duration_since(point(text).unwrap()).unwrap();
+            let found = SystemTime::now().duration_since(parse_time(text).unwrap()).unwrap();
             assert!(found.abs_diff(Duration::from_secs(ago)) < Duration::from_secs(5), "{text}: {found:?}");
         }
         for text in ["", "yesterday", "5", "2023-13-01"] {
-            assert!(point(text).unwrap_err().contains("how long ago"), "{text}");
+            assert!(parse_time(text).unwrap_err().contains("how long ago"), "{text}");
         }
-        assert_eq!(length("2h 30m"), Ok(Duration::from_secs(9_000)));
-        assert!(length("0s").is_err() && length("-5m").is_err() && length("5").is_err());
-        assert_eq!(written(point("2023-11-14T22:13:20Z").unwrap()).unwrap(), "2023-11-14T22:13:20Z");
+        assert_eq!(parse_duration("2h 30m"), Ok(Duration::from_secs(9_000)));
+        assert!(
+            parse_duration("0s").is_err() && parse_duration("-5m").is_err() && parse_duration("5").is_err()
+        );
+        assert_eq!(format_time(parse_time("2023-11-14T22:13:20Z").unwrap()).unwrap(), "2023-11-14T22:13:20Z");
     }
 }

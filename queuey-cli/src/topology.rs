@@ -8,16 +8,16 @@ use queuey_ops::{Plan, Planned, Standing, clean_up, declare, plan};
 use serde_json::{Value, json};
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
     output::Output,
     prompt, spec,
 };
 
-const HEADS: [&str; 3] = ["state", "queue", "detail"];
+const COLUMNS: [&str; 3] = ["state", "queue", "detail"];
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Topology {
+pub(crate) enum TopologyCommand {
     /// Writes them as JSON, for `--spec`. No broker is needed
     Print,
     /// Compares them with those that there are, and says what to do. It changes nothing
@@ -38,37 +38,41 @@ pub(crate) enum Topology {
     },
 }
 
-pub(crate) async fn run(command: &Topology, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    if let Topology::Prune { dry_run } = command {
-        return pruned(*dry_run, access, output).await;
+pub(crate) async fn run(
+    command: &TopologyCommand,
+    context: &Context,
+    output: &Output,
+) -> Result<Exit, Failure> {
+    if let TopologyCommand::Prune { dry_run } = command {
+        return run_prune(*dry_run, context, output).await;
     }
-    if access.known.is_empty() {
+    if context.known_queues.is_empty() {
         let hint = "this program knows no queues: ask yours, which has `queuey::ops::main`, or give `--spec`";
         return Err(Failure::new(Exit::Usage, hint));
     }
     match command {
-        Topology::Print => {
-            io::stdout().write_all(spec::written(&access.known).as_bytes())?;
+        TopologyCommand::Print => {
+            io::stdout().write_all(spec::to_json(&context.known_queues).as_bytes())?;
             Ok(Exit::Done)
         }
-        Topology::Declare { dry_run: false } => declared(access, output).await,
+        TopologyCommand::Declare { dry_run: false } => run_declare(context, output).await,
         _ => {
-            let management = access.management()?;
-            let plan = plan(&access.connect().await?, &access.known, Some(&management)).await?;
+            let management = context.management()?;
+            let plan = plan(&context.connect().await?, &context.known_queues, Some(&management)).await?;
             let is_shown = |one: &&Planned| match command {
-                Topology::Verify => one.state.is_wrong(),
-                Topology::Declare { .. } => one.state == Standing::Create,
+                TopologyCommand::Verify => one.state.is_wrong(),
+                TopologyCommand::Declare { .. } => one.state == Standing::Create,
                 _ => true,
             };
-            show(&plan, is_shown, output)?;
+            print_plan(&plan, is_shown, output)?;
             let is_clean = !plan.queues.iter().any(|one| one.state.is_wrong());
-            let is_rehearsal = matches!(command, Topology::Declare { .. });
-            Ok(if is_clean || is_rehearsal { Exit::Done } else { Exit::Found })
+            let is_dry_run = matches!(command, TopologyCommand::Declare { .. });
+            Ok(if is_clean || is_dry_run { Exit::Done } else { Exit::ProblemFound })
         }
     }
 }
 
-fn show(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output) -> Result<(), Failure> {
+fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output) -> Result<(), Failure> {
     let difference =
         |one: &Difference| json!({ "argument": one.argument, "found": one.found, "wanted": one.wanted });
     let object = |one: &Planned| {
@@ -78,41 +82,46 @@ fn show(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output) -> R
             "ready": one.ready, "consumers": one.consumers, "held": one.held,
         })
     };
-    output.list(&HEADS, plan.queues.iter().filter(is_shown).map(object))?;
+    output.list(&COLUMNS, plan.queues.iter().filter(is_shown).map(object))?;
     if let Some(unseen) = &plan.unseen {
-        output.say(&format!("not seen: {unseen}"));
+        output.print_message(&format!("not seen: {unseen}"));
     }
     Ok(())
 }
 
-async fn declared(access: &Access, output: &Output) -> Result<Exit, Failure> {
-    prompt::check(access, "making queues")?;
-    let (backend, management) = (access.connect().await?, access.management()?);
-    let before = plan(&backend, &access.known, Some(&management)).await?;
+async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure> {
+    prompt::ensure_confirmable(context, "making queues")?;
+    let (backend, management) = (context.connect().await?, context.management()?);
+    let before = plan(&backend, &context.known_queues, Some(&management)).await?;
     let missing = before.queues.iter().filter(|one| one.state == Standing::Create).count();
     if missing > 0 {
-        prompt::confirm(access, &format!("Make {missing} queues?")).await?;
+        prompt::confirm(context, &format!("Make {missing} queues?")).await?;
     }
-    let made = declare(&backend, &access.known, Some(&management)).await?;
+    let made = declare(&backend, &context.known_queues, Some(&management)).await?;
     let count = |state| made.queues.iter().filter(|one| one.state == state).count();
     let changed = count(Standing::Change);
-    show(&made, |one| matches!(one.state, Standing::Create | Standing::Change | Standing::Problem), output)?;
-    output.say(&format!("made: {}; there with other arguments: {changed}", count(Standing::Create)));
-    Ok(if changed > 0 { Exit::Partly } else { Exit::Done })
+    print_plan(
+        &made,
+        |one| matches!(one.state, Standing::Create | Standing::Change | Standing::Problem),
+        output,
+    )?;
+    output
+        .print_message(&format!("made: {}; there with other arguments: {changed}", count(Standing::Create)));
+    Ok(if changed > 0 { Exit::PartlyDone } else { Exit::Done })
 }
 
-async fn pruned(dry_run: bool, access: &Access, output: &Output) -> Result<Exit, Failure> {
+async fn run_prune(dry_run: bool, context: &Context, output: &Output) -> Result<Exit, Failure> {
     if !dry_run {
-        prompt::check(access, "deleting queues")?;
+        prompt::ensure_confirmable(context, "deleting queues")?;
     }
-    let management = access.management()?;
-    let backend = access.connect().await?;
+    let management = context.management()?;
+    let backend = context.connect().await?;
     // `clean_up` reports a refusal of the API as a general error, which has another exit code.
     management.queues().await.map_err(|error| Failure::new(Exit::NoAccess, error.to_string()))?;
     let found = clean_up(&backend, &management, true).await?.deleted;
     let (mut gone, mut reasons) = (found.clone(), Vec::new());
     if !dry_run && !found.is_empty() {
-        prompt::confirm(access, &format!("Delete what is left of {}?", found.join(", "))).await?;
+        prompt::confirm(context, &format!("Delete what is left of {}?", found.join(", "))).await?;
         let cleaned = clean_up(&backend, &management, false).await?;
         (gone, reasons) = (cleaned.deleted, cleaned.left);
     }
@@ -128,7 +137,7 @@ async fn pruned(dry_run: bool, access: &Access, output: &Output) -> Result<Exit,
         // A queue without a reason is no longer gone, or has got a job meanwhile.
         let reason = reasons.iter().find(|(name, _)| name == queue);
         let why = reason.map_or("it is in use again", |(_, why)| why);
-        output.say(&format!("queuey: what belonged to {queue} stays: {why}"));
+        output.print_message(&format!("queuey: what belonged to {queue} stays: {why}"));
     }
-    Ok(if left.is_empty() { Exit::Done } else { Exit::Partly })
+    Ok(if left.is_empty() { Exit::Done } else { Exit::PartlyDone })
 }

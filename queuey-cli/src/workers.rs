@@ -10,25 +10,25 @@ use queuey_core::{__private::now_ms, control::WorkerReport};
 use serde_json::{Value, json};
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    fleet::{self, Of},
+    fleet::{self, ControlLogArg},
     output::Output,
     prompt,
     stats::show_if_blocked,
-    time::short,
+    time::format_duration,
 };
 
 /// How long a worker may take to begin its shutdown.
-const PATIENCE: Duration = Duration::from_secs(5);
+const DRAIN_START_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
-pub(crate) struct Workers {
+pub(crate) struct WorkersArgs {
     /// Those that hear of this queue, such as myapp.emails. Without it all that can be found, which takes `--spec`, `--log` or
     /// the management API
     queue: Option<String>,
     #[command(flatten)]
-    of: Of,
+    control: ControlLogArg,
 }
 
 #[derive(Debug, Subcommand)]
@@ -41,30 +41,33 @@ pub(crate) enum WorkerCommand {
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
-        of: Of,
+        control: ControlLogArg,
     },
 }
 
-pub(crate) async fn list(wish: &Workers, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    const HEADS: [&str; 8] = ["id", "host", "pid", "version", "slots", "running", "oldest", "queues"];
-    let backend = Arc::new(access.connect().await?);
-    let asking = async {
-        let mut fleets = match &wish.queue {
-            Some(queue) => vec![(String::new(), fleet::of_queue(&backend, queue, &wish.of).await?)],
-            None => fleet::all(access, &backend, &wish.of).await?,
+pub(crate) async fn list(args: &WorkersArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    const COLUMNS: [&str; 8] = ["id", "host", "pid", "version", "slots", "running", "oldest", "queues"];
+    let backend = Arc::new(context.connect().await?);
+    let request = async {
+        let mut fleets = match &args.queue {
+            Some(queue) => {
+                vec![(String::new(), fleet::join_for_queue(&backend, queue, &args.control).await?)]
+            }
+            None => fleet::join_all(context, &backend, &args.control).await?,
         };
-        fleet::reports(&mut fleets).await
+        fleet::worker_reports(&mut fleets).await
     };
-    let workers = match fleet::answered(&backend, asking).await {
+    let workers = match fleet::await_replies(&backend, request).await {
         Ok(workers) => workers,
         Err(Failure { exit, why }) => {
             let failure = Failure::new(exit, format!("{why}; `queuey stats` shows what the broker knows"));
-            return show_if_blocked(&backend, failure, wish.queue.as_deref(), access, output).await;
+            return show_if_blocked(&backend, failure, args.queue.as_deref(), context, output).await;
         }
     };
     for worker in &workers {
-        output.row_with(&HEADS, &object(worker), |object| {
-            object["oldest"] = worker.oldest_ms.map(|millis| short(Duration::from_millis(millis))).into();
+        output.row_with(&COLUMNS, &worker_to_json(worker), |object| {
+            object["oldest"] =
+                worker.oldest_ms.map(|millis| format_duration(Duration::from_millis(millis))).into();
             let names = worker.queues.keys().cloned().collect::<Vec<_>>().join(", ");
             let pauses = worker.queues.iter().filter_map(|(name, queue)| {
                 Some(format!("{name} is {}", queue.paused.as_ref()?.told(now_ms())))
@@ -72,14 +75,14 @@ pub(crate) async fn list(wish: &Workers, access: &Access, output: &Output) -> Re
             object["queues"] = [names].into_iter().chain(pauses).collect::<Vec<_>>().join("; ").into();
         })?;
     }
-    output.end(&HEADS)?;
+    output.finish_table(&COLUMNS)?;
     if workers.is_empty() {
-        output.say("no worker answers");
+        output.print_message("no worker answers");
     }
     Ok(Exit::Done)
 }
 
-fn object(worker: &WorkerReport) -> Value {
+fn worker_to_json(worker: &WorkerReport) -> Value {
     let queues = worker.queues.iter().map(|(name, queue)| {
         let pause = queue.paused.as_ref();
         json!({
@@ -95,26 +98,27 @@ fn object(worker: &WorkerReport) -> Value {
     })
 }
 
-pub(crate) async fn run(command: WorkerCommand, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let WorkerCommand::Drain { id, dry_run, of } = command;
+pub(crate) async fn run(command: WorkerCommand, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    let WorkerCommand::Drain { id, dry_run, control } = command;
     if !dry_run {
-        prompt::check(access, "to shut a worker down")?;
+        prompt::ensure_confirmable(context, "to shut a worker down")?;
     }
-    let backend = Arc::new(access.connect().await?);
-    for (_, mut fleet) in fleet::all(access, &backend, &of).await? {
+    let backend = Arc::new(context.connect().await?);
+    for (_, mut fleet) in fleet::join_all(context, &backend, &control).await? {
         let Some(worker) = fleet.workers().await?.into_iter().find(|worker| worker.id == id) else {
             continue;
         };
-        let whom =
+        let description =
             format!("{id} ({}, process {}), which runs {} jobs", worker.host, worker.pid, worker.running);
         if dry_run {
-            output.report(&format!("{whom}, would shut down"), &json!({ "dry_run": true, "id": id }))?;
+            output
+                .report(&format!("{description}, would shut down"), &json!({ "dry_run": true, "id": id }))?;
             return Ok(Exit::Done);
         }
-        prompt::confirm(access, &format!("Shut down worker {whom}?")).await?;
+        prompt::confirm(context, &format!("Shut down worker {description}?")).await?;
         fleet.drain(&id).await?;
-        let begun = Instant::now();
-        while begun.elapsed() < PATIENCE {
+        let started = Instant::now();
+        while started.elapsed() < DRAIN_START_TIMEOUT {
             let workers = fleet.workers().await?;
             // One that has gone does not answer.
             if workers.iter().find(|worker| worker.id == id).is_none_or(|worker| worker.drains) {
@@ -129,7 +133,7 @@ pub(crate) async fn run(command: WorkerCommand, access: &Access, output: &Output
             &format!("worker {id} was told to shut down, and does not yet"),
             &json!({ "dry_run": false, "id": id, "drains": false }),
         )?;
-        return Ok(Exit::Partly);
+        return Ok(Exit::PartlyDone);
     }
     Err(Failure::new(Exit::Failed, format!("there is no worker {id}; `queuey workers` lists them")))
 }

@@ -6,90 +6,94 @@ use queuey_ops::{DeadLetters, Filter, SweepReport};
 use serde_json::json;
 
 use super::{
-    arguments::Queue,
-    export::on_new_line,
-    report::{at_least, dead_letters_are, exit},
+    arguments::QueueArg,
+    export::start_new_line,
+    report::{describe_remaining, format_lower_bound, interrupted_or},
 };
 use crate::{
-    context::Access,
-    exit::{Exit, Failure, shown},
-    output::{Output, count},
-    progress::watch,
+    context::Context,
+    exit::{Exit, Failure, display_path},
+    output::{Output, format_count},
+    progress::with_progress,
     prompt,
 };
 
 /// How many letters are meant, and how many were not looked at.
 #[derive(Default)]
-struct Meant {
-    number: u64,
+struct MatchCount {
+    matched: u64,
     unseen: u64,
 }
 
 /// Says what would be done, or asks whether it shall be. True where it shall.
-async fn agreed(
+async fn confirm_deletion(
     letters: &DeadLetters,
-    Meant { number, unseen }: Meant,
+    MatchCount { matched, unseen }: MatchCount,
     dry_run: bool,
-    access: &Access,
+    context: &Context,
     output: &Output,
 ) -> Result<bool, Failure> {
     if dry_run {
         let remaining = letters.settled_count().await?;
-        let object = json!({ "dry_run": true, "removed": number, "unseen": unseen, "remaining": remaining });
-        output.report(&format!("{} would be deleted", at_least(number, unseen)), &object)?;
+        let object = json!({ "dry_run": true, "removed": matched, "unseen": unseen, "remaining": remaining });
+        output.report(&format!("{} would be deleted", format_lower_bound(matched, unseen)), &object)?;
         return Ok(false);
     }
-    let question =
-        format!("Delete {} dead letters of {} for good?", at_least(number, unseen), letters.queue());
-    prompt::confirm(access, &question).await?;
+    let question = format!(
+        "Delete {} dead letters of {} for good?",
+        format_lower_bound(matched, unseen),
+        letters.queue()
+    );
+    prompt::confirm(context, &question).await?;
     Ok(true)
 }
 
 /// What is meant, where somebody wants to know.
-async fn meant(
+async fn count_matches(
     letters: &DeadLetters,
     filter: &Filter,
     dry_run: bool,
-    access: &Access,
+    context: &Context,
     output: &Output,
-) -> Result<Meant, Failure> {
-    if access.yes && !dry_run {
-        return Ok(Meant::default());
+) -> Result<MatchCount, Failure> {
+    if context.assume_yes && !dry_run {
+        return Ok(MatchCount::default());
     }
-    let look = async {
+    let scanning = async {
         let mut scan = letters.scan(filter.clone(), u64::MAX).await?;
-        let mut number = 0;
+        let mut matched = 0;
         while scan.next().await?.is_some() {
-            number += 1;
+            matched += 1;
         }
         let unseen = scan.unseen();
         scan.end().await;
-        Ok::<_, queuey_core::Error>(Meant { number, unseen })
+        Ok::<_, queuey_core::Error>(MatchCount { matched, unseen })
     };
-    let meant = watch(output, letters.progress(), look).await?;
-    if letters.progress().is_stopped() { Err(Failure::interrupted()) } else { Ok(meant) }
+    let matches = with_progress(output, letters.progress(), scanning).await?;
+    if letters.progress().is_stopped() { Err(Failure::interrupted()) } else { Ok(matches) }
 }
 
-async fn tell(letters: &DeadLetters, report: SweepReport, output: &Output) -> Result<Exit, Failure> {
+async fn print_report(letters: &DeadLetters, report: SweepReport, output: &Output) -> Result<Exit, Failure> {
     let (removed, unseen, remaining) = (report.done, report.unseen, letters.settled_count().await?);
-    let not_looked_at = if unseen > 0 { format!(", {} not looked at", count(unseen)) } else { String::new() };
-    let left = dead_letters_are(remaining, "left");
-    let sentence = format!("{} deleted{not_looked_at}; {left}", count(removed));
+    let unseen_note =
+        if unseen > 0 { format!(", {} not looked at", format_count(unseen)) } else { String::new() };
+    let left = describe_remaining(remaining, "left");
+    let sentence = format!("{} deleted{unseen_note}; {left}", format_count(removed));
     let object = json!({ "dry_run": false, "removed": removed, "unseen": unseen, "remaining": remaining });
     output.report(&sentence, &object)?;
-    Ok(exit(letters, if unseen > 0 { Exit::Partly } else { Exit::Done }))
+    Ok(interrupted_or(letters, if unseen > 0 { Exit::PartlyDone } else { Exit::Done }))
 }
 
 /// What is to be deleted.
-pub(super) struct Wish<'a> {
-    pub(super) queue: &'a Queue,
+pub(super) struct DeleteRequest<'a> {
+    pub(super) queue: &'a QueueArg,
     pub(super) filter: Filter,
     /// `true` if dead letters are selected by their ids.
     pub(super) has_ids: bool,
     pub(super) dry_run: bool,
 }
 
-impl Wish<'_> {
+impl DeleteRequest<'_> {
     /// # Errors
     ///
     /// [`Exit::Failed`] if dead letters were selected by their ids and none exists.
@@ -101,61 +105,70 @@ impl Wish<'_> {
     }
 
     /// The letters, once it is agreed that they go; nothing where that was only tried.
-    async fn agreed(&self, access: &Access, output: &Output) -> Result<Option<DeadLetters>, Failure> {
+    async fn open_if_confirmed(
+        &self,
+        context: &Context,
+        output: &Output,
+    ) -> Result<Option<DeadLetters>, Failure> {
         if !self.dry_run {
-            prompt::check(access, "deleting dead letters")?;
+            prompt::ensure_confirmable(context, "deleting dead letters")?;
         }
-        let letters = access.dead_letters(&self.queue.name).await?;
-        let meant = meant(&letters, &self.filter, self.dry_run, access, output).await?;
-        let is_known = self.dry_run || !access.yes;
-        if is_known && meant.number + meant.unseen == 0 {
+        let letters = context.dead_letters(&self.queue.name).await?;
+        let matches = count_matches(&letters, &self.filter, self.dry_run, context, output).await?;
+        let is_known = self.dry_run || !context.assume_yes;
+        if is_known && matches.matched + matches.unseen == 0 {
             self.check_found(0)?;
         }
-        Ok(agreed(&letters, meant, self.dry_run, access, output).await?.then_some(letters))
+        Ok(confirm_deletion(&letters, matches, self.dry_run, context, output).await?.then_some(letters))
     }
 }
 
-pub(super) async fn remove(wish: Wish<'_>, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let Some(letters) = wish.agreed(access, output).await? else { return Ok(Exit::Done) };
-    let report = watch(output, letters.progress(), letters.remove(wish.filter.clone())).await?;
+pub(super) async fn remove(
+    request: DeleteRequest<'_>,
+    context: &Context,
+    output: &Output,
+) -> Result<Exit, Failure> {
+    let Some(letters) = request.open_if_confirmed(context, output).await? else { return Ok(Exit::Done) };
+    let report = with_progress(output, letters.progress(), letters.remove(request.filter.clone())).await?;
     if !letters.progress().is_stopped() {
-        wish.check_found(report.done + report.unseen)?;
+        request.check_found(report.done + report.unseen)?;
     }
-    tell(&letters, report, output).await
+    print_report(&letters, report, output).await
 }
 
 /// The same, once they are written to a file.
 pub(super) async fn prune(
-    wish: Wish<'_>,
+    request: DeleteRequest<'_>,
     export: &Path,
-    access: &Access,
+    context: &Context,
     output: &Output,
 ) -> Result<Exit, Failure> {
-    let Some(letters) = wish.agreed(access, output).await? else { return Ok(Exit::Done) };
-    let unwritable = |error| Failure::new(Exit::Usage, format!("{}: {error}", shown(export)));
+    let Some(letters) = request.open_if_confirmed(context, output).await? else { return Ok(Exit::Done) };
+    let unwritable = |error| Failure::new(Exit::Usage, format!("{}: {error}", display_path(export)));
     let file = OpenOptions::new().create(true).append(true).open(export);
-    let file = file.and_then(on_new_line).map_err(unwritable)?;
-    let report = watch(output, letters.progress(), letters.export(file, wish.filter, true)).await?;
-    tell(&letters, report, output).await
+    let file = file.and_then(start_new_line).map_err(unwritable)?;
+    let report =
+        with_progress(output, letters.progress(), letters.export(file, request.filter, true)).await?;
+    print_report(&letters, report, output).await
 }
 
 pub(super) async fn purge(
-    queue: &Queue,
+    queue: &QueueArg,
     dry_run: bool,
-    access: &Access,
+    context: &Context,
     output: &Output,
 ) -> Result<Exit, Failure> {
     if !dry_run {
-        prompt::check(access, "deleting dead letters")?;
+        prompt::ensure_confirmable(context, "deleting dead letters")?;
     }
-    let letters = access.dead_letters(&queue.name).await?;
+    let letters = context.dead_letters(&queue.name).await?;
     // Those that somebody looks at are not counted, and would stay.
     letters.scan(Filter::new(), 1).await?.end().await;
-    let all = Meant { number: letters.settled_count().await?, unseen: 0 };
-    if !agreed(&letters, all, dry_run, access, output).await? {
+    let all = MatchCount { matched: letters.settled_count().await?, unseen: 0 };
+    if !confirm_deletion(&letters, all, dry_run, context, output).await? {
         return Ok(Exit::Done);
     }
     let mut report = SweepReport::default();
     report.done = letters.purge().await?;
-    tell(&letters, report, output).await
+    print_report(&letters, report, output).await
 }

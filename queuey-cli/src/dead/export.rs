@@ -12,43 +12,43 @@ use std::{
 
 use queuey_ops::{Durable, Filter};
 
-use super::{arguments::Queue, report::exit};
+use super::{arguments::QueueArg, report::interrupted_or};
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    output::{Output, count},
-    progress::watch,
+    output::{Output, format_count},
+    progress::with_progress,
     prompt,
 };
 
 /// Standard output, which may be a file: then what was written is on its disk before a letter is deleted.
-struct Lines {
+struct StdoutWriter {
     file: BufWriter<File>,
     /// Whether its reader is gone.
-    is_unread: Arc<AtomicBool>,
+    is_pipe_broken: Arc<AtomicBool>,
 }
 
-impl Lines {
+impl StdoutWriter {
     fn new() -> io::Result<Self> {
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        Ok(Lines { file: BufWriter::new(on_new_line(output)?), is_unread: Arc::default() })
+        Ok(StdoutWriter { file: BufWriter::new(start_new_line(output)?), is_pipe_broken: Arc::default() })
     }
 }
 
-impl Lines {
-    fn note(&self, error: &io::Error) {
-        self.is_unread.fetch_or(error.kind() == ErrorKind::BrokenPipe, Relaxed);
+impl StdoutWriter {
+    fn record_error(&self, error: &io::Error) {
+        self.is_pipe_broken.fetch_or(error.kind() == ErrorKind::BrokenPipe, Relaxed);
     }
 }
 
 /// Whether what is written there stays: only in a file. A program behind a pipe may end before it has written what it was given.
-fn keeps_lines() -> io::Result<bool> {
+fn stdout_is_file() -> io::Result<bool> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     Ok(output.metadata()?.is_file())
 }
 
 /// A file that is added to: where an earlier export was killed, its last line has no end.
-pub(super) fn on_new_line(mut file: File) -> io::Result<File> {
+pub(super) fn start_new_line(mut file: File) -> io::Result<File> {
     let found = file.metadata()?;
     if found.is_file() && found.len() > 0 {
         file.write_all(b"\n")?;
@@ -56,17 +56,17 @@ pub(super) fn on_new_line(mut file: File) -> io::Result<File> {
     Ok(file)
 }
 
-impl Write for Lines {
+impl Write for StdoutWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes).inspect_err(|error| self.note(error))
+        self.file.write(bytes).inspect_err(|error| self.record_error(error))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush().inspect_err(|error| self.note(error))
+        self.file.flush().inspect_err(|error| self.record_error(error))
     }
 }
 
-impl Durable for Lines {
+impl Durable for StdoutWriter {
     fn keep(&mut self) -> io::Result<()> {
         self.flush()?;
         match self.file.get_ref().sync_data() {
@@ -78,34 +78,37 @@ impl Durable for Lines {
 }
 
 pub(super) async fn run(
-    queue: &Queue,
+    queue: &QueueArg,
     filter: Filter,
     remove: bool,
-    access: &Access,
+    context: &Context,
     output: &Output,
 ) -> Result<Exit, Failure> {
     if remove {
-        if !keeps_lines()? {
+        if !stdout_is_file()? {
             let why =
                 "standard output is no file, so nothing was deleted: add to one, with `>> letters.jsonl`";
             return Err(Failure::new(Exit::Refused, why));
         }
-        prompt::check(access, "`--remove`")?;
-        prompt::confirm(access, &format!("Delete the dead letters of {} that are exported?", queue.name))
+        prompt::ensure_confirmable(context, "`--remove`")?;
+        prompt::confirm(context, &format!("Delete the dead letters of {} that are exported?", queue.name))
             .await?;
     }
-    let letters = access.dead_letters(&queue.name).await?;
-    let lines = Lines::new()?;
-    let is_unread = lines.is_unread.clone();
-    let exported = watch(output, letters.progress(), letters.export(lines, filter, remove)).await;
+    let letters = context.dead_letters(&queue.name).await?;
+    let writer = StdoutWriter::new()?;
+    let is_pipe_broken = writer.is_pipe_broken.clone();
+    let exported = with_progress(output, letters.progress(), letters.export(writer, filter, remove)).await;
     let exported = match exported {
-        Err(_) if is_unread.load(Relaxed) => return Err(Failure::unread()),
+        Err(_) if is_pipe_broken.load(Relaxed) => return Err(Failure::broken_pipe()),
         exported => exported?,
     };
-    output.say(&format!("{} exported", count(exported.done)));
+    output.print_message(&format!("{} exported", format_count(exported.done)));
     if exported.unseen > 0 && !letters.progress().is_stopped() {
-        output.say(&format!("{} were not looked at: one look is bounded", count(exported.unseen)));
-        return Ok(Exit::Partly);
+        output.print_message(&format!(
+            "{} were not looked at: one look is bounded",
+            format_count(exported.unseen)
+        ));
+        return Ok(Exit::PartlyDone);
     }
-    Ok(exit(&letters, Exit::Done))
+    Ok(interrupted_or(&letters, Exit::Done))
 }

@@ -11,51 +11,56 @@ use serde_json::json;
 
 use super::arguments;
 use crate::{
-    context::Access,
-    exit::{Exit, Failure, shown},
-    output::{Output, count},
-    progress::watch,
+    context::Context,
+    exit::{Exit, Failure, display_path},
+    output::{Output, format_count},
+    progress::with_progress,
     prompt,
 };
 
-pub(super) async fn run(wish: &arguments::Import, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let is_input = wish.file == Path::new("-");
-    if !wish.dry_run {
-        prompt::check(access, "an import")?;
-        if is_input && !access.yes {
+pub(super) async fn run(
+    args: &arguments::ImportArgs,
+    context: &Context,
+    output: &Output,
+) -> Result<Exit, Failure> {
+    let is_stdin = args.file == Path::new("-");
+    if !args.dry_run {
+        prompt::ensure_confirmable(context, "an import")?;
+        if is_stdin && !context.assume_yes {
             let why =
                 "an import from standard input needs `--yes`, because the answer would be read from there";
             return Err(Failure::new(Exit::Refused, why));
         }
     }
-    let mut reader = open(&wish.file)?;
-    let backend = access.connect_to_publish().await?;
-    let read = async |reader, how: Import| {
+    let mut reader = open(&args.file)?;
+    let backend = context.connect_to_publish().await?;
+    let read = async |reader, options: Import| {
         let progress = Progress::default();
-        let importing = import(&backend, reader, how.progress(&progress));
+        let importing = import(&backend, reader, options.progress(&progress));
         // A read of standard input can't be cancelled, so no signal is handled here.
-        let report = if is_input { importing.await } else { watch(output, &progress, importing).await };
+        let report =
+            if is_stdin { importing.await } else { with_progress(output, &progress, importing).await };
         (report, progress.is_stopped())
     };
-    if !wish.dry_run && !access.yes {
-        let (tried, is_stopped) = read(reader, how(wish).dry_run()).await;
+    if !args.dry_run && !context.assume_yes {
+        let (preview, is_stopped) = read(reader, import_options(args).dry_run()).await;
         if is_stopped {
             return Ok(Exit::Interrupted);
         }
-        if tried.imported == 0 {
-            return tell(&tried, false, true, output);
+        if preview.imported == 0 {
+            return print_report(&preview, false, true, output);
         }
-        let what = if wish.to_dead { "dead letters" } else { "jobs" };
+        let what = if args.to_dead { "dead letters" } else { "jobs" };
         prompt::confirm(
-            access,
-            &format!("Import {} {what} of {}?", count(tried.imported), wish.file.display()),
+            context,
+            &format!("Import {} {what} of {}?", format_count(preview.imported), args.file.display()),
         )
         .await?;
-        reader = open(&wish.file)?;
+        reader = open(&args.file)?;
     }
-    let how = if wish.dry_run { how(wish).dry_run() } else { how(wish) };
-    let (report, is_stopped) = read(reader, how).await;
-    tell(&report, is_stopped, wish.dry_run, output)
+    let options = if args.dry_run { import_options(args).dry_run() } else { import_options(args) };
+    let (report, is_stopped) = read(reader, options).await;
+    print_report(&report, is_stopped, args.dry_run, output)
 }
 
 fn open(file: &Path) -> Result<Box<dyn BufRead + Send>, Failure> {
@@ -67,28 +72,35 @@ fn open(file: &Path) -> Result<Box<dyn BufRead + Send>, Failure> {
         reader.fill_buf()?;
         Ok(reader)
     });
-    let reader = opened.map_err(|error| Failure::new(Exit::Usage, format!("{}: {error}", shown(file))))?;
+    let reader =
+        opened.map_err(|error| Failure::new(Exit::Usage, format!("{}: {error}", display_path(file))))?;
     Ok(Box::new(reader))
 }
 
-fn how(wish: &arguments::Import) -> Import {
-    let mut how = if wish.to_dead { Import::to_dead() } else { Import::as_jobs() }.from_line(wish.from_line);
-    if let Some(rate) = wish.rate {
-        how = how.rate(rate);
+fn import_options(args: &arguments::ImportArgs) -> Import {
+    let mut options =
+        if args.to_dead { Import::to_dead() } else { Import::as_jobs() }.from_line(args.from_line);
+    if let Some(rate) = args.rate {
+        options = options.rate(rate);
     }
-    if let Some(to) = &wish.to {
-        how = how.to(to);
+    if let Some(to) = &args.to {
+        options = options.to(to);
     }
-    if wish.edited { how.edited() } else { how }
+    if args.edited { options.edited() } else { options }
 }
 
-fn tell(report: &ImportReport, is_stopped: bool, is_dry_run: bool, output: &Output) -> Result<Exit, Failure> {
+fn print_report(
+    report: &ImportReport,
+    is_stopped: bool,
+    is_dry_run: bool,
+    output: &Output,
+) -> Result<Exit, Failure> {
     let ImportReport { imported, repeated, unconfirmed, last_line, .. } = report;
     let stopped = report.stopped.as_ref().map(|(line, why)| json!({ "line": line, "why": why }));
     let verb = if is_dry_run { "would be imported" } else { "imported" };
-    let mut sentence = format!("{} {verb}, all up to line {last_line}", count(*imported));
+    let mut sentence = format!("{} {verb}, all up to line {last_line}", format_count(*imported));
     if *repeated > 0 {
-        sentence += &format!("; {} left out, because they are in the file twice", count(*repeated));
+        sentence += &format!("; {} left out, because they are in the file twice", format_count(*repeated));
     }
     output.report(
         &sentence,
@@ -98,25 +110,25 @@ fn tell(report: &ImportReport, is_stopped: bool, is_dry_run: bool, output: &Outp
         }),
     )?;
     if *unconfirmed > 0 {
-        let jobs = count(*unconfirmed);
-        output.say(&format!("{jobs} from line {} on were sent and not confirmed: they may be there, and come twice if you go on", last_line + 1));
+        let jobs = format_count(*unconfirmed);
+        output.print_message(&format!("{jobs} from line {} on were sent and not confirmed: they may be there, and come twice if you go on", last_line + 1));
     }
     if let Some((line, why)) = &report.stopped {
-        output.say(&format!("stopped at line {line}: {why}{}", way_on(report, *line)));
-        return Ok(if *imported + unconfirmed == 0 { Exit::Failed } else { Exit::Partly });
+        output.print_message(&format!("stopped at line {line}: {why}{}", resume_hint(report, *line)));
+        return Ok(if *imported + unconfirmed == 0 { Exit::Failed } else { Exit::PartlyDone });
     }
     if is_stopped {
-        output.say(&format!("go on with `--from-line {}`", last_line + 1));
+        output.print_message(&format!("go on with `--from-line {}`", last_line + 1));
         return Ok(Exit::Interrupted);
     }
     Ok(Exit::Done)
 }
 
 /// Describes how to continue after the line that stopped an import.
-fn way_on(report: &ImportReport, line: u64) -> String {
+fn resume_hint(report: &ImportReport, line: u64) -> String {
     let behind = match report.behind {
         0 => String::new(),
-        behind => format!("; {} behind it are there already, and will come twice", count(behind)),
+        behind => format!("; {} behind it are there already, and will come twice", format_count(behind)),
     };
     match report.last_line + 1 {
         _ if report.is_cut_off => format!("; leave it out with `--from-line {}`", line + 1),

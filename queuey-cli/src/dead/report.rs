@@ -5,22 +5,22 @@ use std::time::SystemTime;
 use queuey_ops::{DeadLetterInfo, DeadLetters};
 use serde_json::{Value, json};
 
-use crate::{exit::Exit, output::count, time::written};
+use crate::{exit::Exit, output::format_count, time::format_time};
 
 /// `1 dead letter is left`.
-pub(super) fn dead_letters_are(number: u64, what: &str) -> String {
+pub(super) fn describe_remaining(number: u64, what: &str) -> String {
     let subject = if number == 1 { "dead letter is" } else { "dead letters are" };
-    format!("{} {subject} {what}", count(number))
+    format!("{} {subject} {what}", format_count(number))
 }
 
 /// What a command ends with that was stopped or not.
-pub(super) fn exit(letters: &DeadLetters, otherwise: Exit) -> Exit {
+pub(super) fn interrupted_or(letters: &DeadLetters, otherwise: Exit) -> Exit {
     if letters.progress().is_stopped() { Exit::Interrupted } else { otherwise }
 }
 
 /// What is told of a letter.
-pub(super) fn object(info: &DeadLetterInfo) -> Value {
-    let time = |time: Option<SystemTime>| time.and_then(written);
+pub(super) fn info_to_json(info: &DeadLetterInfo) -> Value {
+    let time = |time: Option<SystemTime>| time.and_then(format_time);
     json!({
         "id": info.id,
         "type": info.job_type,
@@ -36,6 +36,6 @@ pub(super) fn object(info: &DeadLetterInfo) -> Value {
 }
 
 /// `30,000`, or `at least 30,000` where some were not looked at.
-pub(super) fn at_least(number: u64, unseen: u64) -> String {
-    if unseen > 0 { format!("at least {}", count(number)) } else { count(number) }
+pub(super) fn format_lower_bound(number: u64, unseen: u64) -> String {
+    if unseen > 0 { format!("at least {}", format_count(number)) } else { format_count(number) }
 }

@@ -11,26 +11,26 @@ mod retire;
 mod wait;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    fleet::Of,
+    fleet::ControlLogArg,
     output::Output,
     signal::unless_interrupted,
-    time::length,
+    time::parse_duration,
 };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
     /// Has all workers pause queues. What runs finishes, and jobs wait on their queue
-    Pause(pause::Pause),
+    Pause(pause::PauseArgs),
     /// Has all workers go on with queues
-    Resume(pause::Resume),
+    Resume(pause::ResumeArgs),
     /// Moves all jobs of a queue to another one. Nothing is lost if it is killed, but up to 256 jobs may run twice then
-    Move(relocate::Relocate),
+    Move(relocate::MoveArgs),
     /// Deletes a queue that nobody needs any more, and refuses where somebody does
-    Retire(retire::Retire),
+    Retire(retire::RetireArgs),
     /// Shows the first jobs of a queue that workers consume, which costs each of them a delivery
-    Peek(peek::Peek),
+    Peek(peek::PeekArgs),
     /// Waits until a queue has nothing to do
     Wait {
         /// The queue, such as myapp.emails
@@ -39,22 +39,22 @@ pub(crate) enum QueueCommand {
         #[arg(long, required = true)]
         empty: bool,
         /// For so long at most: 30s, 10m. It ends with 3 then
-        #[arg(long, value_name = "TIME", value_parser = length, default_value = "10m")]
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "10m")]
         timeout: Duration,
         #[command(flatten)]
-        of: Of,
+        control: ControlLogArg,
     },
 }
 
-pub(crate) async fn run(command: QueueCommand, access: &Access, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: QueueCommand, context: &Context, output: &Output) -> Result<Exit, Failure> {
     match command {
-        QueueCommand::Pause(wish) => unless_interrupted(pause::pause(wish, access, output)).await,
-        QueueCommand::Resume(wish) => unless_interrupted(pause::resume(wish, access, output)).await,
-        QueueCommand::Move(wish) => relocate::run(wish, access, output).await,
-        QueueCommand::Retire(wish) => unless_interrupted(retire::run(&wish, access, output)).await,
-        QueueCommand::Peek(wish) => peek::run(&wish, access, output).await,
-        QueueCommand::Wait { queue, timeout, of, .. } => {
-            wait::run(&queue, timeout, &of, access, output).await
+        QueueCommand::Pause(args) => unless_interrupted(pause::pause(args, context, output)).await,
+        QueueCommand::Resume(args) => unless_interrupted(pause::resume(args, context, output)).await,
+        QueueCommand::Move(args) => relocate::run(args, context, output).await,
+        QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context, output)).await,
+        QueueCommand::Peek(args) => peek::run(&args, context, output).await,
+        QueueCommand::Wait { queue, timeout, control, .. } => {
+            wait::run(&queue, timeout, &control, context, output).await
         }
     }
 }

@@ -7,33 +7,33 @@ use std::{
 };
 
 use clap::Args;
-use queuey_core::{Pause as Reason, control::control_names, operate::Operate};
+use queuey_core::{Pause, control::control_names, operate::Operate};
 use queuey_ops::{Fleet, Reached};
 use serde_json::json;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    fleet::{self, Of, own_name},
+    fleet::{self, ControlLogArg, operator_name},
     output::Output,
     prompt,
-    signal::asked_to_end,
-    time::{length, written},
+    signal::shutdown_signal,
+    time::{format_time, parse_duration},
 };
 
 /// How long workers may take to do what they are told.
-const PATIENCE: Duration = Duration::from_secs(5);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often it is looked whether somebody consumes a paused queue all the same.
-const LOOKS: u32 = 10;
-const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+const MAX_CONSUMER_POLLS: u32 = 10;
+const CONSUMER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
-pub(crate) struct Pause {
+pub(crate) struct PauseArgs {
     #[command(flatten)]
-    which: Which,
+    selection: QueueSelection,
     /// For so long: 30s, 10m, 2h. Without it, until somebody resumes them
-    #[arg(long = "for", value_name = "TIME", value_parser = length)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
     time: Option<Duration>,
     /// Why, for all who wonder
     #[arg(long, value_name = "TEXT", default_value = "")]
@@ -41,13 +41,13 @@ pub(crate) struct Pause {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Resume {
+pub(crate) struct ResumeArgs {
     #[command(flatten)]
-    which: Which,
+    selection: QueueSelection,
 }
 
 #[derive(Debug, Args)]
-struct Which {
+struct QueueSelection {
     /// The queues, such as myapp.emails
     #[arg(value_name = "QUEUE", required_unless_present = "all")]
     queues: Vec<String>,
@@ -58,91 +58,91 @@ struct Which {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    of: Of,
+    control: ControlLogArg,
 }
 
-pub(crate) async fn pause(wish: Pause, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let reason = Reason::new(own_name(), wish.why);
-    let until = wish.time.and_then(|time| SystemTime::now().checked_add(time));
+pub(crate) async fn pause(args: PauseArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    let pause = Pause::new(operator_name(), args.why);
+    let until = args.time.and_then(|time| SystemTime::now().checked_add(time));
     let millis = until.and_then(|until| until.duration_since(UNIX_EPOCH).ok()).map(|until| until.as_millis());
-    let reason = match millis.and_then(|millis| u64::try_from(millis).ok()) {
-        Some(millis) => reason.until_ms(millis),
-        None => reason,
+    let pause = match millis.and_then(|millis| u64::try_from(millis).ok()) {
+        Some(millis) => pause.until_ms(millis),
+        None => pause,
     };
-    tell(&wish.which, Some(&reason), access, output).await
+    pause_or_resume(&args.selection, Some(&pause), context, output).await
 }
 
-pub(crate) async fn resume(wish: Resume, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    tell(&wish.which, None, access, output).await
+pub(crate) async fn resume(args: ResumeArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    pause_or_resume(&args.selection, None, context, output).await
 }
 
 /// Tells the workers of each control log what becomes of its queues.
-async fn tell(
-    which: &Which,
-    reason: Option<&Reason>,
-    access: &Access,
+async fn pause_or_resume(
+    selection: &QueueSelection,
+    pause: Option<&Pause>,
+    context: &Context,
     output: &Output,
 ) -> Result<Exit, Failure> {
-    let verb = if reason.is_some() { "Pause" } else { "Resume" };
-    if !which.dry_run {
-        prompt::check(access, &format!("to {} queues", verb.to_lowercase()))?;
+    let verb = if pause.is_some() { "Pause" } else { "Resume" };
+    if !selection.dry_run {
+        prompt::ensure_confirmable(context, &format!("to {} queues", verb.to_lowercase()))?;
     }
-    let backend = Arc::new(access.connect().await?);
-    let mut told = all_told(which, reason, access, &backend).await?;
-    let queues: Vec<String> = told.iter().flat_map(|(_, queues)| queues.clone()).collect();
+    let backend = Arc::new(context.connect().await?);
+    let mut targets = resolve_targets(selection, pause, context, &backend).await?;
+    let queues: Vec<String> = targets.iter().flat_map(|(_, queues)| queues.clone()).collect();
     if queues.is_empty() {
         return Err(Failure::new(Exit::Failed, "no worker answers, so nobody knows which queues there are"));
     }
     let names = queues.join(", ");
-    let until = reason.and_then(Reason::until).and_then(written);
-    if which.dry_run {
-        let object = json!({ "dry_run": true, "queues": queues, "paused": reason.is_some(), "until": until });
+    let until = pause.and_then(Pause::until).and_then(format_time);
+    if selection.dry_run {
+        let object = json!({ "dry_run": true, "queues": queues, "paused": pause.is_some(), "until": until });
         output.report(&format!("{names} would be {}d", verb.to_lowercase()), &object)?;
         return Ok(Exit::Done);
     }
-    prompt::confirm(access, &format!("{verb} {names} on all workers?")).await?;
-    for (fleet, queues) in &mut told {
-        match reason {
-            Some(reason) => fleet.pause(queues.clone(), reason.clone()).await?,
+    prompt::confirm(context, &format!("{verb} {names} on all workers?")).await?;
+    for (fleet, queues) in &mut targets {
+        match pause {
+            Some(pause) => fleet.pause(queues.clone(), pause.clone()).await?,
             None => fleet.resume(queues.clone()).await?,
         }
     }
     let Reached { workers, done, running, .. } = tokio::select! {
         biased;
-        reached = reached(&mut told, reason.is_some(), &*backend) => reached?,
-        () = asked_to_end() => {
-            output.say(&format!("{names}: all workers were told to {}, and nobody waited for them", verb.to_lowercase()));
-            return Ok(Exit::Partly);
+        reached = wait_until_applied(&mut targets, pause.is_some(), &*backend) => reached?,
+        () = shutdown_signal() => {
+            output.print_message(&format!("{names}: all workers were told to {}, and nobody waited for them", verb.to_lowercase()));
+            return Ok(Exit::PartlyDone);
         }
     };
-    let sentence = match reason {
+    let sentence = match pause {
         Some(_) => format!("paused on {done} of {workers} workers; {running} jobs still running"),
         None => format!("resumed on {done} of {workers} workers"),
     };
     let object = json!({
-        "dry_run": false, "queues": queues, "paused": reason.is_some(), "until": until,
+        "dry_run": false, "queues": queues, "paused": pause.is_some(), "until": until,
         "workers": workers, "done": done, "running": running,
     });
     output.report(&sentence, &object)?;
     if workers == 0 {
-        output.say("no worker consumes them now; those that begin will know");
+        output.print_message("no worker consumes them now; those that begin will know");
     }
-    Ok(if done == workers { Exit::Done } else { Exit::Partly })
+    Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
 }
 
 /// Waits until workers have done what they were told.
-async fn reached(
-    told: &mut [(Fleet, Vec<String>)],
+async fn wait_until_applied(
+    targets: &mut [(Fleet, Vec<String>)],
     is_pause: bool,
     backend: &dyn Operate,
 ) -> Result<Reached, Failure> {
     let mut reached = Reached::default();
-    for (fleet, queues) in told {
-        let of_fleet = fleet.until(queues, is_pause, PATIENCE).await?;
+    for (fleet, queues) in targets {
+        let of_fleet = fleet.until(queues, is_pause, APPLY_TIMEOUT).await?;
         if is_pause {
             // Who hangs does not answer, but has not given up his consumer either.
             let known = (of_fleet.workers - of_fleet.done) as u64;
-            reached.workers += silent(backend, queues, known).await?;
+            reached.workers += count_unresponsive_consumers(backend, queues, known).await?;
         }
         reached.workers += of_fleet.workers;
         reached.done += of_fleet.done;
@@ -152,17 +152,21 @@ async fn reached(
 }
 
 /// How many consume queues that are paused, beside those that are `known` to do so.
-async fn silent(backend: &dyn Operate, queues: &[String], known: u64) -> Result<usize, Failure> {
+async fn count_unresponsive_consumers(
+    backend: &dyn Operate,
+    queues: &[String],
+    known: u64,
+) -> Result<usize, Failure> {
     let mut most = 0;
     for queue in queues {
         let mut left = 0;
         // A consumer that is given up is gone a moment later.
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_CONSUMER_POLLS {
             left = backend.level(queue).await?.consumers.saturating_sub(known);
             if left == 0 {
                 break;
             }
-            tokio::time::sleep(BETWEEN_LOOKS).await;
+            tokio::time::sleep(CONSUMER_POLL_INTERVAL).await;
         }
         most = most.max(left);
     }
@@ -170,43 +174,48 @@ async fn silent(backend: &dyn Operate, queues: &[String], known: u64) -> Result<
 }
 
 /// The workers to be told, each with the queues that it is about.
-async fn all_told(
-    which: &Which,
-    reason: Option<&Reason>,
-    access: &Access,
+async fn resolve_targets(
+    selection: &QueueSelection,
+    pause: Option<&Pause>,
+    context: &Context,
     backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
 ) -> Result<Vec<(Fleet, Vec<String>)>, Failure> {
-    if which.all {
-        let mut told = Vec::new();
-        for (log, mut fleet) in fleet::all(access, backend, &which.of).await? {
+    if selection.all {
+        let mut targets = Vec::new();
+        for (log, mut fleet) in fleet::join_all(context, backend, &selection.control).await? {
             let consumed = fleet.workers().await?.into_iter().flat_map(|worker| worker.queues.into_keys());
             let mut queues: BTreeSet<String> = consumed.collect();
-            if reason.is_none() {
+            if pause.is_none() {
                 queues.extend(fleet.paused().keys().cloned());
             }
             // Those as well whose workers can't answer now.
-            for known in access.known.iter().filter(|queue| control_names(&queue.name).contains(&log)) {
+            for known in context.known_queues.iter().filter(|queue| control_names(&queue.name).contains(&log))
+            {
                 if backend.level(&known.name).await.is_ok() {
                     queues.insert(known.name.clone());
                 }
             }
-            told.push((fleet, queues.into_iter().collect()));
+            targets.push((fleet, queues.into_iter().collect()));
         }
-        return Ok(told);
+        return Ok(targets);
     }
-    let mut told: Vec<(String, Fleet, Vec<String>)> = Vec::new();
-    for queue in &which.queues {
-        if reason.is_some() {
+    let mut targets: Vec<(String, Fleet, Vec<String>)> = Vec::new();
+    for queue in &selection.queues {
+        if pause.is_some() {
             backend.level(queue).await?;
         }
-        let log = match &which.of.log {
+        let log = match &selection.control.log {
             Some(log) => log.clone(),
             None => Fleet::log_of(&**backend, queue).await?.unwrap_or_default(),
         };
-        match told.iter_mut().find(|(known, ..)| *known == log) {
+        match targets.iter_mut().find(|(known, ..)| *known == log) {
             Some((.., queues)) => queues.push(queue.clone()),
-            None => told.push((log, fleet::of_queue(backend, queue, &which.of).await?, vec![queue.clone()])),
+            None => targets.push((
+                log,
+                fleet::join_for_queue(backend, queue, &selection.control).await?,
+                vec![queue.clone()],
+            )),
         }
     }
-    Ok(told.into_iter().map(|(_, fleet, queues)| (fleet, queues)).collect())
+    Ok(targets.into_iter().map(|(_, fleet, queues)| (fleet, queues)).collect())
 }

@@ -8,16 +8,16 @@ use queuey_ops::peek;
 use serde_json::json;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
     output::Output,
-    time::written,
+    time::format_time,
 };
 
-const HEADS: [&str; 5] = ["id", "type", "attempt", "enqueued_at", "size"];
+const COLUMNS: [&str; 5] = ["id", "type", "attempt", "enqueued_at", "size"];
 
 #[derive(Debug, Args)]
-pub(crate) struct Peek {
+pub(crate) struct PeekArgs {
     /// The queue, such as myapp.emails
     queue: String,
     /// The most that are looked at
@@ -31,27 +31,27 @@ pub(crate) struct Peek {
     count_a_delivery: bool,
 }
 
-pub(crate) async fn run(wish: &Peek, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    if !wish.count_a_delivery {
+pub(crate) async fn run(args: &PeekArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    if !args.count_a_delivery {
         let why = "each job that is looked at is delivered once more, and after some deliveries the broker gives a job up: \
                    say `--count-a-delivery` where that is all right";
         return Err(Failure::new(Exit::Refused, why));
     }
-    let backend: Arc<dyn Operate> = Arc::new(access.connect().await?);
-    let management = access.management()?;
-    let mut heads = HEADS.to_vec();
-    heads.extend(wish.payload.then_some("payload"));
-    for letter in peek(&backend, Some(&management), &wish.queue, wish.limit).await? {
+    let backend: Arc<dyn Operate> = Arc::new(context.connect().await?);
+    let management = context.management()?;
+    let mut columns = COLUMNS.to_vec();
+    columns.extend(args.payload.then_some("payload"));
+    for letter in peek(&backend, Some(&management), &args.queue, args.limit).await? {
         let info = &letter.info;
         let mut object = json!({
             "id": info.id, "type": info.job_type, "attempt": letter.envelope.as_ref().map(|job| job.attempt),
-            "enqueued_at": info.enqueued_at.and_then(written), "size": info.size,
+            "enqueued_at": info.enqueued_at.and_then(format_time), "size": info.size,
         });
-        if let (true, Some(job)) = (wish.payload, &letter.envelope) {
+        if let (true, Some(job)) = (args.payload, &letter.envelope) {
             object["payload"] = job.payload.get().into();
         }
-        output.row(&heads, &object)?;
+        output.row(&columns, &object)?;
     }
-    output.end(&heads)?;
+    output.finish_table(&columns)?;
     Ok(Exit::Done)
 }

@@ -8,15 +8,15 @@ use queuey_ops::{Move, Progress, held_for, relocate};
 use serde_json::json;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    output::{Output, count},
-    progress::watch,
+    output::{Output, format_count},
+    progress::with_progress,
     prompt,
 };
 
 #[derive(Debug, Args)]
-pub(crate) struct Relocate {
+pub(crate) struct MoveArgs {
     /// The queue that they are on
     from: String,
     /// The queue that they go to. It must be there
@@ -32,46 +32,46 @@ pub(crate) struct Relocate {
     dry_run: bool,
 }
 
-pub(crate) async fn run(wish: Relocate, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    if !wish.dry_run {
-        prompt::check(access, "moving jobs")?;
+pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    if !args.dry_run {
+        prompt::ensure_confirmable(context, "moving jobs")?;
     }
-    let backend: Arc<dyn Operate> = Arc::new(access.connect_to_publish().await?);
-    let ready = backend.level(&wish.from).await?.ready;
-    backend.level(&wish.to).await?;
-    let management = if wish.holds { Some(access.management()?) } else { None };
+    let backend: Arc<dyn Operate> = Arc::new(context.connect_to_publish().await?);
+    let ready = backend.level(&args.from).await?.ready;
+    backend.level(&args.to).await?;
+    let management = if args.holds { Some(context.management()?) } else { None };
     let held = match &management {
         Some(api) => {
             let queues =
                 api.queues().await.map_err(|error| Failure::new(Exit::NoAccess, error.to_string()))?;
-            held_for(&queues, &wish.from)
+            held_for(&queues, &args.from)
         }
         None => None,
     };
     let all = match held {
-        Some(held) => format!("{} jobs, {} of them delayed,", count(ready + held), count(held)),
-        None if wish.holds => format!("{} jobs and an unknown number of delayed ones", count(ready)),
-        None => format!("{} jobs", count(ready)),
+        Some(held) => format!("{} jobs, {} of them delayed,", format_count(ready + held), format_count(held)),
+        None if args.holds => format!("{} jobs and an unknown number of delayed ones", format_count(ready)),
+        None => format!("{} jobs", format_count(ready)),
     };
-    if wish.dry_run {
+    if args.dry_run {
         let object = json!({ "dry_run": true, "moved": ready, "held": held, "remaining": ready });
         output.report(&format!("{all} would be moved"), &object)?;
         return Ok(Exit::Done);
     }
-    prompt::confirm(access, &format!("Move {all} of {} to {}?", wish.from, wish.to)).await?;
-    let known = access.known.iter().find(|queue| queue.name == wish.to).cloned();
-    let mut moving = Move::new(&wish.from, known.unwrap_or_else(|| QueueConfig::new(&wish.to)));
-    if let Some(rate) = wish.rate {
-        moving = moving.rate(rate);
+    prompt::confirm(context, &format!("Move {all} of {} to {}?", args.from, args.to)).await?;
+    let known = context.known_queues.iter().find(|queue| queue.name == args.to).cloned();
+    let mut request = Move::new(&args.from, known.unwrap_or_else(|| QueueConfig::new(&args.to)));
+    if let Some(rate) = args.rate {
+        request = request.rate(rate);
     }
     let progress = Progress::default();
-    let moved = relocate(&backend, management.as_ref(), &moving, &progress);
-    let report = watch(output, &progress, moved).await?;
+    let moved = relocate(&backend, management.as_ref(), &request, &progress);
+    let report = with_progress(output, &progress, moved).await?;
     let sentence = format!(
         "{} jobs moved, {} of them with a time to wait; {} are left",
-        count(report.moved + report.held),
-        count(report.held),
-        count(report.remaining)
+        format_count(report.moved + report.held),
+        format_count(report.held),
+        format_count(report.remaining)
     );
     let object = json!({
         "dry_run": false, "moved": report.moved, "held": report.held, "remaining": report.remaining,
@@ -79,18 +79,18 @@ pub(crate) async fn run(wish: Relocate, access: &Access, output: &Output) -> Res
     });
     output.report(&sentence, &object)?;
     if let Some(why) = &report.refused {
-        output.say(&format!("queuey: some stayed: {why}"));
+        output.print_message(&format!("queuey: some stayed: {why}"));
     }
     if report.unconfirmed > 0 {
-        let jobs = count(report.unconfirmed);
-        output.say(&format!(
+        let jobs = format_count(report.unconfirmed);
+        output.print_message(&format!(
             "queuey: {jobs} jobs were sent and not confirmed: they may be on both queues, and run twice"
         ));
-        return Ok(Exit::Partly);
+        return Ok(Exit::PartlyDone);
     }
     Ok(match report.remaining {
         _ if progress.is_stopped() => Exit::Interrupted,
         0 if report.refused.is_none() => Exit::Done,
-        _ => Exit::Partly,
+        _ => Exit::PartlyDone,
     })
 }

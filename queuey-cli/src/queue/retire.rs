@@ -5,14 +5,14 @@ use queuey_ops::{Retired, retire};
 use serde_json::json;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    output::{Output, count},
+    output::{Output, format_count},
     prompt,
 };
 
 #[derive(Debug, Args)]
-pub(crate) struct Retire {
+pub(crate) struct RetireArgs {
     /// The queue, such as myapp.emails
     queue: String,
     /// Delete the queue even if the broker can't show whether programs still publish to it, or without the management
@@ -21,12 +21,12 @@ pub(crate) struct Retire {
     blind: bool,
 }
 
-pub(crate) async fn run(wish: &Retire, access: &Access, output: &Output) -> Result<Exit, Failure> {
-    let queue = &wish.queue;
-    prompt::check(access, "deleting a queue")?;
-    prompt::confirm(access, &format!("Delete {queue}, if nobody needs it?")).await?;
-    let (backend, management) = (access.connect().await?, access.management()?);
-    match retire(&backend, Some(&management), queue, wish.blind).await? {
+pub(crate) async fn run(args: &RetireArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+    let queue = &args.queue;
+    prompt::ensure_confirmable(context, "deleting a queue")?;
+    prompt::confirm(context, &format!("Delete {queue}, if nobody needs it?")).await?;
+    let (backend, management) = (context.connect().await?, context.management()?);
+    match retire(&backend, Some(&management), queue, args.blind).await? {
         Retired::Refused(why) => {
             output.report(
                 &format!("{queue} stays"),
@@ -37,7 +37,7 @@ pub(crate) async fn run(wish: &Retire, access: &Access, output: &Output) -> Resu
         Retired::Deleted { dead_letters, .. } => {
             let left = match dead_letters {
                 0 => String::new(),
-                some => format!("; its {} dead letters stay", count(some)),
+                some => format!("; its {} dead letters stay", format_count(some)),
             };
             let object = json!({ "queue": queue, "deleted": true, "dead_letters": dead_letters });
             output.report(&format!("{queue} is deleted{left}"), &object)?;
@@ -52,8 +52,8 @@ pub(crate) async fn run(wish: &Retire, access: &Access, output: &Output) -> Resu
                 [first, .., last] => format!("{first} to {last}"),
                 few => few.concat(),
             };
-            output.say(&format!("queuey: what belonged to it may stay ({left}): {why}"));
-            Ok(Exit::Partly)
+            output.print_message(&format!("queuey: what belonged to it may stay ({left}): {why}"));
+            Ok(Exit::PartlyDone)
         }
         _ => Ok(Exit::Done),
     }

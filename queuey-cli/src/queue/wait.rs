@@ -11,100 +11,102 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::{
-    context::Access,
+    context::Context,
     exit::{Exit, Failure},
-    fleet::{Of, of_queue},
-    output::{Output, count},
-    signal::asked_to_end,
+    fleet::{ControlLogArg, join_for_queue},
+    output::{Output, format_count},
+    signal::shutdown_signal,
 };
 
 /// How often the queue is looked at.
-const LOOK: Duration = Duration::from_millis(500);
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Number of checks in a row that find jobs and no consumer before a warning is shown.
-const LOOKS_UNTIL_TOLD: u32 = 4;
+const POLLS_BEFORE_WARNING: u32 = 4;
 
 /// Who knows what is in the hands of workers.
-enum Knowing {
+enum InFlightSource {
     Workers(Fleet),
     Management(Management),
-    Nobody,
+    Unavailable,
 }
 
 pub(crate) async fn run(
     queue: &str,
     timeout: Duration,
-    of: &Of,
-    access: &Access,
+    control: &ControlLogArg,
+    context: &Context,
     output: &Output,
 ) -> Result<Exit, Failure> {
-    let backend = Arc::new(access.connect().await?);
-    let mut knowing = Knowing::find(&backend, queue, of, access).await?;
-    let latest = Instant::now() + timeout;
+    let backend = Arc::new(context.connect().await?);
+    let mut source = InFlightSource::find(&backend, queue, control, context).await?;
+    let deadline = Instant::now() + timeout;
     // Heard from the beginning, for a signal may come at any moment.
-    let ended = asked_to_end();
-    tokio::pin!(ended);
-    let (mut refresh, mut looks_without_consumer) = (None, 0);
+    let signal = shutdown_signal();
+    tokio::pin!(signal);
+    let (mut refresh, mut polls_without_consumer) = (None, 0);
     loop {
         let Level { ready, consumers, .. } = backend.level(queue).await?;
-        looks_without_consumer = if ready > 0 && consumers == 0 { looks_without_consumer + 1 } else { 0 };
+        polls_without_consumer = if ready > 0 && consumers == 0 { polls_without_consumer + 1 } else { 0 };
         // A worker that has just lost its connection has reconnected by then.
-        if looks_without_consumer == LOOKS_UNTIL_TOLD {
-            let jobs = count(ready);
-            output.say(&format!(
+        if polls_without_consumer == POLLS_BEFORE_WARNING {
+            let jobs = format_count(ready);
+            output.print_message(&format!(
                 "no worker consumes {queue}, so its {jobs} jobs stay: the queue is paused, or no worker runs; check `queuey workers`"
             ));
         }
-        if ready == 0 && matches!(knowing, Knowing::Nobody) {
+        if ready == 0 && matches!(source, InFlightSource::Unavailable) {
             let why = "nothing is ready, and nobody tells what workers have in hand: that takes `WorkerBuilder::control(true)` or the management API";
             return Err(Failure::new(Exit::NoAccess, why));
         }
         // What is ready may have been taken a moment ago.
-        let in_hand = if ready == 0 { knowing.in_hand(queue, consumers).await } else { None };
-        let seems_empty = ready == 0 && in_hand == Some(0);
-        refresh = refresh.filter(|_| seems_empty).or_else(|| seems_empty.then(|| knowing.refresh()));
+        let in_flight = if ready == 0 { source.in_flight(queue, consumers).await } else { None };
+        let seems_empty = ready == 0 && in_flight == Some(0);
+        refresh = refresh.filter(|_| seems_empty).or_else(|| seems_empty.then(|| source.refresh()));
         let is_empty = refresh.as_ref().is_some_and(JoinHandle::is_finished);
-        if is_empty || Instant::now() >= latest {
-            let object = json!({ "queue": queue, "empty": is_empty, "ready": ready, "in_hand": in_hand });
-            let in_hand = in_hand.map_or_else(|| "an unknown number".to_owned(), count);
+        if is_empty || Instant::now() >= deadline {
+            let object = json!({ "queue": queue, "empty": is_empty, "ready": ready, "in_hand": in_flight });
+            let in_flight = in_flight.map_or_else(|| "an unknown number".to_owned(), format_count);
             let sentence = match (is_empty, seems_empty) {
                 (true, _) => format!("{queue} is empty"),
                 (_, true) => format!(
                     "{queue} seems empty, but the broker's figures are some seconds late: wait longer"
                 ),
-                _ => format!("{queue} still has {} ready, {in_hand} in hand", count(ready)),
+                _ => format!("{queue} still has {} ready, {in_flight} in hand", format_count(ready)),
             };
             output.report(&sentence, &object)?;
-            return Ok(if is_empty { Exit::Done } else { Exit::Found });
+            return Ok(if is_empty { Exit::Done } else { Exit::ProblemFound });
         }
         tokio::select! {
-            () = tokio::time::sleep(LOOK) => {}
-            () = &mut ended => return Ok(Exit::Interrupted),
+            () = tokio::time::sleep(QUEUE_POLL_INTERVAL) => {}
+            () = &mut signal => return Ok(Exit::Interrupted),
         }
     }
 }
 
-impl Knowing {
+impl InFlightSource {
     async fn find(
         backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
         queue: &str,
-        of: &Of,
-        access: &Access,
+        control: &ControlLogArg,
+        context: &Context,
     ) -> Result<Self, Failure> {
         // It counts what is received and does not run yet as well.
-        let management = access.management()?;
+        let management = context.management()?;
         if management.queues().await.is_ok() {
-            return Ok(Knowing::Management(management));
+            return Ok(InFlightSource::Management(management));
         }
-        Ok(of_queue(backend, queue, of).await.map_or(Knowing::Nobody, Knowing::Workers))
+        Ok(join_for_queue(backend, queue, control)
+            .await
+            .map_or(InFlightSource::Unavailable, InFlightSource::Workers))
     }
 
     /// Starts a task that ends when the number of unacknowledged jobs is newer than this call. Workers always report
     /// the current number. The management API reports it with a delay.
     fn refresh(&self) -> JoinHandle<()> {
         let management = match self {
-            Knowing::Management(management) => Some(management.clone()),
-            Knowing::Workers(_) | Knowing::Nobody => None,
+            InFlightSource::Management(management) => Some(management.clone()),
+            InFlightSource::Workers(_) | InFlightSource::Unavailable => None,
         };
         tokio::spawn(async move {
             if let Some(management) = management
@@ -116,21 +118,21 @@ impl Knowing {
     }
 
     /// How many jobs of the queue its consumers have, where that can be told.
-    async fn in_hand(&mut self, queue: &str, consumers: u64) -> Option<u64> {
+    async fn in_flight(&mut self, queue: &str, consumers: u64) -> Option<u64> {
         match self {
-            Knowing::Workers(fleet) => {
+            InFlightSource::Workers(fleet) => {
                 let workers = fleet.workers().await.ok()?;
-                let theirs: Vec<_> = workers.iter().filter(|one| one.queues.contains_key(queue)).collect();
+                let consuming: Vec<_> = workers.iter().filter(|one| one.queues.contains_key(queue)).collect();
                 // A worker tells what runs. One that is busy may have more in hand, and so may one that does not answer.
-                let is_busy = theirs.iter().any(|worker| worker.running >= worker.slots as u64);
-                (!is_busy && consumers <= theirs.len() as u64)
-                    .then(|| theirs.iter().map(|worker| worker.queues[queue].running).sum())
+                let is_busy = consuming.iter().any(|worker| worker.running >= worker.slots as u64);
+                (!is_busy && consumers <= consuming.len() as u64)
+                    .then(|| consuming.iter().map(|worker| worker.queues[queue].running).sum())
             }
-            Knowing::Management(management) => {
+            InFlightSource::Management(management) => {
                 let queues = management.queues().await.ok()?;
                 queues.iter().find(|seen| seen.name == queue)?.messages_unacknowledged
             }
-            Knowing::Nobody => None,
+            InFlightSource::Unavailable => None,
         }
     }
 }
