@@ -1,6 +1,6 @@
 //! Days and their dates, by the algorithms of Howard Hinnant (`days_from_civil` and its reverse).
 
-pub(crate) const DAY: i64 = 86_400;
+pub(crate) const SECONDS_PER_DAY: i64 = 86_400;
 
 /// A day of the Gregorian calendar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub(crate) struct Date {
 
 impl Date {
     /// The date so many days after 1970-01-01.
-    pub(crate) fn of(days: i64) -> Self {
+    pub(crate) fn from_epoch_days(days: i64) -> Self {
         // Years begin in March here, so that the day that not every year has is the last one.
         let shifted = days + 719_468;
         let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
@@ -24,10 +24,10 @@ impl Date {
             (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
         let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
         let march_month = (5 * day_of_year + 2) / 153;
-        let day = small(day_of_year - (153 * march_month + 2) / 5 + 1);
-        let month = small(if march_month < 10 { march_month + 3 } else { march_month - 9 });
+        let day = to_u32(day_of_year - (153 * march_month + 2) / 5 + 1);
+        let month = to_u32(if march_month < 10 { march_month + 3 } else { march_month - 9 });
         let year = year_of_era + era * 400 + i64::from(month <= 2);
-        Date { year, month, day, weekday: small((days + 4).rem_euclid(7)) }
+        Date { year, month, day, weekday: to_u32((days + 4).rem_euclid(7)) }
     }
 
     pub(crate) fn days_in_month(&self) -> u32 {
@@ -40,7 +40,7 @@ impl Date {
     }
 }
 
-fn small(number: i64) -> u32 {
+fn to_u32(number: i64) -> u32 {
     u32::try_from(number).unwrap_or(0)
 }
 
@@ -50,9 +50,9 @@ mod tests {
 
     #[test]
     fn each_day_follows_the_one_before() {
-        let mut before = Date::of(-150_000);
+        let mut before = Date::from_epoch_days(-150_000);
         for day in -149_999..150_000 {
-            let date = Date::of(day);
+            let date = Date::from_epoch_days(day);
             let is_next = if before.day < before.days_in_month() {
                 (date.year, date.month, date.day) == (before.year, before.month, before.day + 1)
             } else if before.month < 12 {
@@ -63,7 +63,7 @@ mod tests {
             assert!(is_next && date.weekday == (before.weekday + 1) % 7, "{before:?} {date:?}");
             before = date;
         }
-        assert_eq!(Date::of(0), Date { year: 1970, month: 1, day: 1, weekday: 4 });
-        assert_eq!(Date::of(20_441), Date { year: 2025, month: 12, day: 19, weekday: 5 });
+        assert_eq!(Date::from_epoch_days(0), Date { year: 1970, month: 1, day: 1, weekday: 4 });
+        assert_eq!(Date::from_epoch_days(20_441), Date { year: 2025, month: 12, day: 19, weekday: 5 });
     }
 }

@@ -16,12 +16,12 @@ mod error;
 mod calendar;
 mod field;
 
-use calendar::{DAY, Date};
+use calendar::{Date, SECONDS_PER_DAY};
 pub use error::Mistake;
-use field::{DAYS, Days, HOURS, Item, MINUTES, MONTHS, SECONDS, Weekdays};
+use field::{DAYS, Days, HOURS, MINUTES, MONTHS, SECONDS, Token, Weekdays};
 
 /// The rarest day, a fifth Monday in February, comes after forty years at the latest.
-const HORIZON: i64 = 41 * 366;
+const MAX_SEARCH_DAYS: i64 = 41 * 366;
 
 /// A cron expression that matches some day.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Cron {
     ///
     /// The first mistake; an expression that matches no day is one.
     pub fn parse(text: &str) -> Result<Self, Mistake> {
-        let fields = fields(text);
+        let fields = tokenize(text);
         let (seconds, rest) = match fields.len() {
             5 => (None, &fields[..]),
             6 => (Some(&fields[0]), &fields[1..]),
@@ -57,16 +57,16 @@ impl Cron {
                 return Err(Mistake { at: 0..text.len(), why });
             }
         };
-        let set = |field: &field::Field, item: &Item<'_>| field.set(item);
-        let hours = set(&HOURS, &rest[1])?;
+        let parse = |field: &field::Field, token: &Token<'_>| field.parse(token);
+        let hours = parse(&HOURS, &rest[1])?;
         let cron = Cron {
-            seconds: seconds.map_or(Ok(1), |item| set(&SECONDS, item))?,
-            minutes: set(&MINUTES, &rest[0])?,
+            seconds: seconds.map_or(Ok(1), |token| parse(&SECONDS, token))?,
+            minutes: parse(&MINUTES, &rest[0])?,
             hours,
             days: Days::parse(&DAYS, &rest[2])?,
-            months: set(&MONTHS, &rest[3])?,
+            months: parse(&MONTHS, &rest[3])?,
             weekdays: Weekdays::parse(&rest[4])?,
-            every_hour: rest[1].text.starts_with('*') || hours == HOURS.all(),
+            every_hour: rest[1].text.starts_with('*') || hours == HOURS.full_set(),
         };
         match cron.first_from(0) {
             Some(_) => Ok(cron),
@@ -84,21 +84,21 @@ impl Cron {
 
     /// The first match at or after a time; `None` where there is none within forty years.
     pub fn first_from(&self, time: i64) -> Option<i64> {
-        let today = time.div_euclid(DAY);
-        let since_midnight = u32::try_from(time.rem_euclid(DAY)).unwrap_or(0);
-        if self.is_on(&Date::of(today))
-            && let Some(found) = self.time_from(since_midnight)
+        let today = time.div_euclid(SECONDS_PER_DAY);
+        let since_midnight = u32::try_from(time.rem_euclid(SECONDS_PER_DAY)).unwrap_or(0);
+        if self.matches_date(&Date::from_epoch_days(today))
+            && let Some(found) = self.first_time_of_day_from(since_midnight)
         {
-            return Some(today * DAY + i64::from(found));
+            return Some(today * SECONDS_PER_DAY + i64::from(found));
         }
-        let midnight = i64::from(self.time_from(0)?);
+        let midnight = i64::from(self.first_time_of_day_from(0)?);
         let mut day = today + 1;
-        while day <= today + HORIZON {
-            let date = Date::of(day);
-            if !field::has(self.months, date.month) {
+        while day <= today + MAX_SEARCH_DAYS {
+            let date = Date::from_epoch_days(day);
+            if !field::contains(self.months, date.month) {
                 day += i64::from(date.days_in_month() - date.day) + 1;
-            } else if self.is_on(&date) {
-                return Some(day * DAY + midnight);
+            } else if self.matches_date(&date) {
+                return Some(day * SECONDS_PER_DAY + midnight);
             } else {
                 day += 1;
             }
@@ -106,35 +106,36 @@ impl Cron {
         None
     }
 
-    fn is_on(&self, date: &Date) -> bool {
-        let (day, weekday) = (self.days.has(date), self.weekdays.has(date));
-        let either = self.days.is_chosen() && self.weekdays.is_chosen();
-        field::has(self.months, date.month) && if either { day || weekday } else { day && weekday }
+    fn matches_date(&self, date: &Date) -> bool {
+        let (day, weekday) = (self.days.matches(date), self.weekdays.matches(date));
+        let either = self.days.is_restricted() && self.weekdays.is_restricted();
+        field::contains(self.months, date.month) && if either { day || weekday } else { day && weekday }
     }
 
     /// The first match of a day, at or after this many seconds of it.
-    fn time_from(&self, from: u32) -> Option<u32> {
+    fn first_time_of_day_from(&self, from: u32) -> Option<u32> {
         let (hour, minute, second) = (from / 3600, from / 60 % 60, from % 60);
         let at = |hour, minute, second| hour * 3600 + minute * 60 + second;
-        let (first_minute, first_second) = (field::next(self.minutes, 0)?, field::next(self.seconds, 0)?);
-        if field::has(self.hours, hour) {
-            if field::has(self.minutes, minute)
-                && let Some(second) = field::next(self.seconds, second)
+        let (first_minute, first_second) =
+            (field::next_at_or_after(self.minutes, 0)?, field::next_at_or_after(self.seconds, 0)?);
+        if field::contains(self.hours, hour) {
+            if field::contains(self.minutes, minute)
+                && let Some(second) = field::next_at_or_after(self.seconds, second)
             {
                 return Some(at(hour, minute, second));
             }
-            if let Some(minute) = field::next(self.minutes, minute + 1) {
+            if let Some(minute) = field::next_at_or_after(self.minutes, minute + 1) {
                 return Some(at(hour, minute, first_second));
             }
         }
-        field::next(self.hours, hour + 1).map(|hour| at(hour, first_minute, first_second))
+        field::next_at_or_after(self.hours, hour + 1).map(|hour| at(hour, first_minute, first_second))
     }
 }
 
 /// The words of a text, each with its place.
-fn fields(text: &str) -> Vec<Item<'_>> {
+fn tokenize(text: &str) -> Vec<Token<'_>> {
     let start = |word: &str| word.as_ptr() as usize - text.as_ptr() as usize;
-    text.split_whitespace().map(|word| Item { text: word, at: start(word) }).collect()
+    text.split_whitespace().map(|word| Token { text: word, at: start(word) }).collect()
 }
 
 #[cfg(test)]

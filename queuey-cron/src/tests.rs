@@ -5,11 +5,11 @@ use super::*;
 /// The first matches after a day, as `month-day hour:minute:second`.
 fn matches(text: &str, from_day: i64, count: usize) -> Vec<String> {
     let cron = Cron::parse(text).unwrap();
-    let mut time = from_day * DAY;
+    let mut time = from_day * SECONDS_PER_DAY;
     let mut found = Vec::new();
     for _ in 0..count {
         let next = cron.first_from(time).unwrap();
-        let (date, seconds) = (Date::of(next / DAY), next % DAY);
+        let (date, seconds) = (Date::from_epoch_days(next / SECONDS_PER_DAY), next % SECONDS_PER_DAY);
         let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
         found.push(format!("{}-{} {hour}:{minute:02}:{second:02}", date.month, date.day));
         time = next + 1;
