@@ -13,68 +13,68 @@ pub(crate) struct Millis(pub(crate) u64);
 /// From the longest to the shortest, which is the order a duration is printed in.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-const WANTED: &str =
+const EXPECTED: &str =
     "integers with a unit of ms, s, m, h or d such as \"30s\" or \"1h 30m\", or a bare integer of seconds";
 
 /// A duration above zero that fits `u64` milliseconds.
 pub(crate) fn read(value: &Value<'_>) -> syn::Result<Millis> {
-    let millis = match value.literal(WANTED)? {
+    let millis = match value.literal(EXPECTED)? {
         Lit::Str(text) if text.suffix().is_empty() => parse(&text.value()),
-        Lit::Int(int) if int.suffix().is_empty() => seconds(int.base10_digits()),
+        Lit::Int(int) if int.suffix().is_empty() => parse_seconds(int.base10_digits()),
         Lit::Int(int) if UNITS.iter().any(|(unit, _)| *unit == int.suffix()) => {
-            return Err(value.refused(format!("a duration with a unit in quotes, \"{int}\"")));
+            return Err(value.expected_error(format!("a duration with a unit in quotes, \"{int}\"")));
         }
-        _ => return Err(value.refused(WANTED)),
+        _ => return Err(value.expected_error(EXPECTED)),
     };
-    millis.map(Millis).map_err(|fault| match fault {
-        Fault::Malformed => value.refused(WANTED),
-        Fault::Zero => value.refused_zero("a duration above zero"),
-        Fault::TooLong => value.refused(format!("a duration of at most {} ms", u64::MAX)),
+    millis.map(Millis).map_err(|error| match error {
+        ParseError::Malformed => value.expected_error(EXPECTED),
+        ParseError::Zero => value.zero_error("a duration above zero"),
+        ParseError::TooLong => value.expected_error(format!("a duration of at most {} ms", u64::MAX)),
     })
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Fault {
+enum ParseError {
     Malformed,
     Zero,
     TooLong,
 }
 
-fn seconds(digits: &str) -> Result<u64, Fault> {
-    let seconds: u64 = digits.parse().map_err(|_| Fault::TooLong)?;
-    above_zero(seconds.checked_mul(1_000).ok_or(Fault::TooLong)?)
+fn parse_seconds(digits: &str) -> Result<u64, ParseError> {
+    let seconds: u64 = digits.parse().map_err(|_| ParseError::TooLong)?;
+    require_nonzero(seconds.checked_mul(1_000).ok_or(ParseError::TooLong)?)
 }
 
 /// Integers, each with its unit, or one alone; blanks may stand around every integer and every unit.
-fn parse(text: &str) -> Result<u64, Fault> {
+fn parse(text: &str) -> Result<u64, ParseError> {
     let (mut rest, mut total) = (text.trim(), 0_u64);
     if !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit()) {
-        return seconds(rest);
+        return parse_seconds(rest);
     }
     if rest.is_empty() {
-        return Err(Fault::Malformed);
+        return Err(ParseError::Malformed);
     }
     while !rest.is_empty() {
         let (digits, after) = split_where(rest, |c| !c.is_ascii_digit());
         let (unit, after) = split_where(after.trim_start(), |c| !c.is_ascii_alphabetic());
-        let &(_, scale) = UNITS.iter().find(|(name, _)| *name == unit).ok_or(Fault::Malformed)?;
+        let &(_, scale) = UNITS.iter().find(|(name, _)| *name == unit).ok_or(ParseError::Malformed)?;
         if digits.is_empty() {
-            return Err(Fault::Malformed);
+            return Err(ParseError::Malformed);
         }
-        let count: u64 = digits.parse().map_err(|_| Fault::TooLong)?;
-        let part = count.checked_mul(scale).ok_or(Fault::TooLong)?;
-        total = total.checked_add(part).ok_or(Fault::TooLong)?;
+        let count: u64 = digits.parse().map_err(|_| ParseError::TooLong)?;
+        let part = count.checked_mul(scale).ok_or(ParseError::TooLong)?;
+        total = total.checked_add(part).ok_or(ParseError::TooLong)?;
         rest = after.trim_start();
     }
-    above_zero(total)
+    require_nonzero(total)
 }
 
 fn split_where(text: &str, ends: impl Fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(ends).unwrap_or(text.len()))
 }
 
-fn above_zero(millis: u64) -> Result<u64, Fault> {
-    if millis == 0 { Err(Fault::Zero) } else { Ok(millis) }
+fn require_nonzero(millis: u64) -> Result<u64, ParseError> {
+    if millis == 0 { Err(ParseError::Zero) } else { Ok(millis) }
 }
 
 impl fmt::Display for Millis {
@@ -92,7 +92,7 @@ impl fmt::Display for Millis {
 
 #[cfg(test)]
 mod tests {
-    use super::{Fault, Millis, parse, seconds};
+    use super::{Millis, ParseError, parse, parse_seconds};
 
     #[test]
     fn what_is_a_duration() {
@@ -123,10 +123,10 @@ mod tests {
             "", " ", "5 5", "s", "5 sec", "5S", "1.5s", "-5s", "+5s", "1_000ms", "5s,", "1h 30", "5 s5",
             "5us", "1w", "5minutes", "٥s", "5 m s", "5µs", "s5", "5 5s", "0x5s",
         ] {
-            assert_eq!(parse(text), Err(Fault::Malformed), "{text:?}");
+            assert_eq!(parse(text), Err(ParseError::Malformed), "{text:?}");
         }
         for text in ["0s", "0d 0ms", "000ms", "0"] {
-            assert_eq!(parse(text), Err(Fault::Zero), "{text}");
+            assert_eq!(parse(text), Err(ParseError::Zero), "{text}");
         }
         for text in [
             "18446744073709551616ms",
@@ -135,16 +135,16 @@ mod tests {
             "99999999999999999999999d",
             "18446744073709552",
         ] {
-            assert_eq!(parse(text), Err(Fault::TooLong), "{text}");
+            assert_eq!(parse(text), Err(ParseError::TooLong), "{text}");
         }
     }
 
     #[test]
     fn a_bare_integer_is_seconds() {
-        assert_eq!(seconds("90"), Ok(90_000));
-        assert_eq!(seconds("0"), Err(Fault::Zero));
-        assert_eq!(seconds("18446744073709552"), Err(Fault::TooLong));
-        assert_eq!(seconds("99999999999999999999999"), Err(Fault::TooLong));
+        assert_eq!(parse_seconds("90"), Ok(90_000));
+        assert_eq!(parse_seconds("0"), Err(ParseError::Zero));
+        assert_eq!(parse_seconds("18446744073709552"), Err(ParseError::TooLong));
+        assert_eq!(parse_seconds("99999999999999999999999"), Err(ParseError::TooLong));
     }
 
     #[test]

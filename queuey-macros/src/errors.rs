@@ -11,17 +11,17 @@ pub(crate) struct Errors(Vec<syn::Error>);
 
 impl Errors {
     /// Reports `message` at a single token.
-    pub(crate) fn at(&mut self, span: Span, message: impl Display) {
+    pub(crate) fn push_at(&mut self, span: Span, message: impl Display) {
         self.0.push(syn::Error::new(span, message));
     }
 
     /// Reports `message` at everything from the first to the last of `tokens`.
-    pub(crate) fn over(&mut self, tokens: impl ToTokens, message: impl Display) {
+    pub(crate) fn push_spanned(&mut self, tokens: impl ToTokens, message: impl Display) {
         self.0.push(syn::Error::new_spanned(tokens, message));
     }
 
     /// The value of `result`; its error is reported.
-    pub(crate) fn keep<T>(&mut self, result: syn::Result<T>) -> Option<T> {
+    pub(crate) fn ok_or_push<T>(&mut self, result: syn::Result<T>) -> Option<T> {
         result.map_err(|error| self.0.extend(error)).ok()
     }
 

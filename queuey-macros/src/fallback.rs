@@ -4,16 +4,16 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{Data, DeriveInput};
 
-use crate::paths::{Runtime, unlinted};
+use crate::paths::{RuntimePath, generated_ident};
 
 /// A queue set without queues.
 ///
 /// There is none for what is no enum or is generic: it would miss the supertraits, which is another error.
-pub(crate) fn queue_set(item: &DeriveInput, rt: &Runtime) -> Option<TokenStream> {
+pub(crate) fn queue_set(item: &DeriveInput, rt: &RuntimePath) -> Option<TokenStream> {
     if !matches!(item.data, Data::Enum(_)) || !item.generics.params.is_empty() {
         return None;
     }
-    let ident = unlinted(&item.ident);
+    let ident = generated_ident(&item.ident);
     let where_clause = &item.generics.where_clause;
     Some(quote! {
         #[automatically_derived]
@@ -37,11 +37,11 @@ pub(crate) fn queue_set(item: &DeriveInput, rt: &Runtime) -> Option<TokenStream>
 /// A job of the queue that the items `queue` name.
 ///
 /// There is none for a union or what is generic, as with queue sets.
-pub(crate) fn job(item: &DeriveInput, queue: &TokenStream, rt: &Runtime) -> Option<TokenStream> {
+pub(crate) fn job(item: &DeriveInput, queue: &TokenStream, rt: &RuntimePath) -> Option<TokenStream> {
     if matches!(item.data, Data::Union(_)) || !item.generics.params.is_empty() {
         return None;
     }
-    let ident = unlinted(&item.ident);
+    let ident = generated_ident(&item.ident);
     let where_clause = &item.generics.where_clause;
     Some(quote! {
         #[automatically_derived]

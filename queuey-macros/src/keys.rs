@@ -13,7 +13,7 @@ use crate::{errors::Errors, value::Value};
 pub(crate) enum Key<T> {
     Absent,
     /// It is there, but its value was refused, which is reported already.
-    Unreadable(Span),
+    Invalid(Span),
     Given(Given<T>),
 }
 
@@ -21,7 +21,7 @@ pub(crate) enum Key<T> {
 #[derive(Clone, Copy)]
 pub(crate) struct Given<T> {
     pub(crate) key: Span,
-    pub(crate) at: Span,
+    pub(crate) span: Span,
     pub(crate) value: T,
 }
 
@@ -33,15 +33,15 @@ impl<T> Key<T> {
     pub(crate) fn given(&self) -> Option<&Given<T>> {
         match self {
             Key::Given(given) => Some(given),
-            Key::Absent | Key::Unreadable(_) => None,
+            Key::Absent | Key::Invalid(_) => None,
         }
     }
 
     /// Where the key itself stands.
-    pub(crate) fn key(&self) -> Option<Span> {
+    pub(crate) fn key_span(&self) -> Option<Span> {
         match self {
             Key::Absent => None,
-            Key::Unreadable(key) => Some(*key),
+            Key::Invalid(key) => Some(*key),
             Key::Given(given) => Some(given.key),
         }
     }
@@ -52,7 +52,7 @@ impl<T> Key<T> {
 }
 
 /// Reports every `#[name]` among `attributes`, which belongs elsewhere; whether there was any.
-pub(crate) fn refuse_attribute(
+pub(crate) fn reject_attribute(
     attributes: &[Attribute],
     name: &str,
     message: &str,
@@ -60,43 +60,43 @@ pub(crate) fn refuse_attribute(
 ) -> bool {
     let mut misplaced = attributes.iter().filter(|attribute| attribute.path().is_ident(name)).peekable();
     let any = misplaced.peek().is_some();
-    misplaced.for_each(|attribute| errors.over(attribute, message));
+    misplaced.for_each(|attribute| errors.push_spanned(attribute, message));
     any
 }
 
 struct Entry {
     key: Ident,
-    body: Body,
+    body: EntryBody,
     /// Which of the attributes it is from.
     attribute: usize,
 }
 
-enum Body {
-    Alone,
+enum EntryBody {
+    Bare,
     Expr(Expr),
     List(MetaList),
-    Unreadable,
+    Invalid,
 }
 
 /// The keys of one attribute, or of all attributes of one name on an item; each is taken once.
 pub(crate) struct Keys<'e> {
     pub(crate) errors: &'e mut Errors,
     entries: Vec<Entry>,
-    taken: Vec<&'static str>,
+    known_keys: Vec<&'static str>,
     /// The keys that each attribute may have for itself.
     repeated: &'static [&'static str],
-    attributes: usize,
-    garbled: bool,
+    attribute_count: usize,
+    has_syntax_error: bool,
 }
 
 impl<'e> Keys<'e> {
     /// The keys of every `#[name(…)]` among `attributes`; a bare `#[name]` has none.
-    pub(crate) fn of_attributes(attributes: &[Attribute], name: &str, errors: &'e mut Errors) -> Self {
-        Self::of_repeated(attributes, name, &[], errors)
+    pub(crate) fn from_attributes(attributes: &[Attribute], name: &str, errors: &'e mut Errors) -> Self {
+        Self::from_attributes_with_repeats(attributes, name, &[], errors)
     }
 
     /// The same, where each attribute may have some keys anew; [`take_repeated`](Self::take_repeated) gives those.
-    pub(crate) fn of_repeated(
+    pub(crate) fn from_attributes_with_repeats(
         attributes: &[Attribute],
         name: &str,
         repeated: &'static [&'static str],
@@ -107,8 +107,11 @@ impl<'e> Keys<'e> {
             match &attribute.meta {
                 Meta::List(list) => keys.add(list),
                 Meta::NameValue(_) => {
-                    keys.garbled = true;
-                    keys.errors.over(&attribute.meta, format!("`{name}`: expected `#[{name}(key = value)]`"));
+                    keys.has_syntax_error = true;
+                    keys.errors.push_spanned(
+                        &attribute.meta,
+                        format!("`{name}`: expected `#[{name}(key = value)]`"),
+                    );
                 }
                 Meta::Path(_) => {}
             }
@@ -117,45 +120,52 @@ impl<'e> Keys<'e> {
     }
 
     /// The keys between the parentheses of `list`.
-    pub(crate) fn of_list(list: &MetaList, errors: &'e mut Errors) -> Self {
+    pub(crate) fn from_list(list: &MetaList, errors: &'e mut Errors) -> Self {
         let mut keys = Keys::new(errors);
         keys.add(list);
         keys
     }
 
     fn new(errors: &'e mut Errors) -> Self {
-        Keys { errors, entries: Vec::new(), taken: Vec::new(), repeated: &[], attributes: 0, garbled: false }
+        Keys {
+            errors,
+            entries: Vec::new(),
+            known_keys: Vec::new(),
+            repeated: &[],
+            attribute_count: 0,
+            has_syntax_error: false,
+        }
     }
 
     fn add(&mut self, list: &MetaList) {
-        self.attributes += 1;
+        self.attribute_count += 1;
         let parsed = list.parse_args_with(|input: ParseStream<'_>| {
             while !input.is_empty() {
-                self.entry(input);
+                self.parse_entry(input);
                 // Whatever could not be read ends at the next comma.
-                while !at_end(input) {
+                while !at_entry_end(input) {
                     input.parse::<TokenTree>()?;
                 }
                 input.parse::<Option<Token![,]>>()?;
             }
             Ok(())
         });
-        self.errors.keep(parsed);
+        self.errors.ok_or_push(parsed);
     }
 
-    fn entry(&mut self, input: ParseStream<'_>) {
+    fn parse_entry(&mut self, input: ParseStream<'_>) {
         let Ok(key) = input.call(Ident::parse_any) else {
-            self.garbled = true;
-            self.errors.keep::<()>(Err(input.error("expected a key, as in `key = value`")));
+            self.has_syntax_error = true;
+            self.errors.ok_or_push::<()>(Err(input.error("expected a key, as in `key = value`")));
             return;
         };
-        let body = self.errors.keep(body(&key, input)).unwrap_or(Body::Unreadable);
-        let attribute = self.attributes;
+        let body = self.errors.ok_or_push(parse_body(&key, input)).unwrap_or(EntryBody::Invalid);
+        let attribute = self.attribute_count;
         let may_repeat = self.repeated.iter().any(|name| key.unraw() == name);
         let is_same =
             |entry: &Entry| entry.key.unraw() == key.unraw() && (entry.attribute == attribute || !may_repeat);
         if self.entries.iter().any(is_same) {
-            self.errors.at(key.span(), format!("duplicate key `{}`: give it once", key.unraw()));
+            self.errors.push_at(key.span(), format!("duplicate key `{}`: give it once", key.unraw()));
         } else {
             self.entries.push(Entry { key, body, attribute });
         }
@@ -169,13 +179,13 @@ impl<'e> Keys<'e> {
     ) -> Key<T> {
         let Some(Entry { key, body, .. }) = self.remove(name) else { return Key::Absent };
         let value = match &body {
-            Body::Unreadable => return Key::Unreadable(key.span()),
-            Body::Expr(expr) => Value::new(&key, Some(expr)),
-            Body::Alone | Body::List(_) => Value::new(&key, None),
+            EntryBody::Invalid => return Key::Invalid(key.span()),
+            EntryBody::Expr(expr) => Value::new(&key, Some(expr)),
+            EntryBody::Bare | EntryBody::List(_) => Value::new(&key, None),
         };
-        match self.errors.keep(read(&value)) {
-            Some(read) => Key::Given(Given { key: key.span(), at: value.span(), value: read }),
-            None => Key::Unreadable(key.span()),
+        match self.errors.ok_or_push(read(&value)) {
+            Some(read) => Key::Given(Given { key: key.span(), span: value.span(), value: read }),
+            None => Key::Invalid(key.span()),
         }
     }
 
@@ -187,27 +197,27 @@ impl<'e> Keys<'e> {
     ) -> Key<T> {
         match self.remove(name) {
             None => Key::Absent,
-            Some(Entry { key, body: Body::Unreadable, .. }) => Key::Unreadable(key.span()),
-            Some(Entry { key, body: Body::List(list), .. }) => {
-                Key::Given(Given { key: key.span(), at: key.span(), value: read(&list, self.errors) })
+            Some(Entry { key, body: EntryBody::Invalid, .. }) => Key::Invalid(key.span()),
+            Some(Entry { key, body: EntryBody::List(list), .. }) => {
+                Key::Given(Given { key: key.span(), span: key.span(), value: read(&list, self.errors) })
             }
             Some(Entry { key, body, .. }) => {
                 let message =
                     format!("`{name}`: expected `{name}(key = value, …)`; `{name}()` takes all defaults");
                 match body {
-                    Body::Expr(expr) => self.errors.over(expr, message),
-                    _ => self.errors.at(key.span(), message),
+                    EntryBody::Expr(expr) => self.errors.push_spanned(expr, message),
+                    _ => self.errors.push_at(key.span(), message),
                 }
-                Key::Unreadable(key.span())
+                Key::Invalid(key.span())
             }
         }
     }
 
     /// What `read` makes of the repeated keys of each attribute that has some.
     pub(crate) fn take_repeated<T>(&mut self, mut read: impl FnMut(&mut Keys<'_>) -> T) -> Vec<T> {
-        self.taken.extend(self.repeated);
+        self.known_keys.extend(self.repeated);
         let mut all = Vec::new();
-        for attribute in 1..=self.attributes {
+        for attribute in 1..=self.attribute_count {
             let is_of = |entry: &mut Entry| {
                 entry.attribute == attribute && self.repeated.iter().any(|name| entry.key.unraw() == name)
             };
@@ -220,59 +230,61 @@ impl<'e> Keys<'e> {
     }
 
     fn remove(&mut self, name: &'static str) -> Option<Entry> {
-        self.taken.push(name);
+        self.known_keys.push(name);
         let position = self.entries.iter().position(|entry| entry.key.unraw() == name)?;
         Some(self.entries.remove(position))
     }
 
     /// Refuses every key that nothing took.
-    pub(crate) fn finish(self) -> Unknown {
-        let mut unknown = Unknown { resembled: Vec::new(), garbled: self.garbled };
+    pub(crate) fn finish(self) -> UnknownKeys {
+        let mut unknown = UnknownKeys { suggestions: Vec::new(), has_syntax_error: self.has_syntax_error };
         for Entry { key, .. } in &self.entries {
             let word = key.unraw().to_string();
-            let message = match (home(&word), closest(&word, &self.taken)) {
+            let message = match (owning_attribute(&word), closest_key(&word, &self.known_keys)) {
                 (Some(home), _) => format!("unknown key `{word}`: it belongs into {home}"),
                 (None, Some(name)) => {
-                    unknown.resembled.push(name);
+                    unknown.suggestions.push(name);
                     format!("unknown key `{word}`: did you mean `{name}`?")
                 }
-                (None, None) => format!("unknown key `{word}`: expected one of {}", self.taken.join(", ")),
+                (None, None) => {
+                    format!("unknown key `{word}`: expected one of {}", self.known_keys.join(", "))
+                }
             };
-            self.errors.at(key.span(), message);
+            self.errors.push_at(key.span(), message);
         }
         unknown
     }
 }
 
 /// The keys that nobody knows, remembered so that a misspelt key is not missed as well.
-pub(crate) struct Unknown {
-    resembled: Vec<&'static str>,
-    garbled: bool,
+pub(crate) struct UnknownKeys {
+    suggestions: Vec<&'static str>,
+    has_syntax_error: bool,
 }
 
-impl Unknown {
+impl UnknownKeys {
     /// Whether `name` may be what one of the refused keys was meant to be.
-    pub(crate) fn may_hide(&self, name: &str) -> bool {
-        self.garbled || self.resembled.contains(&name)
+    pub(crate) fn may_be_misspelled(&self, name: &str) -> bool {
+        self.has_syntax_error || self.suggestions.contains(&name)
     }
 }
 
 /// What follows `key`, up to the comma or the end.
-fn body(key: &Ident, input: ParseStream<'_>) -> syn::Result<Body> {
-    if at_end(input) {
-        return Ok(Body::Alone);
+fn parse_body(key: &Ident, input: ParseStream<'_>) -> syn::Result<EntryBody> {
+    if at_entry_end(input) {
+        return Ok(EntryBody::Bare);
     }
     // A fork forgets what it left unread when it is dropped; the stream itself would refuse the whole list for it.
     let ahead = input.fork();
     let body = if let Some(equals) = ahead.parse::<Option<Token![=]>>()? {
-        if at_end(&ahead) {
+        if at_entry_end(&ahead) {
             return Err(syn::Error::new(equals.span, "expected a value after `=`"));
         }
-        Body::Expr(ahead.parse()?)
+        EntryBody::Expr(ahead.parse()?)
     } else if ahead.peek(syn::token::Paren) {
         let content;
         let paren = syn::parenthesized!(content in ahead);
-        Body::List(MetaList {
+        EntryBody::List(MetaList {
             path: key.clone().into(),
             delimiter: MacroDelimiter::Paren(paren),
             tokens: content.parse()?,
@@ -280,19 +292,19 @@ fn body(key: &Ident, input: ParseStream<'_>) -> syn::Result<Body> {
     } else {
         return Err(ahead.error("expected `= value`, `(…)` or `,` after the key"));
     };
-    if !at_end(&ahead) {
+    if !at_entry_end(&ahead) {
         return Err(ahead.error("expected `,` after the value"));
     }
     input.advance_to(&ahead);
     Ok(body)
 }
 
-fn at_end(input: ParseStream<'_>) -> bool {
+fn at_entry_end(input: ParseStream<'_>) -> bool {
     input.is_empty() || input.peek(Token![,])
 }
 
 /// Where a key is known that is unknown here.
-fn home(word: &str) -> Option<&'static str> {
+fn owning_attribute(word: &str) -> Option<&'static str> {
     Some(match word {
         "prefix" | "drains_prefix" => "`#[queues(…)]`",
         "prefetch"
@@ -317,11 +329,11 @@ fn home(word: &str) -> Option<&'static str> {
 }
 
 /// The key that `word` most looks like, or is a part of, if any.
-fn closest(word: &str, names: &[&'static str]) -> Option<&'static str> {
-    const ALIKE: f64 = 0.85;
+fn closest_key(word: &str, names: &[&'static str]) -> Option<&'static str> {
+    const MIN_SIMILARITY: f64 = 0.85;
     let word = heck::AsSnakeCase(word).to_string();
-    let looks = |name: &str| strsim::jaro_winkler(&word, name);
+    let similarity = |name: &str| strsim::jaro_winkler(&word, name);
     let shares = |name: &str| word.len() > 2 && (name.contains(&word) || word.contains(name));
-    let likely = names.iter().filter(|name| shares(name) || looks(name) > ALIKE);
-    likely.max_by(|a, b| looks(a).total_cmp(&looks(b))).copied()
+    let likely = names.iter().filter(|name| shares(name) || similarity(name) > MIN_SIMILARITY);
+    likely.max_by(|a, b| similarity(a).total_cmp(&similarity(b))).copied()
 }

@@ -12,67 +12,71 @@ const PACKAGES: [(&str, &str); 2] = [("queuey", "queuey"), ("queuey-jobs-core", 
 
 /// The hidden module with all that an expansion may name.
 #[derive(Clone)]
-pub(crate) struct Runtime(TokenStream);
+pub(crate) struct RuntimePath(TokenStream);
 
-impl Runtime {
+impl RuntimePath {
     /// The runtime of the crate at `found`.
-    pub(crate) fn of(found: impl ToTokens) -> Self {
-        Runtime(quote!(#found::__private))
+    pub(crate) fn new(found: impl ToTokens) -> Self {
+        RuntimePath(quote!(#found::__private))
     }
 
     /// The same path, laid to `span`: an error at what it leads to then stands there and nowhere else.
-    pub(crate) fn at(&self, span: Span) -> Self {
-        Runtime(self.0.clone().into_iter().map(|token| respanned(token, span)).collect())
+    pub(crate) fn with_span(&self, span: Span) -> Self {
+        RuntimePath(self.0.clone().into_iter().map(|token| respanned(token, span)).collect())
     }
 
     /// An expression of type `Duration`.
-    pub(crate) fn millis(&self, Millis(millis): Millis) -> TokenStream {
+    pub(crate) fn duration_expr(&self, Millis(millis): Millis) -> TokenStream {
         quote!(#self::ms(#millis))
     }
 
     /// An expression of type `f64`, without a literal that a lint could take for a constant: 3.14 is one to clippy.
-    pub(crate) fn number(&self, number: f64) -> TokenStream {
+    pub(crate) fn f64_expr(&self, number: f64) -> TokenStream {
         let bits = number.to_bits();
         quote!(#self::f64::from_bits(#bits))
     }
 }
 
-impl ToTokens for Runtime {
+impl ToTokens for RuntimePath {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         self.0.to_tokens(tokens);
     }
 }
 
 /// The value of `crate = "…"`.
-pub(crate) fn read(value: &Value<'_>) -> syn::Result<Path> {
-    const WANTED: &str = "a path in quotes such as \"::queuey\"";
-    match value.literal(WANTED)? {
-        Lit::Str(text) => text.parse_with(Path::parse_mod_style).map_err(|_| value.refused(WANTED)),
-        _ => Err(value.refused(WANTED)),
+pub(crate) fn read_crate_path(value: &Value<'_>) -> syn::Result<Path> {
+    const EXPECTED: &str = "a path in quotes such as \"::queuey\"";
+    match value.literal(EXPECTED)? {
+        Lit::Str(text) => text.parse_with(Path::parse_mod_style).map_err(|_| value.expected_error(EXPECTED)),
+        _ => Err(value.expected_error(EXPECTED)),
     }
 }
 
-/// The runtime at `named`, which is the value of `crate` on `#[attribute(…)]`, or else the one in `Cargo.toml`.
-pub(crate) fn runtime(named: &Key<Path>, attribute: &str, errors: &mut Errors) -> Option<Runtime> {
-    if let Some(path) = named.value() {
-        return Some(Runtime::of(path));
+/// The runtime at `crate_key`, which is the value of `crate` on `#[attribute(…)]`, or else the one in `Cargo.toml`.
+pub(crate) fn find_runtime(
+    crate_key: &Key<Path>,
+    attribute: &str,
+    errors: &mut Errors,
+) -> Option<RuntimePath> {
+    if let Some(path) = crate_key.value() {
+        return Some(RuntimePath::new(path));
     }
-    let found = PACKAGES.into_iter().find_map(|(package, library)| dependency(package, library));
-    if found.is_none() && named.is_absent() {
+    let found = PACKAGES.into_iter().find_map(|(package, library)| runtime_in_package(package, library));
+    if found.is_none() && crate_key.is_absent() {
         let message = format!(
             "neither `queuey` nor `queuey-jobs-core` is among this crate's dependencies: add one, or say where it is, \
              as in `#[{attribute}(crate = \"path::to::queuey\")]`"
         );
-        errors.at(Span::call_site(), message);
+        errors.push_at(Span::call_site(), message);
     }
     found
 }
 
 /// Returns the runtime in `package`, or `None` if the manifest of the user's crate does not depend on it.
-fn dependency(package: &str, library: &str) -> Option<Runtime> {
+fn runtime_in_package(package: &str, library: &str) -> Option<RuntimePath> {
     let name = name_in_code(crate_name(package).ok()?, package, library);
     let ident = syn::parse_str(&name).unwrap_or_else(|_| Ident::new_raw(&name, Span::call_site()));
-    Some(Runtime::of(quote!(::#ident)))
+    Some(RuntimePath::new(quote!(::#ident)))
 }
 
 /// Returns the name that code uses for `package`. That is the name in the manifest for a renamed dependency, otherwise
@@ -91,15 +95,15 @@ fn respanned(mut token: TokenTree, span: Span) -> TokenTree {
 }
 
 /// The place of `span`, for tokens that the user did not write.
-pub(crate) fn generated(span: Span) -> Span {
+pub(crate) fn generated_span(span: Span) -> Span {
     span.resolved_at(Span::call_site())
 }
 
 /// `ident` where it was written, but seen as generated, so that no lint on its use (`deprecated`, say) is laid to
 /// the user's declaration.
-pub(crate) fn unlinted(ident: &Ident) -> Ident {
+pub(crate) fn generated_ident(ident: &Ident) -> Ident {
     let mut ident = ident.clone();
-    ident.set_span(generated(ident.span()));
+    ident.set_span(generated_span(ident.span()));
     ident
 }
 
@@ -109,13 +113,13 @@ mod tests {
 
     #[test]
     fn a_dependency_is_called_by_its_library_unless_the_manifest_renames_it() {
-        let named = |name: &str| FoundCrate::Name(name.to_owned());
+        let crate_key = |name: &str| FoundCrate::Name(name.to_owned());
         for (found, package, library, expected) in [
-            (named("queuey"), "queuey", "queuey", "queuey"),
-            (named("jobs"), "queuey", "queuey", "jobs"),
-            (named("queuey_jobs_core"), "queuey-jobs-core", "queuey_core", "queuey_core"),
-            (named("queuey_core"), "queuey-jobs-core", "queuey_core", "queuey_core"),
-            (named("core_of_it"), "queuey-jobs-core", "queuey_core", "core_of_it"),
+            (crate_key("queuey"), "queuey", "queuey", "queuey"),
+            (crate_key("jobs"), "queuey", "queuey", "jobs"),
+            (crate_key("queuey_jobs_core"), "queuey-jobs-core", "queuey_core", "queuey_core"),
+            (crate_key("queuey_core"), "queuey-jobs-core", "queuey_core", "queuey_core"),
+            (crate_key("core_of_it"), "queuey-jobs-core", "queuey_core", "core_of_it"),
             (FoundCrate::Itself, "queuey-jobs-core", "queuey_core", "queuey_core"),
         ] {
             assert_eq!(name_in_code(found.clone(), package, library), expected, "{found:?} of {package}");

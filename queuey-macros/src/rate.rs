@@ -12,12 +12,12 @@ pub(crate) struct Rate {
 
 /// How many a second, a minute or an hour, one at least.
 pub(crate) fn read(value: &Value<'_>) -> syn::Result<Rate> {
-    const WANTED: &str = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
-    match value.literal(WANTED)? {
+    const EXPECTED: &str = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
+    match value.literal(EXPECTED)? {
         Lit::Str(text) if text.suffix().is_empty() => {
-            parse(&text.value()).ok_or_else(|| value.refused(WANTED))
+            parse(&text.value()).ok_or_else(|| value.expected_error(EXPECTED))
         }
-        _ => Err(value.refused(WANTED)),
+        _ => Err(value.expected_error(EXPECTED)),
     }
 }
 

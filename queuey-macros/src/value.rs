@@ -31,20 +31,22 @@ impl<'a> Value<'a> {
     }
 
     /// The error that says what was wanted instead of this value.
-    pub(crate) fn refused(&self, wanted: impl Display) -> syn::Error {
+    pub(crate) fn expected_error(&self, expected: impl Display) -> syn::Error {
         let key = self.key.unraw();
         match self.expr {
-            Some(expr) => {
-                syn::Error::new_spanned(expr, format!("`{key}`: expected {wanted}, found {}", Shown(expr)))
-            }
-            None => {
-                syn::Error::new(self.key.span(), format!("`{key}`: expected {wanted}, given as `{key} = …`"))
-            }
+            Some(expr) => syn::Error::new_spanned(
+                expr,
+                format!("`{key}`: expected {expected}, found {}", DisplayExpr(expr)),
+            ),
+            None => syn::Error::new(
+                self.key.span(),
+                format!("`{key}`: expected {expected}, given as `{key} = …`"),
+            ),
         }
     }
 
     /// The same for a zero, with what to write instead.
-    pub(crate) fn refused_zero(&self, wanted: impl Display) -> syn::Error {
+    pub(crate) fn zero_error(&self, expected: impl Display) -> syn::Error {
         let hint = match self.key.unraw().to_string().as_str() {
             "prefetch" => "0 is AMQP's word for no limit, and one worker would take the whole queue",
             "max_attempts" => "1 means no retries",
@@ -52,92 +54,94 @@ impl<'a> Value<'a> {
             "message_ttl" => "every job would expire as it comes in",
             "ack_timeout" => "leave it out for the broker's own",
             "timeout" | "give_up_after" | "concurrency" => "leave it out for no limit",
-            _ => return self.refused(wanted),
+            _ => return self.expected_error(expected),
         };
-        self.refused(format!("{wanted} ({hint})"))
+        self.expected_error(format!("{expected} ({hint})"))
     }
 
-    pub(crate) fn text(&self) -> syn::Result<String> {
-        const WANTED: &str = "a string such as \"mails\"";
-        match self.literal(WANTED)? {
+    pub(crate) fn string(&self) -> syn::Result<String> {
+        const EXPECTED: &str = "a string such as \"mails\"";
+        match self.literal(EXPECTED)? {
             Lit::Str(text) if text.suffix().is_empty() => Ok(text.value()),
-            _ => Err(self.refused(WANTED)),
+            _ => Err(self.expected_error(EXPECTED)),
         }
     }
 
     /// One of the words of `table`.
-    pub(crate) fn word<T: Copy>(&self, table: &[(&str, T)]) -> syn::Result<T> {
+    pub(crate) fn one_of<T: Copy>(&self, table: &[(&str, T)]) -> syn::Result<T> {
         let words: Vec<_> = table.iter().map(|(word, _)| format!("{word:?}")).collect();
-        let wanted = words.join(" or ");
-        let word = match self.literal(&wanted)? {
+        let expected = words.join(" or ");
+        let word = match self.literal(&expected)? {
             Lit::Str(text) if text.suffix().is_empty() => text.value(),
-            _ => return Err(self.refused(wanted)),
+            _ => return Err(self.expected_error(expected)),
         };
-        let meant = table.iter().find(|(name, _)| *name == word);
-        meant.map(|&(_, value)| value).ok_or_else(|| self.refused(wanted))
+        let entry = table.iter().find(|(name, _)| *name == word);
+        entry.map(|&(_, value)| value).ok_or_else(|| self.expected_error(expected))
     }
 
-    pub(crate) fn flag(&self) -> syn::Result<bool> {
-        const WANTED: &str = "`true` or `false`";
-        match self.literal(WANTED)? {
+    pub(crate) fn boolean(&self) -> syn::Result<bool> {
+        const EXPECTED: &str = "`true` or `false`";
+        match self.literal(EXPECTED)? {
             Lit::Bool(flag) => Ok(flag.value),
-            _ => Err(self.refused(WANTED)),
+            _ => Err(self.expected_error(EXPECTED)),
         }
     }
 
     /// A whole number within `range`, in any base and with underscores.
     ///
     /// A suffix is refused: it can contradict the range, and says nothing the key does not say.
-    pub(crate) fn whole<T>(&self, range: RangeInclusive<T>) -> syn::Result<T>
+    pub(crate) fn integer_in<T>(&self, range: RangeInclusive<T>) -> syn::Result<T>
     where
         T: Display + FromStr + PartialOrd,
     {
-        let wanted = format!("a whole number from {} to {}, without a suffix", range.start(), range.end());
-        let number = match self.literal(&wanted)? {
+        let expected = format!("a whole number from {} to {}, without a suffix", range.start(), range.end());
+        let number = match self.literal(&expected)? {
             Lit::Int(int) if int.suffix().is_empty() => int.base10_digits(),
-            _ => return Err(self.refused(wanted)),
+            _ => return Err(self.expected_error(expected)),
         };
         match number.parse() {
             Ok(number) if range.contains(&number) => Ok(number),
-            _ if number == "0" => Err(self.refused_zero(wanted)),
-            _ => Err(self.refused(wanted)),
+            _ if number == "0" => Err(self.zero_error(expected)),
+            _ => Err(self.expected_error(expected)),
         }
     }
 
     /// A finite number above zero.
-    pub(crate) fn positive(&self) -> syn::Result<f64> {
-        const WANTED: &str = "a number above 0 such as 2.0, without a suffix";
-        let number: Option<f64> = match self.literal(WANTED)? {
+    pub(crate) fn positive_number(&self) -> syn::Result<f64> {
+        const EXPECTED: &str = "a number above 0 such as 2.0, without a suffix";
+        let number: Option<f64> = match self.literal(EXPECTED)? {
             Lit::Float(float) if float.suffix().is_empty() => float.base10_parse().ok(),
             Lit::Int(int) if int.suffix().is_empty() => int.base10_digits().parse().ok(),
             _ => None,
         };
-        number.filter(|number| number.is_finite() && *number > 0.0).ok_or_else(|| self.refused(WANTED))
+        number
+            .filter(|number| number.is_finite() && *number > 0.0)
+            .ok_or_else(|| self.expected_error(EXPECTED))
     }
 
     /// A path that is no associated item of a type written in angle brackets.
-    pub(crate) fn path(&self, wanted: impl Display) -> syn::Result<&'a ExprPath> {
+    pub(crate) fn path(&self, expected: impl Display) -> syn::Result<&'a ExprPath> {
         match self.expr {
             Some(Expr::Path(path)) if path.attrs.is_empty() && path.qself.is_none() => Ok(path),
-            _ => Err(self.refused(wanted)),
+            _ => Err(self.expected_error(expected)),
         }
     }
 
     /// The elements of an array, each as a value of the same key.
-    pub(crate) fn elements(&self, wanted: impl Display) -> syn::Result<Vec<Value<'a>>> {
+    pub(crate) fn elements(&self, expected: impl Display) -> syn::Result<Vec<Value<'a>>> {
         match self.expr {
             Some(Expr::Array(ExprArray { attrs, elems, .. })) if attrs.is_empty() && !elems.is_empty() => {
                 Ok(elems.iter().map(|element| Value::new(self.key, Some(element))).collect())
             }
-            _ => Err(self.refused(wanted)),
+            _ => Err(self.expected_error(expected)),
         }
     }
 
     /// The literal, of whatever type.
-    pub(crate) fn literal(&self, wanted: impl Display) -> syn::Result<&'a Lit> {
+    pub(crate) fn literal(&self, expected: impl Display) -> syn::Result<&'a Lit> {
         match self.expr {
             Some(Expr::Lit(ExprLit { attrs, lit })) if attrs.is_empty() => Ok(lit),
-            _ => Err(self.refused(wanted)),
+            _ => Err(self.expected_error(expected)),
         }
     }
 }
@@ -150,16 +154,20 @@ fn ungrouped(mut expr: &Expr) -> &Expr {
 }
 
 /// An expression as it reads in a message.
-struct Shown<'a>(&'a Expr);
+struct DisplayExpr<'a>(&'a Expr);
 
-impl Display for Shown<'_> {
+impl Display for DisplayExpr<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const LONGEST: usize = 60;
+        const MAX_DISPLAY_CHARS: usize = 60;
         let text = match self.0 {
             // Printed tokens are spaced, and `- 1` is not what was written.
             Expr::Unary(ExprUnary { op: UnOp::Neg(_), expr, .. }) => format!("-{}", expr.to_token_stream()),
             other => other.to_token_stream().to_string(),
         };
-        if text.chars().count() <= LONGEST { write!(f, "`{text}`") } else { f.write_str("something else") }
+        if text.chars().count() <= MAX_DISPLAY_CHARS {
+            write!(f, "`{text}`")
+        } else {
+            f.write_str("something else")
+        }
     }
 }

@@ -5,7 +5,7 @@ use syn::{PathArguments, ReturnType, Safety, Type, ext::IdentExt};
 
 use crate::errors::Errors;
 
-use super::parse::{Handler, keyword};
+use super::parse::{Handler, find_keyword};
 
 impl Handler {
     /// Reports every rule that the function breaks.
@@ -22,23 +22,23 @@ impl Handler {
         let signature = &self.signature;
         if signature.asyncness.is_none() {
             let message = format!("a handler is async: write `async fn {}`", signature.ident);
-            errors.at(signature.fn_token.span, message);
+            errors.push_at(signature.fn_token.span, message);
         }
         if let Safety::Unsafe(token) = &signature.safety {
-            errors.at(
+            errors.push_at(
                 token.span,
                 "a handler is called by the worker, which knows no contract to uphold: leave `unsafe` out",
             );
         }
         if let Some(abi) = &signature.abi {
-            errors.over(abi, "a handler is called from Rust alone: leave `extern` out");
+            errors.push_spanned(abi, "a handler is called from Rust alone: leave `extern` out");
         }
     }
 
     fn check_generics(&self, errors: &mut Errors) {
         let params = &self.signature.generics.params;
         if !params.is_empty() {
-            errors.over(
+            errors.push_spanned(
                 params,
                 "a handler has no generic parameters: it is registered for one job, so write the types out",
             );
@@ -49,19 +49,19 @@ impl Handler {
         let signature = &self.signature;
         let name = signature.ident.unraw();
         if let Some(receiver) = signature.receiver() {
-            errors.over(
+            errors.push_spanned(
                 receiver,
                 "a handler is a free function without `self`: what it needs it takes as `State<...>`",
             );
         } else if signature.inputs.is_empty() {
             let message = format!("a handler takes its job: write `{name}(job: SendEmail)`");
-            errors.at(signature.paren_token.span.join(), message);
+            errors.push_at(signature.paren_token.span.join(), message);
         } else if let Some(first) = self.parameters().next()
-            && is_argument(&first.ty)
+            && is_extractor(&first.ty)
         {
-            let job = self.parameters().find_map(|parameter| shown_job(&parameter.ty));
+            let job = self.parameters().find_map(|parameter| job_type_name(&parameter.ty));
             let job = job.unwrap_or_else(|| "SendEmail".to_owned());
-            errors.over(
+            errors.push_spanned(
                 &first.ty,
                 format!("the first parameter of a handler is its job: write `{name}(job: {job}, ...)`"),
             );
@@ -72,20 +72,20 @@ impl Handler {
         for parameter in self.parameters() {
             if let Type::Reference(reference) = ungrouped(&parameter.ty) {
                 let owned = &reference.elem.to_token_stream().to_string();
-                errors.over(
+                errors.push_spanned(
                     &parameter.ty,
                     format!("a handler owns what it takes: write `{owned}`, without `&`"),
                 );
             }
-            if let Some(at) = keyword("impl", parameter.ty.to_token_stream()) {
-                errors.at(
-                    at,
+            if let Some(span) = find_keyword("impl", parameter.ty.to_token_stream()) {
+                errors.push_at(
+                    span,
                     "`impl` makes a handler generic, and it is registered for one job: write the type out",
                 );
             }
             for attribute in &parameter.attrs {
                 if ["cfg", "cfg_attr"].iter().any(|name| attribute.path().is_ident(name)) {
-                    errors.over(
+                    errors.push_spanned(
                         attribute,
                         "a parameter of a handler is always there: put `#[cfg]` on the function",
                     );
@@ -95,23 +95,23 @@ impl Handler {
     }
 
     fn check_output(&self, errors: &mut Errors) {
-        const WANTED: &str =
+        const EXPECTED: &str =
             "a handler answers with `()`, `Result<(), JobError>` or `Result<(), E>`: write it out";
         let ReturnType::Type(_, output) = &self.signature.output else { return };
         if let Type::Never(never) = ungrouped(output) {
-            errors.at(never.bang_token.span, WANTED);
+            errors.push_at(never.bang_token.span, EXPECTED);
         }
         // `-> impl Future` goes with the `async` that is missing.
         if self.signature.asyncness.is_some()
-            && let Some(at) = keyword("impl", output.to_token_stream())
+            && let Some(span) = find_keyword("impl", output.to_token_stream())
         {
-            errors.at(at, WANTED);
+            errors.push_at(span, EXPECTED);
         }
     }
 }
 
 /// Whether a type is, by its name, one that a handler takes beside its job.
-fn is_argument(ty: &Type) -> bool {
+fn is_extractor(ty: &Type) -> bool {
     let Type::Path(path) = ungrouped(ty) else { return false };
     path.path.segments.last().is_some_and(|last| {
         last.ident == "JobContext"
@@ -120,9 +120,9 @@ fn is_argument(ty: &Type) -> bool {
 }
 
 /// The type as it was written, if it may be a job.
-fn shown_job(ty: &Type) -> Option<String> {
+fn job_type_name(ty: &Type) -> Option<String> {
     match ungrouped(ty) {
-        Type::Path(path) if !is_argument(ty) => Some(path.to_token_stream().to_string().replace(' ', "")),
+        Type::Path(path) if !is_extractor(ty) => Some(path.to_token_stream().to_string().replace(' ', "")),
         _ => None,
     }
 }

@@ -25,6 +25,6 @@ pub(crate) fn attribute(keys: TokenStream, item: &TokenStream) -> TokenStream {
 fn registration(keys: TokenStream, item: &TokenStream, errors: &mut Errors) -> Option<TokenStream> {
     let handler = Handler::parse(keys, item, errors)?;
     handler.check(errors);
-    let rt = paths::runtime(&handler.runtime, "handler", errors)?;
+    let rt = paths::find_runtime(&handler.runtime, "handler", errors)?;
     errors.is_empty().then(|| handler.expand(&rt))
 }

@@ -31,12 +31,12 @@ impl Handler {
             delimiter: MacroDelimiter::Paren(Default::default()),
             tokens: keys,
         };
-        let mut keys = Keys::of_list(&list, errors);
-        let concurrency = keys.take("concurrency", |value| value.whole(1..=u32::MAX));
+        let mut keys = Keys::from_list(&list, errors);
+        let concurrency = keys.take("concurrency", |value| value.integer_in(1..=u32::MAX));
         let timeout = keys.take("timeout", duration::read);
-        let runtime = keys.take("crate", paths::read);
+        let runtime = keys.take("crate", paths::read_crate_path);
         keys.finish();
-        let Function { is_deprecated, signature } = errors.keep(syn::parse2(item.clone()))?;
+        let Function { is_deprecated, signature } = errors.ok_or_push(syn::parse2(item.clone()))?;
         Some(Handler { is_deprecated, signature, concurrency, timeout, runtime })
     }
 
@@ -50,10 +50,10 @@ impl Handler {
 }
 
 /// The first word like this one, however deep.
-pub(super) fn keyword(word: &str, tokens: TokenStream) -> Option<Span> {
+pub(super) fn find_keyword(word: &str, tokens: TokenStream) -> Option<Span> {
     tokens.into_iter().find_map(|token| match token {
         TokenTree::Ident(ident) if ident == word => Some(ident.span()),
-        TokenTree::Group(group) => keyword(word, group.stream()),
+        TokenTree::Group(group) => find_keyword(word, group.stream()),
         _ => None,
     })
 }
@@ -68,11 +68,12 @@ impl Parse for Function {
     fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
         let attributes = input.call(Attribute::parse_outer)?;
         // It may stand in a `cfg_attr`.
-        let is_deprecated =
-            attributes.iter().any(|attribute| keyword("deprecated", attribute.to_token_stream()).is_some());
+        let is_deprecated = attributes
+            .iter()
+            .any(|attribute| find_keyword("deprecated", attribute.to_token_stream()).is_some());
         input.parse::<Visibility>()?;
-        let wanted = "`#[handler]` belongs on a function, as in `async fn send_email(job: SendEmail)`";
-        let error = input.error(wanted);
+        let message = "`#[handler]` belongs on a function, as in `async fn send_email(job: SendEmail)`";
+        let error = input.error(message);
         let signature = input.parse().map_err(|_| error)?;
         while !input.is_empty() {
             input.parse::<TokenTree>()?;

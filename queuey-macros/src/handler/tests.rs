@@ -3,7 +3,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::parse::Handler;
-use crate::{errors::Errors, golden, paths::Runtime};
+use crate::{errors::Errors, golden, paths::RuntimePath};
 
 fn tokens(source: &str) -> TokenStream {
     source.parse().expect("tokens")
@@ -122,7 +122,7 @@ fn assert_expands(keys: &str, item: &str, expected: &Expect) {
     let handler = Handler::parse(tokens(keys), &tokens(item), &mut errors).expect("a function");
     handler.check(&mut errors);
     assert_eq!(errors.messages(), [""; 0]);
-    expected.assert_eq(&golden::lines(&handler.expand(&Runtime::of(quote!(q)))));
+    expected.assert_eq(&golden::lines(&handler.expand(&RuntimePath::new(quote!(q)))));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use syn::{Attribute, Data, Fields, ext::IdentExt};
 
-use crate::{errors::Errors, keys::refuse_attribute};
+use crate::{errors::Errors, keys::reject_attribute};
 
 use super::parse::Job;
 
@@ -11,7 +11,7 @@ impl Job<'_> {
     pub(super) fn check(&self, errors: &mut Errors) {
         self.check_item(errors);
         // A queue given in the wrong place is not missed as well.
-        if !self.refuse_inner_attributes(errors) {
+        if !self.reject_inner_attributes(errors) {
             self.check_queue(errors);
         }
         self.check_name(errors);
@@ -23,16 +23,16 @@ impl Job<'_> {
 
     fn check_item(&self, errors: &mut Errors) {
         if let Data::Union(data) = &self.item.data {
-            errors.at(data.union_token.span, "a job is a struct or an enum");
+            errors.push_at(data.union_token.span, "a job is a struct or an enum");
         }
         let params = &self.item.generics.params;
         if self.item.generics.lifetimes().next().is_some() {
-            errors.over(
+            errors.push_spanned(
                 params,
                 "a job has no lifetimes: it outlives the message it is read from, so it owns its data",
             );
         } else if !params.is_empty() {
-            errors.over(
+            errors.push_spanned(
                 params,
                 "a job has no generic parameters: one name stands for one type, which a worker must know",
             );
@@ -40,7 +40,7 @@ impl Job<'_> {
     }
 
     /// Refuses each `#[job]` inside the type, where nothing would read it; whether there is any.
-    fn refuse_inner_attributes(&self, errors: &mut Errors) -> bool {
+    fn reject_inner_attributes(&self, errors: &mut Errors) -> bool {
         let in_fields =
             |fields: &Fields| fields.iter().flat_map(|field| field.attrs.clone()).collect::<Vec<_>>();
         let inner: Vec<Attribute> = match &self.item.data {
@@ -53,13 +53,13 @@ impl Job<'_> {
             }
             Data::Union(_) => Vec::new(),
         };
-        refuse_attribute(&inner, "job", "`#[job(…)]` belongs on the type, above `struct` or `enum`", errors)
+        reject_attribute(&inner, "job", "`#[job(…)]` belongs on the type, above `struct` or `enum`", errors)
     }
 
     fn check_queue(&self, errors: &mut Errors) {
-        if self.queue.is_absent() && !self.unknown.may_hide("queue") {
+        if self.queue.is_absent() && !self.unknown.may_be_misspelled("queue") {
             let (ident, name) = (&self.item.ident, self.item.ident.unraw());
-            errors.at(
+            errors.push_at(
                 ident.span(),
                 format!("job `{name}` has no queue: add `#[job(queue = AppQueues::Emails)]`"),
             );
@@ -69,9 +69,12 @@ impl Job<'_> {
     fn check_name(&self, errors: &mut Errors) {
         let Some(name) = self.name.given() else { return };
         if name.value.trim().is_empty() {
-            errors.at(name.at, "`name` is blank: leave it out to name the job after its module and type");
+            errors.push_at(
+                name.span,
+                "`name` is blank: leave it out to name the job after its module and type",
+            );
         } else if let Some(found) = name.value.chars().find(|c| c.is_control()) {
-            errors.at(name.at, format!("`name` has the control character {found:?}"));
+            errors.push_at(name.span, format!("`name` has the control character {found:?}"));
         }
     }
 }

@@ -6,14 +6,14 @@ use syn::{ext::IdentExt, spanned::Spanned};
 
 use crate::{
     fallback,
-    paths::{Runtime, generated, unlinted},
+    paths::{RuntimePath, generated_ident, generated_span},
 };
 
 use super::parse::{Job, QueuePath};
 
 impl Job<'_> {
-    pub(super) fn expand(&self, rt: &Runtime) -> TokenStream {
-        let ident = unlinted(&self.item.ident);
+    pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
+        let ident = generated_ident(&self.item.ident);
         let where_clause = &self.item.generics.where_clause;
         // What is allowed on the type is allowed where it names its queue, such as a deprecated one.
         let allowed = self.item.attrs.iter().filter(|attribute| attribute.path().is_ident("allow"));
@@ -48,7 +48,7 @@ impl Job<'_> {
         }
     }
 
-    fn expand_name(&self, rt: &Runtime) -> TokenStream {
+    fn expand_name(&self, rt: &RuntimePath) -> TokenStream {
         match self.name.value() {
             Some(name) => quote!(#name),
             None => {
@@ -59,7 +59,7 @@ impl Job<'_> {
     }
 
     /// The methods that answer `None` unless the user gave their key.
-    fn expand_options(&self, rt: &Runtime) -> TokenStream {
+    fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
         let retry = self.retry.value().map(|retry| {
             let policy = retry.expand(rt);
             quote! {
@@ -69,7 +69,7 @@ impl Job<'_> {
             }
         });
         let timeout = self.timeout.value().map(|timeout| {
-            let timeout = rt.millis(*timeout);
+            let timeout = rt.duration_expr(*timeout);
             quote! {
                 fn timeout() -> #rt::Option<#rt::Duration> {
                     #rt::Option::Some(#timeout)
@@ -88,7 +88,7 @@ impl Job<'_> {
 
     /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at each use of
     /// the job.
-    pub(super) fn stub(&self, rt: &Runtime, errors: TokenStream) -> TokenStream {
+    pub(super) fn stub(&self, rt: &RuntimePath, errors: TokenStream) -> TokenStream {
         if let Some(queue) = self.queue.value() {
             let stub = fallback::job(self.item, &queue.expand(), rt);
             return quote!(#errors #stub);
@@ -111,7 +111,7 @@ impl QueuePath {
         let QueuePath { set, variant } = self;
         let queue = quote_spanned!(variant.ident.span()=> <#set>::#variant);
         // rustc lays a set that is less visible than its job to the whole of this.
-        let item = quote_spanned!(generated(set.span())=> type Queue = #set;);
+        let item = quote_spanned!(generated_span(set.span())=> type Queue = #set;);
         quote! {
             #item
             const QUEUE: #set = #queue;

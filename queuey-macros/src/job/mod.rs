@@ -19,7 +19,7 @@ pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
     let mut errors = Errors::default();
     let job = Job::parse(item, &mut errors);
     job.check(&mut errors);
-    match paths::runtime(&job.runtime, "job", &mut errors) {
+    match paths::find_runtime(&job.runtime, "job", &mut errors) {
         Some(rt) if errors.is_empty() => job.expand(&rt),
         Some(rt) => job.stub(&rt, errors.to_compile_errors()),
         None => TokenStream::from_iter([errors.to_compile_errors(), fallback::without_runtime()]),

@@ -6,7 +6,7 @@ use super::schedule::{self, Schedule};
 use crate::{
     duration::{self, Millis},
     errors::Errors,
-    keys::{Key, Keys, Unknown},
+    keys::{Key, Keys, UnknownKeys},
     paths,
     retry::Retry,
     value::Value,
@@ -22,7 +22,7 @@ pub(super) struct Job<'a> {
     pub(super) max_deferrals: Key<u32>,
     pub(super) schedules: Vec<Schedule>,
     pub(super) runtime: Key<Path>,
-    pub(super) unknown: Unknown,
+    pub(super) unknown: UnknownKeys,
 }
 
 /// `set::variant`, in the user's own tokens.
@@ -33,22 +33,22 @@ pub(super) struct QueuePath {
 
 impl<'a> Job<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
-        let mut keys = Keys::of_repeated(&item.attrs, "job", &schedule::KEYS, errors);
+        let mut keys = Keys::from_attributes_with_repeats(&item.attrs, "job", &schedule::KEYS, errors);
         Job {
             item,
-            queue: keys.take("queue", queue),
-            name: keys.take("name", |value| value.text()),
+            queue: keys.take("queue", read_queue),
+            name: keys.take("name", |value| value.string()),
             retry: keys.take_list("retry", Retry::parse),
             timeout: keys.take("timeout", duration::read),
-            max_deferrals: keys.take("max_deferrals", |value| value.whole(0..=u32::MAX)),
+            max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
             schedules: keys.take_repeated(Schedule::parse),
-            runtime: keys.take("crate", paths::read),
+            runtime: keys.take("crate", paths::read_crate_path),
             unknown: keys.finish(),
         }
     }
 }
 
-fn queue(value: &Value<'_>) -> syn::Result<QueuePath> {
+fn read_queue(value: &Value<'_>) -> syn::Result<QueuePath> {
     let mut set = value.path("a queue set and its variant such as `AppQueues::Emails`")?.path.clone();
     let variant = set.segments.pop();
     set.segments.pop_punct();
@@ -56,6 +56,6 @@ fn queue(value: &Value<'_>) -> syn::Result<QueuePath> {
     let keyword = |segment: &PathSegment| ["crate", "self", "super"].iter().any(|word| segment.ident == word);
     match (variant, set.segments.last()) {
         (Some(variant), Some(last)) if !keyword(last) => Ok(QueuePath { set, variant }),
-        _ => Err(value.refused("the queue set before the variant, as in `AppQueues::Emails`")),
+        _ => Err(value.expected_error("the queue set before the variant, as in `AppQueues::Emails`")),
     }
 }

@@ -4,7 +4,7 @@ use quote::{ToTokens, quote};
 use syn::DeriveInput;
 
 use super::parse::Job;
-use crate::{errors::Errors, golden, paths::Runtime};
+use crate::{errors::Errors, golden, paths::RuntimePath};
 
 fn errors(source: &str) -> Vec<String> {
     let item: DeriveInput = syn::parse_str(source).expect("an item");
@@ -19,7 +19,7 @@ fn assert_expands(source: &str, expected: &Expect) {
     let job = Job::parse(&item, &mut errors);
     job.check(&mut errors);
     assert_eq!(errors.messages(), [""; 0]);
-    expected.assert_eq(&golden::lines(&job.expand(&Runtime::of(quote!(q)))));
+    expected.assert_eq(&golden::lines(&job.expand(&RuntimePath::new(quote!(q)))));
 }
 
 #[test]

@@ -4,21 +4,22 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use crate::{
-    paths::{Runtime, unlinted},
+    paths::{RuntimePath, generated_ident},
     rate::Rate,
 };
 
 use super::parse::{Kind, Queue, QueueSet};
 
 impl QueueSet<'_> {
-    pub(super) fn expand(&self, rt: &Runtime) -> TokenStream {
-        let ident = unlinted(&self.item.ident);
+    pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
+        let ident = generated_ident(&self.item.ident);
         let where_clause = &self.item.generics.where_clause;
-        let variants: Vec<_> = self.queues.iter().map(|queue| unlinted(&queue.variant.ident)).collect();
+        let variants: Vec<_> =
+            self.queues.iter().map(|queue| generated_ident(&queue.variant.ident)).collect();
         let names: Vec<_> = self.queues.iter().map(|queue| self.broker_name(queue)).collect();
         let configs = self.queues.iter().zip(&names).map(|(queue, name)| {
             let config = queue.expand(name, rt);
-            let drains = self.old_name(queue).map(|old| quote!(.drains(#old)));
+            let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
             quote!(#config #drains)
         });
         // A constant of the user's could be called `name`, and would then be taken for the parameter.
@@ -48,7 +49,7 @@ impl QueueSet<'_> {
 
 impl Queue<'_> {
     /// An expression of type `QueueConfig`.
-    fn expand(&self, name: &str, rt: &Runtime) -> TokenStream {
+    fn expand(&self, name: &str, rt: &RuntimePath) -> TokenStream {
         // First, since it clears what a queue of that kind can't have.
         let kind = self.kind.value().map(|kind| match kind {
             Kind::Classic => quote!(.kind(#rt::QueueKind::Classic)),
@@ -57,13 +58,16 @@ impl Queue<'_> {
         let prefetch = self.prefetch.value().map(|prefetch| quote!(.prefetch(#prefetch)));
         let durable = self.durable.value().map(|durable| quote!(.durable(#durable)));
         let message_ttl =
-            self.message_ttl.value().map(|ttl| rt.millis(*ttl)).map(|ttl| quote!(.message_ttl(#ttl)));
+            self.message_ttl.value().map(|ttl| rt.duration_expr(*ttl)).map(|ttl| quote!(.message_ttl(#ttl)));
         let max_priority = self.max_priority.value().map(|highest| quote!(.max_priority(#highest)));
         let redelivery_limit = self.redelivery_limit.value().map(|limit| quote!(.redelivery_limit(#limit)));
         let dead_letter_expired =
             self.dead_letter_expired.value().map(|route| quote!(.dead_letter_expired(#route)));
-        let ack_timeout =
-            self.ack_timeout.value().map(|limit| rt.millis(*limit)).map(|limit| quote!(.ack_timeout(#limit)));
+        let ack_timeout = self
+            .ack_timeout
+            .value()
+            .map(|limit| rt.duration_expr(*limit))
+            .map(|limit| quote!(.ack_timeout(#limit)));
         let max_deferrals = self.max_deferrals.value().map(|limit| quote!(.max_deferrals(#limit)));
         let rate = self.rate.value().map(|Rate { count, unit }| quote!(.rate(#rt::rate(#count, #unit))));
         let retry = self.retry.value().map(|retry| retry.expand(rt)).map(|policy| quote!(.retry(#policy)));

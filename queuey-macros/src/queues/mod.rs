@@ -20,7 +20,7 @@ pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
     let mut errors = Errors::default();
     let set = QueueSet::parse(item, &mut errors);
     set.check(&mut errors);
-    match paths::runtime(&set.runtime, "queues", &mut errors) {
+    match paths::find_runtime(&set.runtime, "queues", &mut errors) {
         Some(rt) if errors.is_empty() => set.expand(&rt),
         rt => {
             let errors = errors.to_compile_errors();

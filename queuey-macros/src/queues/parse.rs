@@ -5,7 +5,7 @@ use syn::{Attribute, Data, DeriveInput, Path, Variant};
 use crate::{
     duration::{self, Millis},
     errors::Errors,
-    keys::{Key, Keys, Unknown},
+    keys::{Key, Keys, UnknownKeys},
     paths,
     rate::{self, Rate},
     retry::Retry,
@@ -36,7 +36,7 @@ pub(super) struct Queue<'a> {
     pub(super) rate: Key<Rate>,
     pub(super) retry: Key<Retry>,
     pub(super) drains: Key<String>,
-    pub(super) unknown: Unknown,
+    pub(super) unknown: UnknownKeys,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,10 +47,10 @@ pub(super) enum Kind {
 
 impl<'a> QueueSet<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
-        let mut keys = Keys::of_attributes(&item.attrs, "queues", errors);
-        let prefix = keys.take("prefix", |value| value.text());
-        let drains_prefix = keys.take("drains_prefix", |value| value.text());
-        let runtime = keys.take("crate", paths::read);
+        let mut keys = Keys::from_attributes(&item.attrs, "queues", errors);
+        let prefix = keys.take("prefix", |value| value.string());
+        let drains_prefix = keys.take("drains_prefix", |value| value.string());
+        let runtime = keys.take("crate", paths::read_crate_path);
         keys.finish();
         let queues = match &item.data {
             Data::Enum(data) => data.variants.iter().map(|variant| Queue::parse(variant, errors)).collect(),
@@ -63,24 +63,24 @@ impl<'a> QueueSet<'a> {
 impl<'a> Queue<'a> {
     fn parse(variant: &'a Variant, errors: &mut Errors) -> Self {
         let attributes: &[Attribute] = &variant.attrs;
-        let mut keys = Keys::of_attributes(attributes, "queue", errors);
+        let mut keys = Keys::from_attributes(attributes, "queue", errors);
         Queue {
             variant,
-            name: keys.take("name", |value| value.text()),
+            name: keys.take("name", |value| value.string()),
             // 0 is AMQP's word for no limit.
-            prefetch: keys.take("prefetch", |value| value.whole(1..=u16::MAX)),
-            durable: keys.take("durable", |value| value.flag()),
+            prefetch: keys.take("prefetch", |value| value.integer_in(1..=u16::MAX)),
+            durable: keys.take("durable", |value| value.boolean()),
             message_ttl: keys.take("message_ttl", duration::read),
-            max_priority: keys.take("max_priority", |value| value.whole(0..=u8::MAX)),
+            max_priority: keys.take("max_priority", |value| value.integer_in(0..=u8::MAX)),
             kind: keys
-                .take("kind", |value| value.word(&[("classic", Kind::Classic), ("quorum", Kind::Quorum)])),
-            redelivery_limit: keys.take("redelivery_limit", |value| value.whole(0..=u32::MAX)),
-            dead_letter_expired: keys.take("dead_letter_expired", |value| value.flag()),
+                .take("kind", |value| value.one_of(&[("classic", Kind::Classic), ("quorum", Kind::Quorum)])),
+            redelivery_limit: keys.take("redelivery_limit", |value| value.integer_in(0..=u32::MAX)),
+            dead_letter_expired: keys.take("dead_letter_expired", |value| value.boolean()),
             ack_timeout: keys.take("ack_timeout", duration::read),
-            max_deferrals: keys.take("max_deferrals", |value| value.whole(0..=u32::MAX)),
+            max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
             rate: keys.take("rate", rate::read),
             retry: keys.take_list("retry", Retry::parse),
-            drains: keys.take("drains", |value| value.text()),
+            drains: keys.take("drains", |value| value.string()),
             unknown: keys.finish(),
         }
     }

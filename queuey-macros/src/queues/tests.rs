@@ -3,7 +3,7 @@ use quote::quote;
 use syn::DeriveInput;
 
 use super::parse::QueueSet;
-use crate::{errors::Errors, golden, paths::Runtime};
+use crate::{errors::Errors, golden, paths::RuntimePath};
 
 fn errors(source: &str) -> Vec<String> {
     let item: DeriveInput = syn::parse_str(source).expect("an item");
@@ -23,7 +23,7 @@ fn expand(source: &str) -> String {
     let set = QueueSet::parse(&item, &mut errors);
     set.check(&mut errors);
     assert_eq!(errors.messages(), [""; 0]);
-    golden::lines(&set.expand(&Runtime::of(quote!(q))))
+    golden::lines(&set.expand(&RuntimePath::new(quote!(q))))
 }
 
 #[test]

@@ -14,63 +14,68 @@ use crate::{
 use super::parse::{Backoff, Jitter, Retry};
 
 /// The longest a job can wait: a broker keeps the life of a hold queue, twice this, in 32 bits.
-const LONGEST_WAIT: Millis = Millis(u32::MAX as u64 / 2);
+const MAX_DELAY: Millis = Millis(u32::MAX as u64 / 2);
 
 /// The part by which a wait without jitter can be longer.
-const NO_SPREAD: f64 = 0.0;
+const NO_JITTER: f64 = 0.0;
 
 const DEFAULT_BACKOFF: Backoff = Backoff::Exponential;
 const DEFAULT_BASE: Millis = Millis(1_000);
 
 impl Retry {
-    /// Checks the keys behind the `retry` at `at`.
-    pub(crate) fn check(&self, at: Span, errors: &mut Errors) {
+    /// Checks the keys behind the `retry` at `span`.
+    pub(crate) fn check(&self, span: Span, errors: &mut Errors) {
         match self.backoff {
             // Which keys belong and what they mean can't be told.
-            Key::Unreadable(_) => {}
-            Key::Absent => self.check_as(DEFAULT_BACKOFF, at, errors),
-            Key::Given(given) => self.check_as(given.value, given.at, errors),
+            Key::Invalid(_) => {}
+            Key::Absent => self.check_backoff(DEFAULT_BACKOFF, span, errors),
+            Key::Given(given) => self.check_backoff(given.value, given.span, errors),
         }
     }
 
-    fn check_as(&self, backoff: Backoff, at: Span, errors: &mut Errors) {
-        self.refuse_keys_of_other_backoffs(backoff, errors);
+    fn check_backoff(&self, backoff: Backoff, span: Span, errors: &mut Errors) {
+        self.reject_keys_of_other_backoffs(backoff, errors);
         match backoff {
             Backoff::None => {}
             Backoff::Fixed => {
-                if self.lacks(&self.delay, "delay") {
-                    errors.at(at, "`backoff = \"fixed\"` needs the wait, as in `delay = \"30s\"`");
+                if self.is_missing(&self.delay, "delay") {
+                    errors.push_at(span, "`backoff = \"fixed\"` needs the wait, as in `delay = \"30s\"`");
                 }
-                refuse_long_waits("delay", self.delay.given(), self.spread(), errors);
+                reject_long_delays("delay", self.delay.given(), self.jitter_fraction(), errors);
             }
             Backoff::Exponential => self.check_exponential(errors),
             Backoff::Steps => {
-                if self.lacks(&self.delays, "delays") {
-                    errors.at(
-                        at,
+                if self.is_missing(&self.delays, "delays") {
+                    errors.push_at(
+                        span,
                         "`backoff = \"steps\"` needs the waits, as in `delays = [\"1s\", \"10s\", \"1m\"]`",
                     );
                 }
-                refuse_long_waits("delays", self.delays.value().into_iter().flatten(), self.spread(), errors);
+                reject_long_delays(
+                    "delays",
+                    self.delays.value().into_iter().flatten(),
+                    self.jitter_fraction(),
+                    errors,
+                );
             }
         }
     }
 
-    fn refuse_keys_of_other_backoffs(&self, backoff: Backoff, errors: &mut Errors) {
+    fn reject_keys_of_other_backoffs(&self, backoff: Backoff, errors: &mut Errors) {
         let owned = [
-            ("delay", self.delay.key(), Backoff::Fixed),
-            ("base", self.base.key(), Backoff::Exponential),
-            ("factor", self.factor.key(), Backoff::Exponential),
-            ("max", self.max.key(), Backoff::Exponential),
-            ("delays", self.delays.key(), Backoff::Steps),
+            ("delay", self.delay.key_span(), Backoff::Fixed),
+            ("base", self.base.key_span(), Backoff::Exponential),
+            ("factor", self.factor.key_span(), Backoff::Exponential),
+            ("max", self.max.key_span(), Backoff::Exponential),
+            ("delays", self.delays.key_span(), Backoff::Steps),
         ];
-        let chosen = backoff.word();
+        let chosen = backoff.as_str();
         let default = if self.backoff.is_absent() { ", the default" } else { "" };
-        for (key, at, owner) in owned {
-            if let Some(at) = at.filter(|_| owner != backoff) {
-                let owner = owner.word();
-                errors.at(
-                    at,
+        for (key, span, owner) in owned {
+            if let Some(span) = span.filter(|_| owner != backoff) {
+                let owner = owner.as_str();
+                errors.push_at(
+                    span,
                     format!(
                         "`{key}` is a key of `backoff = \"{owner}\"`, and here it is \"{chosen}\"{default}"
                     ),
@@ -79,50 +84,55 @@ impl Retry {
         }
     }
 
-    fn lacks<T>(&self, key: &Key<T>, name: &str) -> bool {
-        key.is_absent() && !self.unknown.may_hide(name)
+    fn is_missing<T>(&self, key: &Key<T>, name: &str) -> bool {
+        key.is_absent() && !self.unknown.may_be_misspelled(name)
     }
 
     fn check_exponential(&self, errors: &mut Errors) {
         match (&self.base, &self.max) {
             (Key::Given(base), Key::Given(max)) if base.value > max.value => {
                 let (base_is, max_is) = (base.value, max.value);
-                errors.at(base.at, format!("`base` is longer than `max`: {base_is} is more than {max_is}"));
+                errors.push_at(
+                    base.span,
+                    format!("`base` is longer than `max`: {base_is} is more than {max_is}"),
+                );
             }
-            (_, Key::Given(max)) if max.value < DEFAULT_BASE && self.lacks(&self.base, "base") => {
-                errors.at(
-                    max.at,
+            (_, Key::Given(max)) if max.value < DEFAULT_BASE && self.is_missing(&self.base, "base") => {
+                errors.push_at(
+                    max.span,
                     format!("`max` is shorter than the default `base` of {DEFAULT_BASE}: give `base` too"),
                 );
             }
-            _ => refuse_long_waits("base", self.base.given(), NO_SPREAD, errors),
+            _ => reject_long_delays("base", self.base.given(), NO_JITTER, errors),
         }
         // Jitter never goes past `max`.
-        refuse_long_waits("max", self.max.given(), NO_SPREAD, errors);
+        reject_long_delays("max", self.max.given(), NO_JITTER, errors);
     }
 
     /// The part by which jitter can make a wait longer.
-    fn spread(&self) -> f64 {
+    fn jitter_fraction(&self) -> f64 {
         match self.jitter.value() {
             Some(Jitter::Fraction(fraction)) => *fraction,
-            Some(Jitter::Full(_)) | None => NO_SPREAD,
+            Some(Jitter::Full(_)) | None => NO_JITTER,
         }
     }
 }
 
 /// Refuses waits that could be longer than any queue may hold a job.
-fn refuse_long_waits<'a>(
+fn reject_long_delays<'a>(
     key: &str,
-    waits: impl IntoIterator<Item = &'a Given<Millis>>,
-    spread: f64,
+    delays: impl IntoIterator<Item = &'a Given<Millis>>,
+    jitter_fraction: f64,
     errors: &mut Errors,
 ) {
-    let note = if spread > 0.0 { " with its jitter" } else { "" };
-    for wait in waits {
+    let note = if jitter_fraction > 0.0 { " with its jitter" } else { "" };
+    for delay in delays {
         // Exact, since both numbers are far below 2^53 wherever the comparison is close.
-        if wait.value.0 as f64 * (1.0 + spread) > LONGEST_WAIT.0 as f64 {
-            errors
-                .at(wait.at, format!("`{key}`: expected at most {LONGEST_WAIT}{note}, found {}", wait.value));
+        if delay.value.0 as f64 * (1.0 + jitter_fraction) > MAX_DELAY.0 as f64 {
+            errors.push_at(
+                delay.span,
+                format!("`{key}`: expected at most {MAX_DELAY}{note}, found {}", delay.value),
+            );
         }
     }
 }

@@ -5,7 +5,7 @@ use syn::{Lit, MetaList};
 use crate::{
     duration::{self, Millis},
     errors::Errors,
-    keys::{Given, Key, Keys, Unknown},
+    keys::{Given, Key, Keys, UnknownKeys},
     value::Value,
 };
 
@@ -20,7 +20,7 @@ pub(crate) struct Retry {
     pub(super) delays: Key<Vec<Given<Millis>>>,
     pub(super) jitter: Key<Jitter>,
     pub(super) give_up_after: Key<Millis>,
-    pub(super) unknown: Unknown,
+    pub(super) unknown: UnknownKeys,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,14 +32,14 @@ pub(super) enum Backoff {
 }
 
 impl Backoff {
-    pub(super) const WORDS: [(&str, Backoff); 4] = [
+    pub(super) const NAMES: [(&str, Backoff); 4] = [
         ("none", Backoff::None),
         ("fixed", Backoff::Fixed),
         ("exponential", Backoff::Exponential),
         ("steps", Backoff::Steps),
     ];
 
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Backoff::None => "none",
             Backoff::Fixed => "fixed",
@@ -59,28 +59,28 @@ pub(super) enum Jitter {
 
 impl Retry {
     pub(crate) fn parse(list: &MetaList, errors: &mut Errors) -> Retry {
-        let mut keys = Keys::of_list(list, errors);
+        let mut keys = Keys::from_list(list, errors);
         Retry {
-            max_attempts: keys.take("max_attempts", |value| value.whole(1..=u32::MAX)),
-            backoff: keys.take("backoff", |value| value.word(&Backoff::WORDS)),
+            max_attempts: keys.take("max_attempts", |value| value.integer_in(1..=u32::MAX)),
+            backoff: keys.take("backoff", |value| value.one_of(&Backoff::NAMES)),
             delay: keys.take("delay", duration::read),
             base: keys.take("base", duration::read),
-            factor: keys.take("factor", |value| value.positive()),
+            factor: keys.take("factor", |value| value.positive_number()),
             max: keys.take("max", duration::read),
-            delays: keys.take("delays", delays),
-            jitter: keys.take("jitter", jitter),
+            delays: keys.take("delays", read_delays),
+            jitter: keys.take("jitter", read_jitter),
             give_up_after: keys.take("give_up_after", duration::read),
             unknown: keys.finish(),
         }
     }
 }
 
-fn delays(list: &Value<'_>) -> syn::Result<Vec<Given<Millis>>> {
+fn read_delays(list: &Value<'_>) -> syn::Result<Vec<Given<Millis>>> {
     let mut errors: Option<syn::Error> = None;
     let mut delays = Vec::new();
     for element in list.elements("a list of durations such as [\"1s\", \"10s\", \"1m\"]")? {
         match duration::read(&element) {
-            Ok(value) => delays.push(Given { key: list.span(), at: element.span(), value }),
+            Ok(value) => delays.push(Given { key: list.span(), span: element.span(), value }),
             Err(error) => match &mut errors {
                 Some(errors) => errors.combine(error),
                 None => errors = Some(error),
@@ -90,15 +90,16 @@ fn delays(list: &Value<'_>) -> syn::Result<Vec<Given<Millis>>> {
     errors.map_or(Ok(delays), Err)
 }
 
-fn jitter(value: &Value<'_>) -> syn::Result<Jitter> {
-    const WANTED: &str = "`true` (any part of the wait), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
-    match value.literal(WANTED)? {
+fn read_jitter(value: &Value<'_>) -> syn::Result<Jitter> {
+    const EXPECTED: &str =
+        "`true` (any part of the wait), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
+    match value.literal(EXPECTED)? {
         Lit::Bool(full) => Ok(Jitter::Full(full.value)),
         // An integer is refused: `1` could as well be meant as `true`.
         Lit::Float(fraction) if fraction.suffix().is_empty() => {
             let fraction = fraction.base10_parse().ok().filter(|fraction| (0.0..=1.0).contains(fraction));
-            fraction.map(Jitter::Fraction).ok_or_else(|| value.refused(WANTED))
+            fraction.map(Jitter::Fraction).ok_or_else(|| value.expected_error(EXPECTED))
         }
-        _ => Err(value.refused(WANTED)),
+        _ => Err(value.expected_error(EXPECTED)),
     }
 }

@@ -2,7 +2,7 @@ use quote::quote;
 use syn::{MetaList, spanned::Spanned};
 
 use super::Retry;
-use crate::{errors::Errors, paths::Runtime};
+use crate::{errors::Errors, paths::RuntimePath};
 
 fn read(keys: &str) -> (Retry, Vec<String>) {
     let list: MetaList = syn::parse_str(&format!("retry({keys})")).expect("a list");
@@ -104,7 +104,7 @@ fn what_was_written_is_what_the_runtime_is_told() {
     ] {
         let (retry, errors) = read(keys);
         assert_eq!(errors, [""; 0], "{keys}");
-        let found = retry.expand(&Runtime::of(quote!(::queuey))).to_string().replace(' ', "");
+        let found = retry.expand(&RuntimePath::new(quote!(::queuey))).to_string().replace(' ', "");
         let bits = |number: f64| format!("#::f64::from_bits({}u64)", number.to_bits());
         let calls = [0.0, 1.0, 3.0].iter().fold(calls.to_owned(), |calls, &number| {
             calls.replace(&format!("({number}f64)"), &format!("({})", bits(number)))
