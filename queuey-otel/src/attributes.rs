@@ -4,7 +4,7 @@ use opentelemetry::KeyValue;
 use queuey_core::{Envelope, propagator::Starting};
 
 /// What every span says: where, and what is done there.
-pub(crate) fn about(
+pub(crate) fn messaging(
     system: &'static str,
     queue: &str,
     operation: &'static str,
@@ -21,12 +21,12 @@ pub(crate) fn about(
 }
 
 /// Of an enqueue. What is the same for all of several jobs is said of them together.
-pub(crate) fn of_enqueue(system: &'static str, first: &Envelope, jobs: usize) -> Vec<KeyValue> {
-    let mut attributes = about(system, &first.queue, "enqueue", "send");
+pub(crate) fn for_enqueue(system: &'static str, first: &Envelope, jobs: usize) -> Vec<KeyValue> {
+    let mut attributes = messaging(system, &first.queue, "enqueue", "send");
     attributes.push(KeyValue::new("queuey.job.type", first.job_type.clone()));
     attributes.push(KeyValue::new("queuey.priority", i64::from(first.priority)));
     if jobs == 1 {
-        identify(first, &mut attributes);
+        push_ids(first, &mut attributes);
     } else {
         let count = i64::try_from(jobs).unwrap_or(i64::MAX);
         attributes.push(KeyValue::new("messaging.batch.message_count", count));
@@ -35,10 +35,10 @@ pub(crate) fn of_enqueue(system: &'static str, first: &Envelope, jobs: usize) ->
 }
 
 /// Of a run.
-pub(crate) fn of_run(system: &'static str, starting: &Starting<'_>) -> Vec<KeyValue> {
+pub(crate) fn for_run(system: &'static str, starting: &Starting<'_>) -> Vec<KeyValue> {
     let Starting { job, envelope, max_attempts, redeliveries, .. } = *starting;
-    let mut attributes = about(system, job.queue, "process", "process");
-    identify(envelope, &mut attributes);
+    let mut attributes = messaging(system, job.queue, "process", "process");
+    push_ids(envelope, &mut attributes);
     attributes.push(KeyValue::new("queuey.job.type", job.job_type.to_owned()));
     let counters = [
         ("queuey.attempt", job.attempt),
@@ -52,7 +52,7 @@ pub(crate) fn of_run(system: &'static str, starting: &Starting<'_>) -> Vec<KeyVa
 }
 
 /// Which job it is, and what that is tied to.
-fn identify(envelope: &Envelope, attributes: &mut Vec<KeyValue>) {
+fn push_ids(envelope: &Envelope, attributes: &mut Vec<KeyValue>) {
     attributes.push(KeyValue::new("messaging.message.id", envelope.job_id.to_string()));
     if let Some(id) = &envelope.correlation_id {
         attributes.push(KeyValue::new("messaging.message.conversation_id", id.clone()));

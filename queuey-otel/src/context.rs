@@ -4,7 +4,7 @@ use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState}
 use queuey_core::TraceContext;
 
 /// What a job carries of a span; `None` for a span that nobody records, for it has no id.
-pub(crate) fn to_job(span: &SpanContext) -> Option<TraceContext> {
+pub(crate) fn to_trace_context(span: &SpanContext) -> Option<TraceContext> {
     if !span.is_valid() {
         return None;
     }
@@ -14,7 +14,7 @@ pub(crate) fn to_job(span: &SpanContext) -> Option<TraceContext> {
 }
 
 /// The span that a job was enqueued in.
-pub(crate) fn of_job(job: &TraceContext) -> Option<SpanContext> {
+pub(crate) fn to_span_context(job: &TraceContext) -> Option<SpanContext> {
     let trace = TraceId::from_hex(job.trace_id()).ok()?;
     let span = SpanId::from_hex(job.parent_id()).ok()?;
     let flags = TraceFlags::new(job.flags()) & TraceFlags::SAMPLED;
@@ -32,10 +32,10 @@ mod tests {
         for (flags, state) in [("00", None), ("01", Some("a=1,b=2"))] {
             let text = format!("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-{flags}");
             let job = TraceContext::new(&text, state);
-            let span = job.as_ref().and_then(of_job).expect("it is well-formed");
+            let span = job.as_ref().and_then(to_span_context).expect("it is well-formed");
             assert!(span.is_remote() && span.is_valid());
-            assert_eq!(to_job(&span), job);
+            assert_eq!(to_trace_context(&span), job);
         }
-        assert_eq!(to_job(&SpanContext::NONE), None);
+        assert_eq!(to_trace_context(&SpanContext::NONE), None);
     }
 }

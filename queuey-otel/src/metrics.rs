@@ -8,7 +8,7 @@ use queuey_core::observe::{ConnectionState, JobOutcome, Observation, Observer, R
 use crate::instruments::Instruments;
 
 /// The name under which jobs are counted that have no handler: anybody could make up names.
-const OTHER: &str = "_OTHER";
+const UNHANDLED_JOB_TYPE: &str = "_OTHER";
 
 /// Records all that happens in the instruments of a meter. Give a clone to each worker, with
 /// [`observer`](queuey_core::WorkerBuilder::observer), to each producer, with
@@ -38,7 +38,7 @@ struct Labels {
     queue: KeyValue,
     job_type: KeyValue,
     /// Whether it has a handler. How old a job was that nobody knows says nothing.
-    is_known: bool,
+    has_handler: bool,
 }
 
 impl Metrics {
@@ -53,7 +53,7 @@ impl Metrics {
         Metrics { system, ..self }
     }
 
-    fn of(&self, queue: &str, job_type: Option<&str>) -> Self {
+    fn scoped(&self, queue: &str, job_type: Option<&str>) -> Self {
         // Shared, so that no measurement copies a text.
         let shared = |text: &str| Arc::<str>::from(text);
         let queue = shared(queue);
@@ -61,8 +61,8 @@ impl Metrics {
             system: KeyValue::new("messaging.system", self.system),
             destination: KeyValue::new("messaging.destination.name", queue.clone()),
             queue: KeyValue::new("queue", queue),
-            job_type: KeyValue::new("job_type", shared(job_type.unwrap_or(OTHER))),
-            is_known: job_type.is_some(),
+            job_type: KeyValue::new("job_type", shared(job_type.unwrap_or(UNHANDLED_JOB_TYPE))),
+            has_handler: job_type.is_some(),
         };
         Metrics { instruments: self.instruments.clone(), system: self.system, labels: Some(labels) }
     }
@@ -79,8 +79,8 @@ impl Observer for Metrics {
     fn within(&self, scope: Scope<'_>) -> Option<Arc<dyn Observer>> {
         match scope {
             // A job without a handler is told of to those who hear of its queue.
-            Scope::Queue(queue) => Some(Arc::new(self.of(queue, None))),
-            Scope::Job { queue, job_type } => Some(Arc::new(self.of(queue, Some(job_type)))),
+            Scope::Queue(queue) => Some(Arc::new(self.scoped(queue, None))),
+            Scope::Job { queue, job_type } => Some(Arc::new(self.scoped(queue, Some(job_type)))),
             _ => None,
         }
     }
@@ -97,47 +97,47 @@ impl Instruments {
     fn observe(&self, observation: &Observation<'_>) {
         let slots = |slots: usize| i64::try_from(slots).unwrap_or(i64::MAX);
         match *observation {
-            Observation::Running { slots: of } => self.slots.add(slots(of), &[]),
-            Observation::Stopped { slots: of } => self.slots.add(-slots(of), &[]),
-            Observation::Connection { role, state } => self.connection(role, state),
+            Observation::Running { slots: count } => self.slots.add(slots(count), &[]),
+            Observation::Stopped { slots: count } => self.slots.add(-slots(count), &[]),
+            Observation::Connection { role, state } => self.record_connection(role, state),
             Observation::HoldLease(lease) => {
                 self.leases.add(1, &[KeyValue::new("result", lease.as_str())]);
             }
             Observation::ConsumerRestarted { queue } => {
-                self.restarts.add(1, &[KeyValue::new("queue", queue.to_owned())]);
+                self.consumer_restarts.add(1, &[KeyValue::new("queue", queue.to_owned())]);
             }
             _ => {}
         }
     }
 
-    fn connection(&self, role: Role, state: ConnectionState) {
+    fn record_connection(&self, role: Role, state: ConnectionState) {
         let role = [KeyValue::new("role", role.as_str())];
-        let stands = |up, blocked| {
+        let set_gauges = |up, blocked| {
             self.up.record(up, &role);
             self.blocked.record(blocked, &role);
         };
         match state {
             ConnectionState::Up { again } => {
-                stands(1, 0);
+                set_gauges(1, 0);
                 self.reconnects.add(again.into(), &role);
             }
             ConnectionState::Down { more } => {
-                stands(0, 0);
+                set_gauges(0, 0);
                 self.down_seconds.add(more.as_secs_f64(), &role);
             }
             ConnectionState::Blocked { more } => {
-                stands(1, 1);
+                set_gauges(1, 1);
                 self.blocked_seconds.add(more.as_secs_f64(), &role);
             }
-            ConnectionState::Unblocked => stands(1, 0),
-            _ => stands(0, 0),
+            ConnectionState::Unblocked => set_gauges(1, 0),
+            _ => set_gauges(0, 0),
         }
     }
 }
 
 impl Labels {
     /// What is about a queue, or a job on it.
-    fn observe(&self, to: &Instruments, observation: &Observation<'_>) {
+    fn observe(&self, instruments: &Instruments, observation: &Observation<'_>) {
         let queue = std::slice::from_ref(&self.queue);
         match *observation {
             Observation::Published { operation, took, error, .. } => {
@@ -145,50 +145,59 @@ impl Labels {
                 let mut labels = self.messaging(operation.as_str());
                 labels.push(KeyValue::new("operation", operation.as_str()));
                 labels.extend(error);
-                to.sent.add(1, &labels);
-                to.operation.record(took.as_secs_f64(), &labels);
+                instruments.sent.add(1, &labels);
+                instruments.operation_duration.record(took.as_secs_f64(), &labels);
             }
             Observation::Delivered { late, .. } => {
-                to.consumed.add(1, &self.messaging("consume"));
-                self.moves(to, None, Some("waiting"));
+                instruments.consumed.add(1, &self.messaging("consume"));
+                self.record_transition(instruments, None, Some("waiting"));
                 if let Some((kind, late)) = late {
                     let kind = KeyValue::new("kind", kind.as_str());
-                    to.late.record(late.as_secs_f64(), &[self.queue.clone(), kind]);
+                    instruments.delay_lateness.record(late.as_secs_f64(), &[self.queue.clone(), kind]);
                 }
             }
             Observation::Started { waited, .. } => {
-                self.moves(to, Some("waiting"), Some("running"));
+                self.record_transition(instruments, Some("waiting"), Some("running"));
                 if let Some(waited) = waited {
-                    to.queue_latency
+                    instruments
+                        .queue_latency
                         .record(waited.as_secs_f64(), &[self.queue.clone(), self.job_type.clone()]);
                 }
             }
-            Observation::Finished { .. } => self.moves(to, Some("running"), Some("settling")),
+            Observation::Finished { .. } => {
+                self.record_transition(instruments, Some("running"), Some("settling"));
+            }
             Observation::Settled { job, outcome, ran, took, age, .. } => {
-                self.moves(to, Some(if ran.is_some() { "settling" } else { "waiting" }), None);
+                self.record_transition(
+                    instruments,
+                    Some(if ran.is_some() { "settling" } else { "waiting" }),
+                    None,
+                );
                 if outcome != JobOutcome::Lost {
                     let mut labels = self.messaging("settle");
                     labels.push(KeyValue::new("operation", "settle"));
-                    to.operation.record(took.as_secs_f64(), &labels);
+                    instruments.operation_duration.record(took.as_secs_f64(), &labels);
                 }
-                self.settled(to, job, outcome, Times { ran, age });
+                self.record_settled(instruments, job, outcome, JobDurations { ran, age });
             }
             Observation::SettleFailed { error, .. } => {
-                to.settle_failures.add(1, &[self.queue.clone(), KeyValue::new("reason", error.kind())]);
+                instruments
+                    .settle_failures
+                    .add(1, &[self.queue.clone(), KeyValue::new("reason", error.kind())]);
             }
             Observation::Malformed { .. } => {
-                to.consumed.add(1, &self.messaging("consume"));
-                to.malformed.add(1, queue);
+                instruments.consumed.add(1, &self.messaging("consume"));
+                instruments.malformed.add(1, queue);
             }
-            Observation::HookFailed { .. } => to.hook_failures.add(1, queue),
+            Observation::HookFailed { .. } => instruments.hook_failures.add(1, queue),
             Observation::Fired { schedule, late, caught_up, .. } => {
                 let schedule = KeyValue::new("schedule", schedule.to_owned());
                 let caught_up = KeyValue::new("caught_up", caught_up.to_string());
-                to.fired.add(1, &[self.queue.clone(), schedule.clone(), caught_up]);
-                to.fired_late.record(late.as_secs_f64(), &[self.queue.clone(), schedule]);
+                instruments.fired.add(1, &[self.queue.clone(), schedule.clone(), caught_up]);
+                instruments.schedule_lateness.record(late.as_secs_f64(), &[self.queue.clone(), schedule]);
             }
-            Observation::Leading { leads, .. } => to.leader.record(leads.into(), queue),
-            Observation::Paused { is_paused, .. } => to.paused.record(is_paused.into(), queue),
+            Observation::Leading { leads, .. } => instruments.leader.record(leads.into(), queue),
+            Observation::Paused { is_paused, .. } => instruments.paused.record(is_paused.into(), queue),
             _ => {}
         }
     }
@@ -199,34 +208,45 @@ impl Labels {
         vec![self.queue.clone(), self.system.clone(), self.destination.clone(), operation]
     }
 
-    fn settled(&self, to: &Instruments, job: Subject<'_>, outcome: JobOutcome, Times { ran, age }: Times) {
-        let what = KeyValue::new("outcome", outcome.as_str());
-        let mut labels = vec![self.queue.clone(), self.job_type.clone(), what];
+    fn record_settled(
+        &self,
+        instruments: &Instruments,
+        job: Subject<'_>,
+        outcome: JobOutcome,
+        JobDurations { ran, age }: JobDurations,
+    ) {
+        let outcome_label = KeyValue::new("outcome", outcome.as_str());
+        let mut labels = vec![self.queue.clone(), self.job_type.clone(), outcome_label];
         if let Some(ran) = ran {
             let process = [self.messaging("process"), labels[1..].to_vec()].concat();
-            to.process.record(ran.as_secs_f64(), &process);
+            instruments.process_duration.record(ran.as_secs_f64(), &process);
         }
-        if outcome.is_final() && self.is_known {
-            to.total.record(age.as_secs_f64(), &labels);
-            to.attempts.record(job.attempt.into(), &labels);
+        if outcome.is_final() && self.has_handler {
+            instruments.total_duration.record(age.as_secs_f64(), &labels);
+            instruments.attempts.record(job.attempt.into(), &labels);
         }
         if let JobOutcome::Dead(cause) = outcome {
             labels.push(KeyValue::new("cause", cause.as_str()));
         }
-        to.settled.add(1, &labels);
+        instruments.settled.add(1, &labels);
     }
 
     /// A delivery in hand goes from one state to the next.
-    fn moves(&self, to: &Instruments, from: Option<&'static str>, into: Option<&'static str>) {
+    fn record_transition(
+        &self,
+        instruments: &Instruments,
+        from: Option<&'static str>,
+        into: Option<&'static str>,
+    ) {
         for (state, change) in [(from, -1), (into, 1)] {
             if let Some(state) = state {
-                to.jobs.add(change, &[self.queue.clone(), KeyValue::new("state", state)]);
+                instruments.jobs.add(change, &[self.queue.clone(), KeyValue::new("state", state)]);
             }
         }
     }
 }
 
-struct Times {
+struct JobDurations {
     ran: Option<Duration>,
     /// Since the job was to run first.
     age: Duration,

@@ -9,20 +9,20 @@ use opentelemetry::{
 use queuey_core::observe::{Failure, JobOutcome};
 
 /// Writes down what became of a delivery.
-pub(crate) fn write(
+pub(crate) fn record(
     span: &SpanRef<'_>,
     outcome: JobOutcome,
     failure: Option<Failure>,
     delay: Option<Duration>,
 ) {
-    let mut what = vec![KeyValue::new("queuey.outcome", outcome.as_str())];
+    let mut attributes = vec![KeyValue::new("queuey.outcome", outcome.as_str())];
     if let JobOutcome::Dead(cause) = outcome {
-        what.push(KeyValue::new("queuey.cause", cause.as_str()));
+        attributes.push(KeyValue::new("queuey.cause", cause.as_str()));
     }
-    span.set_attributes(what.clone());
-    if let Some(event) = event(outcome) {
-        what.extend(delay.map(|delay| KeyValue::new("queuey.delay_seconds", delay.as_secs_f64())));
-        span.add_event(event, what);
+    span.set_attributes(attributes.clone());
+    if let Some(event) = event_name(outcome) {
+        attributes.extend(delay.map(|delay| KeyValue::new("queuey.delay_seconds", delay.as_secs_f64())));
+        span.add_event(event, attributes);
     }
     if let Some(error) = error_type(outcome, failure) {
         span.set_attribute(KeyValue::new("error.type", error));
@@ -31,7 +31,7 @@ pub(crate) fn write(
 }
 
 /// What followed the run, where something was published for it.
-fn event(outcome: JobOutcome) -> Option<&'static str> {
+fn event_name(outcome: JobOutcome) -> Option<&'static str> {
     match outcome {
         JobOutcome::Retried => Some("retry"),
         JobOutcome::Deferred => Some("defer"),
@@ -42,10 +42,10 @@ fn event(outcome: JobOutcome) -> Option<&'static str> {
 
 /// What is wrong, where something is: a job that puts itself off, or hands itself back, has done as it should.
 fn error_type(outcome: JobOutcome, failure: Option<Failure>) -> Option<&'static str> {
-    let of_run = failure.map(Failure::as_str);
+    let failure_type = failure.map(Failure::as_str);
     match outcome {
-        JobOutcome::Retried => Some(of_run.unwrap_or("error")),
-        JobOutcome::Dead(cause) => Some(of_run.unwrap_or(cause.as_str())),
+        JobOutcome::Retried => Some(failure_type.unwrap_or("error")),
+        JobOutcome::Dead(cause) => Some(failure_type.unwrap_or(cause.as_str())),
         JobOutcome::Lost => Some("lost"),
         _ => None,
     }
@@ -72,7 +72,7 @@ mod tests {
             (JobOutcome::Aborted, None, None, None),
         ];
         for (outcome, failure, told, wrong) in table {
-            assert_eq!((event(outcome), error_type(outcome, failure)), (told, wrong), "{outcome:?}");
+            assert_eq!((event_name(outcome), error_type(outcome, failure)), (told, wrong), "{outcome:?}");
         }
     }
 }

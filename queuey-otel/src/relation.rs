@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuey_core::Envelope;
 
 /// A run that starts within this time belongs to what asked for it.
-const SOON: Duration = Duration::from_secs(60);
+const MAX_CHILD_AGE: Duration = Duration::from_secs(60);
 
 /// How the span of a run is tied to the one in which its job was enqueued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -27,7 +27,7 @@ impl Relation {
     pub(crate) fn is_child(self, envelope: &Envelope) -> bool {
         let is_first = envelope.attempt == 1 && envelope.deferrals == 0 && envelope.due_at_ms.is_none();
         match self {
-            Relation::Auto => is_first && envelope.age() <= SOON,
+            Relation::Auto => is_first && envelope.age() <= MAX_CHILD_AGE,
             Relation::Parent => true,
             Relation::Link => false,
         }

@@ -8,13 +8,13 @@ use opentelemetry::{
 };
 use queuey_core::{Error, observe::Operation};
 
-use crate::attributes::about;
+use crate::attributes::messaging;
 
 /// Records one span within that of a run.
-pub(crate) type Settlements = Arc<dyn Fn(&Context, &Published<'_>) + Send + Sync>;
+pub(crate) type SettlementRecorder = Arc<dyn Fn(&Context, &SettlementPublish<'_>) + Send + Sync>;
 
 /// A message that followed a run.
-pub(crate) struct Published<'a> {
+pub(crate) struct SettlementPublish<'a> {
     pub(crate) system: &'static str,
     pub(crate) queue: &'a str,
     pub(crate) operation: Operation,
@@ -23,14 +23,14 @@ pub(crate) struct Published<'a> {
 }
 
 /// Records them with this tracer. They are told of when they are over, so they begin in the past.
-pub(crate) fn with<T: Tracer + Send + Sync + 'static>(tracer: T) -> Settlements {
-    Arc::new(move |run, &Published { system, queue, operation, took, error }| {
+pub(crate) fn recorder<T: Tracer + Send + Sync + 'static>(tracer: T) -> SettlementRecorder {
+    Arc::new(move |run, &SettlementPublish { system, queue, operation, took, error }| {
         let now = opentelemetry::time::now();
         let builder = tracer
             .span_builder(format!("{} {queue}", operation.as_str()))
             .with_kind(SpanKind::Client)
             .with_start_time(now.checked_sub(took).unwrap_or(now))
-            .with_attributes(about(system, queue, operation.as_str(), "send"));
+            .with_attributes(messaging(system, queue, operation.as_str(), "send"));
         let mut span = builder.start_with_context(&tracer, run);
         if let Some(error) = error {
             span.set_attribute(KeyValue::new("error.type", error.kind()));

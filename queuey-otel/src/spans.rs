@@ -6,13 +6,13 @@ use tracing::{Span, field::Empty, info_span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 // As if the runtime had opened them, so that a filter for `queuey_core` has them with the lines in them.
-const OF_RUNS: &str = "queuey_core::worker";
-const OF_ENQUEUES: &str = "queuey_core::producer";
+const RUN_TARGET: &str = "queuey_core::worker";
+const ENQUEUE_TARGET: &str = "queuey_core::producer";
 
 /// The span of a run, not started yet.
 pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>) -> Span {
     info_span!(
-        target: OF_RUNS,
+        target: RUN_TARGET,
         "job",
         %job_id,
         job_type,
@@ -27,7 +27,7 @@ pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>)
 /// The span of an enqueue, not started yet.
 pub(crate) fn enqueue(job_type: &str, queue: &str) -> Span {
     info_span!(
-        target: OF_ENQUEUES,
+        target: ENQUEUE_TARGET,
         "enqueue",
         job_type,
         queue,
@@ -38,12 +38,12 @@ pub(crate) fn enqueue(job_type: &str, queue: &str) -> Span {
 
 /// The context of the run that goes on here, where somebody records it.
 pub(crate) fn current_run() -> Option<Context> {
-    current(OF_RUNS)
+    current(RUN_TARGET)
 }
 
 /// The context of the enqueue that goes on here, where somebody records it.
 pub(crate) fn current_enqueue() -> Option<Context> {
-    current(OF_ENQUEUES)
+    current(ENQUEUE_TARGET)
 }
 
 /// What has not started has no span of ours: then the current one, if any, is the application's.

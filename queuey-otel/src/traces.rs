@@ -17,7 +17,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 use crate::{
     attributes, context, outcome,
     relation::Relation,
-    settlements::{self, Published, Settlements},
+    settlements::{self, SettlementPublish, SettlementRecorder},
     spans,
 };
 
@@ -30,7 +30,7 @@ use crate::{
 pub struct Traces {
     relation: Relation,
     system: &'static str,
-    settlements: Option<Settlements>,
+    settlements: Option<SettlementRecorder>,
 }
 
 impl Default for Traces {
@@ -61,14 +61,14 @@ impl Traces {
     /// from this tracer: the one that the layer has. Default: none; that of the run has an event for it in any case.
     #[must_use]
     pub fn settlement_spans<T: Tracer + Send + Sync + 'static>(self, tracer: T) -> Self {
-        Traces { settlements: Some(settlements::with(tracer)), ..self }
+        Traces { settlements: Some(settlements::recorder(tracer)), ..self }
     }
 
     /// Ties the span of a run to the enqueue that its job comes from. Whatever span the worker itself runs in is no parent: it
     /// would be that of every job.
-    fn relate(&self, span: &Span, envelope: &Envelope) {
+    fn set_parent_or_link(&self, span: &Span, envelope: &Envelope) {
         let mut parent = Context::new();
-        match envelope.trace.as_ref().and_then(context::of_job) {
+        match envelope.trace.as_ref().and_then(context::to_span_context) {
             Some(enqueue) if self.relation.is_child(envelope) => {
                 parent = parent.with_remote_span_context(enqueue);
             }
@@ -86,24 +86,24 @@ impl Propagator for Traces {
         let span = spans::enqueue(&first.job_type, &first.queue);
         let context = span.context();
         if context.span().is_recording() {
-            context.span().set_attributes(attributes::of_enqueue(self.system, first, jobs.len()));
+            context.span().set_attributes(attributes::for_enqueue(self.system, first, jobs.len()));
         }
         // Where a filter keeps the span from being, the caller's is the next best.
-        let carried = context::to_job(context.span().span_context())
-            .or_else(|| context::to_job(Context::current().span().span_context()));
+        let carried = context::to_trace_context(context.span().span_context())
+            .or_else(|| context::to_trace_context(Context::current().span().span_context()));
         (span, carried)
     }
 
     fn process(&self, starting: &Starting<'_>) -> Span {
         let span = spans::run(starting.job);
-        self.relate(&span, starting.envelope);
+        self.set_parent_or_link(&span, starting.envelope);
         let context = span.context();
         let run = context.span();
         if run.span_context().is_valid() {
             span.record("trace_id", display(run.span_context().trace_id()));
         }
         if run.is_recording() {
-            run.set_attributes(attributes::of_run(self.system, starting));
+            run.set_attributes(attributes::for_run(self.system, starting));
         }
         span
     }
@@ -120,7 +120,7 @@ impl Observer for Traces {
             }
             Observation::Settled { outcome, failure, delay, .. } => {
                 if let Some(run) = spans::current_run() {
-                    outcome::write(&run.span(), outcome, failure, delay);
+                    outcome::record(&run.span(), outcome, failure, delay);
                 }
             }
             Observation::Published { queue, operation, took, error, .. } => {
@@ -133,7 +133,7 @@ impl Observer for Traces {
                 if let Some(record) = &self.settlements
                     && let Some(run) = spans::current_run()
                 {
-                    record(&run, &Published { system: self.system, queue, operation, took, error });
+                    record(&run, &SettlementPublish { system: self.system, queue, operation, took, error });
                 }
             }
             _ => {}
