@@ -9,7 +9,7 @@ use crate::{__private::bare_address, Backend, Error, MemoryBackend, Result};
 
 /// The memory backends of this process by name. They live as long as it does, so that a producer and a worker that
 /// connect one after the other find the same jobs.
-static IN_PROCESS: LazyLock<Mutex<HashMap<String, MemoryBackend>>> = LazyLock::new(Mutex::default);
+static MEMORY_BACKENDS: LazyLock<Mutex<HashMap<String, MemoryBackend>>> = LazyLock::new(Mutex::default);
 
 /// Connects to the backend that an address names.
 ///
@@ -34,7 +34,7 @@ pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
     let invalid = |why: &str| Error::InvalidAddress { why: why.to_owned() };
     let url = bare_address(url).map_err(invalid)?;
     match url.split_once("://") {
-        Some(("memory", name)) => Ok(Arc::new(in_process(name))),
+        Some(("memory", name)) => Ok(Arc::new(memory_backend(name))),
         #[cfg(feature = "rabbitmq")]
         Some(("amqp" | "amqps", _)) => Ok(Arc::new(queuey_rabbitmq::RabbitMqBackend::connect(url).await?)),
         #[cfg(not(feature = "rabbitmq"))]
@@ -45,8 +45,8 @@ pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
     }
 }
 
-fn in_process(name: &str) -> MemoryBackend {
-    let mut backends = IN_PROCESS.lock().unwrap_or_else(PoisonError::into_inner);
+fn memory_backend(name: &str) -> MemoryBackend {
+    let mut backends = MEMORY_BACKENDS.lock().unwrap_or_else(PoisonError::into_inner);
     let backend = backends.entry(name.to_owned()).or_default();
     if backend.is_closed() {
         *backend = MemoryBackend::new();
@@ -85,7 +85,7 @@ mod tests {
         assert_eq!(letters.count().await.unwrap(), 0);
         // Other shared backends are accepted, too.
         DeadLetters::open(&backend.operate().unwrap(), "q").await.unwrap();
-        let memory = Arc::new(in_process("operators"));
+        let memory = Arc::new(memory_backend("operators"));
         DeadLetters::open::<MemoryBackend>(&memory, "q").await.unwrap();
     }
 

@@ -15,7 +15,7 @@ mod assertions;
 pub use assertions::{AsMemory, Wanted, check};
 pub use assertions::{Settled, enqueued, settled};
 
-use assertions::Everything;
+use assertions::BackendDump;
 
 use crate::{
     __private::{IntoJobResult, within},
@@ -24,13 +24,13 @@ use crate::{
 };
 
 /// How long [`drain`] waits for the queues to be idle, in the time of the runtime: longer than any one delay.
-const DRAIN_LIMIT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// How often a job may have deferred itself before [`drain`] takes it for one that does so for ever.
 const DEFERRAL_LIMIT: u32 = 10_000;
 
 /// The first pause between two looks of [`drain`].
-const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Runs one job against a handler, as its first attempt under the policy that the handler, the job or the queue give.
 ///
@@ -204,28 +204,28 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
     consumed.extend(drained.iter().map(String::as_str));
     let is_idle = || backend.is_idle(&consumed);
     let idle = async {
-        let deadline = Instant::now() + DRAIN_LIMIT;
-        let (mut pause, mut seen, mut since) = (SHORTEST_PAUSE, handle.stats(), Instant::now());
-        let mut suspicious = u64::from(DEFERRAL_LIMIT);
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
+        let (mut pause, mut seen, mut since) = (MIN_POLL_INTERVAL, handle.stats(), Instant::now());
+        let mut deferral_threshold = u64::from(DEFERRAL_LIMIT);
         while !is_idle() {
             assert!(
                 Instant::now() < deadline,
                 "a job has not ended in 30 days; there is {}",
-                Everything(backend)
+                BackendDump(backend)
             );
             tokio::time::sleep(pause).await;
             let now = handle.stats();
-            if now.deferred > suspicious {
+            if now.deferred > deferral_threshold {
                 // Many jobs may have done so a few times each. To look at them all takes time.
-                let goes_on = consumed.iter().any(|queue| defers_for_ever(backend, queue));
-                assert!(!goes_on, "a job defers itself for ever; there is {}", Everything(backend));
-                suspicious *= 2;
+                let is_endless = consumed.iter().any(|queue| defers_for_ever(backend, queue));
+                assert!(!is_endless, "a job defers itself for ever; there is {}", BackendDump(backend));
+                deferral_threshold *= 2;
             }
             if now == seen {
                 // It looks less often, for weeks may have to pass, and ends late by a thousandth of them at most.
                 pause = (pause * 2).min((since.elapsed() / 1000).max(Duration::from_secs(1)));
             } else {
-                (pause, seen, since) = (SHORTEST_PAUSE, now, Instant::now());
+                (pause, seen, since) = (MIN_POLL_INTERVAL, now, Instant::now());
             }
         }
     };

@@ -15,22 +15,24 @@ pub(super) struct ConnectionMetrics {
     up: Gauge,
     blocked: Gauge,
     reconnects: Counter,
-    down_seconds: Seconds,
-    blocked_seconds: Seconds,
+    down_seconds: SecondsCounter,
+    blocked_seconds: SecondsCounter,
 }
 
 /// Counts whole seconds, and keeps what is left of them for the next time.
-struct Seconds {
+struct SecondsCounter {
     counter: Counter,
-    left_nanos: AtomicU64,
+    remainder_nanos: AtomicU64,
 }
 
-impl Seconds {
+impl SecondsCounter {
     fn add(&self, more: Duration) {
-        const SECOND: u64 = 1_000_000_000;
+        const NANOS_PER_SECOND: u64 = 1_000_000_000;
         let more = u64::try_from(more.as_nanos()).unwrap_or(u64::MAX / 2);
-        let before = self.left_nanos.fetch_update(Relaxed, Relaxed, |left| Some((left + more) % SECOND));
-        let seconds = (before.unwrap_or_default() + more) / SECOND;
+        let before = self
+            .remainder_nanos
+            .fetch_update(Relaxed, Relaxed, |left| Some((left + more) % NANOS_PER_SECOND));
+        let seconds = (before.unwrap_or_default() + more) / NANOS_PER_SECOND;
         if seconds > 0 {
             self.counter.increment(seconds);
         }
@@ -40,8 +42,10 @@ impl Seconds {
 impl ConnectionMetrics {
     pub(super) fn new(role: Role) -> Self {
         let role = role.as_str();
-        let seconds =
-            |name| Seconds { counter: counter!(name, "role" => role), left_nanos: AtomicU64::new(0) };
+        let seconds = |name| SecondsCounter {
+            counter: counter!(name, "role" => role),
+            remainder_nanos: AtomicU64::new(0),
+        };
         ConnectionMetrics {
             up: gauge!(names::UP, "role" => role),
             blocked: gauge!(names::BLOCKED, "role" => role),

@@ -14,10 +14,10 @@ use queuey_core::{
 use super::{names, queue::QueueMetrics};
 
 /// How many outcomes there are, each cause of a dead letter for itself.
-const OUTCOMES: usize = 8 + DeadLetterCause::ALL.len();
+const OUTCOME_COUNT: usize = 8 + DeadLetterCause::ALL.len();
 
 /// The name under which jobs are counted that have no handler: anybody could make up names.
-const OTHER: &str = "_OTHER";
+const UNHANDLED_JOB_TYPE: &str = "_OTHER";
 
 /// The handles of a job type, made once.
 pub(super) struct JobMetrics {
@@ -25,25 +25,25 @@ pub(super) struct JobMetrics {
     job_type: Arc<str>,
     latency: Histogram,
     settling: Histogram,
-    outcomes: [OnceLock<Outcome>; OUTCOMES],
+    outcomes: [OnceLock<OutcomeMetrics>; OUTCOME_COUNT],
 }
 
-struct Outcome {
+struct OutcomeMetrics {
     settled: Counter,
     ran: Histogram,
     /// Of those that end a job.
-    end: Option<End>,
+    final_metrics: Option<FinalMetrics>,
 }
 
-struct End {
+struct FinalMetrics {
     total: Histogram,
     attempts: Histogram,
 }
 
 impl JobMetrics {
     /// Of the jobs that have no handler.
-    pub(super) fn of_others(queue: &str) -> Self {
-        Self::new(queue, OTHER)
+    pub(super) fn for_unhandled(queue: &str) -> Self {
+        Self::new(queue, UNHANDLED_JOB_TYPE)
     }
 
     pub(super) fn new(queue: &str, job_type: &str) -> Self {
@@ -51,66 +51,67 @@ impl JobMetrics {
         let name = queue.queue.clone();
         JobMetrics {
             latency: histogram!(names::QUEUE_LATENCY, "queue" => name.clone(), "job_type" => job_type.clone()),
-            settling: histogram!(names::OPERATION, "queue" => name, "operation" => "settle"),
+            settling: histogram!(names::OPERATION_DURATION, "queue" => name, "operation" => "settle"),
             outcomes: Default::default(),
             queue,
             job_type,
         }
     }
 
-    fn outcome(&self, outcome: JobOutcome) -> &Outcome {
-        self.outcomes[place(outcome)].get_or_init(|| {
+    fn outcome(&self, outcome: JobOutcome) -> &OutcomeMetrics {
+        self.outcomes[outcome_index(outcome)].get_or_init(|| {
             let mut labels = vec![
                 ("queue", self.queue.queue.to_string()),
                 ("job_type", self.job_type.to_string()),
                 ("outcome", outcome.as_str().to_owned()),
             ];
-            let ran = histogram!(names::PROCESS, &labels);
+            let ran = histogram!(names::PROCESS_DURATION, &labels);
             // How old a job was that nobody knows says nothing.
-            let end = (outcome.is_final() && *self.job_type != *OTHER).then(|| End {
-                total: histogram!(names::TOTAL, &labels),
-                attempts: histogram!(names::ATTEMPTS, &labels),
-            });
+            let final_metrics =
+                (outcome.is_final() && *self.job_type != *UNHANDLED_JOB_TYPE).then(|| FinalMetrics {
+                    total: histogram!(names::TOTAL_DURATION, &labels),
+                    attempts: histogram!(names::ATTEMPTS, &labels),
+                });
             if let JobOutcome::Dead(cause) = outcome {
                 labels.push(("cause", cause.as_str().to_owned()));
             }
-            Outcome { settled: counter!(names::SETTLED, &labels), ran, end }
+            OutcomeMetrics { settled: counter!(names::SETTLED, &labels), ran, final_metrics }
         })
     }
 
-    fn settled(&self, outcome: JobOutcome, attempt: u32, times: &Times) {
-        match times.ran {
+    fn record_settled(&self, outcome: JobOutcome, attempt: u32, durations: &JobDurations) {
+        match durations.ran {
             Some(_) => self.queue.settling.decrement(1),
             None => self.queue.waiting.decrement(1),
         }
         if outcome != JobOutcome::Lost {
-            self.settling.record(times.settling);
+            self.settling.record(durations.settling);
         }
         let outcome = self.outcome(outcome);
         outcome.settled.increment(1);
-        if let Some(ran) = times.ran {
+        if let Some(ran) = durations.ran {
             outcome.ran.record(ran);
         }
-        if let Some(End { total, attempts }) = &outcome.end {
-            total.record(times.age);
+        if let Some(FinalMetrics { total, attempts }) = &outcome.final_metrics {
+            total.record(durations.age);
             attempts.record(attempt);
         }
     }
 
-    fn settle_failed(&self, error: &Error) {
+    fn record_settle_failure(&self, error: &Error) {
         let queue = self.queue.queue.clone();
         counter!(names::SETTLE_FAILURES, "queue" => queue, "reason" => error.kind()).increment(1);
     }
 }
 
-struct Times {
+struct JobDurations {
     ran: Option<Duration>,
     settling: Duration,
     age: Duration,
 }
 
 /// The place of an outcome among all.
-fn place(outcome: JobOutcome) -> usize {
+fn outcome_index(outcome: JobOutcome) -> usize {
     match outcome {
         JobOutcome::Succeeded => 0,
         JobOutcome::Retried => 1,
@@ -139,9 +140,9 @@ impl Observer for JobMetrics {
                 self.queue.settling.increment(1);
             }
             Observation::Settled { job, outcome, ran, took, age, .. } => {
-                self.settled(outcome, job.attempt, &Times { ran, settling: took, age });
+                self.record_settled(outcome, job.attempt, &JobDurations { ran, settling: took, age });
             }
-            Observation::SettleFailed { error, .. } => self.settle_failed(error),
+            Observation::SettleFailed { error, .. } => self.record_settle_failure(error),
             _ => self.queue.observe(observation),
         }
     }

@@ -90,7 +90,7 @@ impl Observer for Metrics {
                 counter!(names::LEASES, "result" => lease.as_str()).increment(1);
             }
             Observation::ConsumerRestarted { queue } => {
-                counter!(names::RESTARTS, "queue" => queue.to_owned()).increment(1);
+                counter!(names::CONSUMER_RESTARTS, "queue" => queue.to_owned()).increment(1);
             }
             _ => {}
         }
@@ -99,7 +99,7 @@ impl Observer for Metrics {
     fn within(&self, scope: Scope<'_>) -> Option<Arc<dyn Observer>> {
         match scope {
             // A job without a handler is told of to those who hear of its queue.
-            Scope::Queue(queue) => Some(Arc::new(JobMetrics::of_others(queue))),
+            Scope::Queue(queue) => Some(Arc::new(JobMetrics::for_unhandled(queue))),
             Scope::Job { queue, job_type } => Some(Arc::new(JobMetrics::new(queue, job_type))),
             _ => None,
         }

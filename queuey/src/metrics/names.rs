@@ -41,16 +41,16 @@ macro_rules! metrics {
 metrics! {
     SENT = "messaging_client_sent_messages_total", Counter, ["operation", "error_type"],
         "Messages that were published, or could not be";
-    OPERATION = "messaging_client_operation_duration_seconds", Histogram, ["operation", "error_type"],
+    OPERATION_DURATION = "messaging_client_operation_duration_seconds", Histogram, ["operation", "error_type"],
         "From a call to its confirmation";
     CONSUMED = "messaging_client_consumed_messages_total", Counter, [], "Deliveries that workers were given";
-    PROCESS = "messaging_process_duration_seconds", Histogram, ["job_type", "outcome"], "How long runs took";
+    PROCESS_DURATION = "messaging_process_duration_seconds", Histogram, ["job_type", "outcome"], "How long runs took";
     SETTLED = "queuey_jobs_settled_total", Counter, ["job_type", "outcome", "cause"], "What became of deliveries";
     QUEUE_LATENCY = "queuey_job_queue_seconds", Histogram, ["job_type"],
         "How long jobs could have run before they did";
-    LATE = "queuey_job_hold_late_seconds", Histogram, ["kind"],
+    DELAY_LATENESS = "queuey_job_hold_late_seconds", Histogram, ["kind"],
         "How long after the end of their wait jobs came back";
-    TOTAL = "queuey_job_total_seconds", Histogram, ["job_type", "outcome"],
+    TOTAL_DURATION = "queuey_job_total_seconds", Histogram, ["job_type", "outcome"],
         "From when jobs were due to their end, all attempts included";
     ATTEMPTS = "queuey_job_attempts", Histogram, ["job_type", "outcome"], "How many attempts jobs took";
     JOBS = "queuey_worker_jobs", Gauge, ["state"], "Deliveries in the hands of this process";
@@ -61,14 +61,14 @@ metrics! {
     HOOK_FAILURES = "queuey_dead_letter_hook_failures_total", Counter, [],
         "Dead-letter hooks that panicked or took too long";
     FIRED = "queuey_schedule_fired_total", Counter, ["schedule", "caught_up"], "Ticks of schedules whose jobs were enqueued";
-    FIRED_LATE = "queuey_schedule_late_seconds", Histogram, ["schedule"], "How long after their time schedules were fired";
+    SCHEDULE_LATENESS = "queuey_schedule_late_seconds", Histogram, ["schedule"], "How long after their time schedules were fired";
     LEADER = "queuey_schedule_leader", Gauge, [], "Whether this process fires the schedules of a queue: 0 or 1";
     PAUSED = "queuey_paused", Gauge, [], "Whether this process has paused a queue: 0 or 1";
     UP = "queuey_connection_up", Gauge, ["role"], "Whether there is a connection: 0 or 1; of no queue";
     BLOCKED = "queuey_connection_blocked", Gauge, ["role"],
         "Whether the broker takes no messages: 0 or 1; of no queue";
     RECONNECTS = "queuey_reconnects_total", Counter, ["role"], "Lost connections that came back; of no queue";
-    RESTARTS = "queuey_consumer_restarts_total", Counter, [], "Subscriptions that ended and came back";
+    CONSUMER_RESTARTS = "queuey_consumer_restarts_total", Counter, [], "Subscriptions that ended and came back";
     BLOCKED_SECONDS = "queuey_blocked_seconds_total", Counter, ["role"],
         "How long the broker took no messages; of no queue";
     DOWN_SECONDS = "queuey_down_seconds_total", Counter, ["role"], "How long there was no connection; of no queue";

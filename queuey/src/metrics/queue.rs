@@ -20,12 +20,12 @@ pub(super) struct QueueMetrics {
     pub(super) running: Gauge,
     pub(super) settling: Gauge,
     /// By the place of the operation among all.
-    published: [OnceLock<Published>; Operation::ALL.len()],
+    published: [OnceLock<PublishMetrics>; Operation::ALL.len()],
     /// By the place of what was waited for among all operations.
     late: [OnceLock<Histogram>; Operation::ALL.len()],
 }
 
-struct Published {
+struct PublishMetrics {
     sent: Counter,
     took: Histogram,
 }
@@ -47,28 +47,29 @@ impl QueueMetrics {
         }
     }
 
-    fn published(&self, operation: Operation) -> &Published {
+    fn publish_metrics(&self, operation: Operation) -> &PublishMetrics {
         self.published[operation as usize].get_or_init(|| {
             let (queue, operation) = (self.queue.clone(), operation.as_str());
-            Published {
+            PublishMetrics {
                 sent: counter!(names::SENT, "queue" => queue.clone(), "operation" => operation),
-                took: histogram!(names::OPERATION, "queue" => queue, "operation" => operation),
+                took: histogram!(names::OPERATION_DURATION, "queue" => queue, "operation" => operation),
             }
         })
     }
 
     /// It happens seldom, so that nothing is kept for it.
-    fn fired(&self, schedule: &str, late: Duration, caught_up: bool) {
+    fn record_fired(&self, schedule: &str, late: Duration, caught_up: bool) {
         let (queue, schedule) = (self.queue.clone(), schedule.to_owned());
         let caught_up = if caught_up { "true" } else { "false" };
         counter!(names::FIRED, "queue" => queue.clone(), "schedule" => schedule.clone(), "caught_up" => caught_up)
             .increment(1);
-        histogram!(names::FIRED_LATE, "queue" => queue, "schedule" => schedule).record(late);
+        histogram!(names::SCHEDULE_LATENESS, "queue" => queue, "schedule" => schedule).record(late);
     }
 
-    fn late(&self, kind: Operation) -> &Histogram {
-        self.late[kind as usize]
-            .get_or_init(|| histogram!(names::LATE, "queue" => self.queue.clone(), "kind" => kind.as_str()))
+    fn lateness_histogram(&self, kind: Operation) -> &Histogram {
+        self.late[kind as usize].get_or_init(
+            || histogram!(names::DELAY_LATENESS, "queue" => self.queue.clone(), "kind" => kind.as_str()),
+        )
     }
 }
 
@@ -76,7 +77,7 @@ impl Observer for QueueMetrics {
     fn observe(&self, observation: &Observation<'_>) {
         match *observation {
             Observation::Published { operation, took, error: None, .. } => {
-                let published = self.published(operation);
+                let published = self.publish_metrics(operation);
                 published.sent.increment(1);
                 published.took.record(took);
             }
@@ -87,13 +88,13 @@ impl Observer for QueueMetrics {
                     ("error_type", error.kind().to_owned()),
                 ];
                 counter!(names::SENT, &labels).increment(1);
-                histogram!(names::OPERATION, &labels).record(took);
+                histogram!(names::OPERATION_DURATION, &labels).record(took);
             }
             Observation::Delivered { late, .. } => {
                 self.consumed.increment(1);
                 self.waiting.increment(1);
                 if let Some((kind, late)) = late {
-                    self.late(kind).record(late);
+                    self.lateness_histogram(kind).record(late);
                 }
             }
             Observation::Malformed { .. } => {
@@ -101,7 +102,9 @@ impl Observer for QueueMetrics {
                 self.malformed.increment(1);
             }
             Observation::HookFailed { .. } => self.hook_failures.increment(1),
-            Observation::Fired { schedule, late, caught_up, .. } => self.fired(schedule, late, caught_up),
+            Observation::Fired { schedule, late, caught_up, .. } => {
+                self.record_fired(schedule, late, caught_up);
+            }
             Observation::Leading { leads, .. } => {
                 gauge!(names::LEADER, "queue" => self.queue.clone()).set(u8::from(leads));
             }

@@ -10,11 +10,11 @@ use crate::{Backend, BackendProbe, BoxFuture, WorkerHandle, WorkerHealth};
 pub struct Probed {
     pub(super) health: Arc<dyn Fn() -> WorkerHealth + Send + Sync>,
     pub(super) metrics: Option<Arc<dyn Fn() -> String + Send + Sync>>,
-    pub(super) ended: Ended,
+    pub(super) ended: EndSignal,
 }
 
 /// Resolves when there is nothing left to probe.
-pub(super) type Ended = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+pub(super) type EndSignal = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 impl Probed {
     /// Answers `/metrics` with this text, which is made anew each time: what an exporter of your choice renders in Prometheus'
@@ -35,11 +35,11 @@ impl Probed {
 
 impl From<&WorkerHandle> for Probed {
     fn from(handle: &WorkerHandle) -> Self {
-        let (of_health, of_end) = (handle.clone(), handle.clone());
+        let (health_handle, end_handle) = (handle.clone(), handle.clone());
         Probed {
-            health: Arc::new(move || of_health.health()),
+            health: Arc::new(move || health_handle.health()),
             metrics: None,
-            ended: Arc::new(move || Box::pin(of_end.ended())),
+            ended: Arc::new(move || Box::pin(end_handle.ended())),
         }
     }
 }

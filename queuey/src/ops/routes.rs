@@ -21,9 +21,9 @@ pub fn router<S: Clone + Send + Sync + 'static>(probed: impl Into<Probed>) -> Ro
     let Probed { health, metrics, .. } = probed.into();
     let (live, ready, all) = (health.clone(), health.clone(), health);
     let router = Router::new()
-        .route("/live", get(async move || short(&live(), |health| health.live)))
-        .route("/ready", get(async move || short(&ready(), |health| health.ready)))
-        .route("/health", get(async move || whole(&all())));
+        .route("/live", get(async move || probe_response(&live(), |health| health.live)))
+        .route("/ready", get(async move || probe_response(&ready(), |health| health.ready)))
+        .route("/health", get(async move || health_response(&all())));
     match metrics {
         Some(text) => {
             let format = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
@@ -33,23 +33,23 @@ pub fn router<S: Clone + Send + Sync + 'static>(probed: impl Into<Probed>) -> Ro
     }
 }
 
-fn code(is_well: bool) -> StatusCode {
-    if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+fn status_code(is_healthy: bool) -> StatusCode {
+    if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
 /// The code, and the reasons in a line each: a platform shows them where it tells that a probe has failed.
-fn short(health: &WorkerHealth, is_well: fn(&WorkerHealth) -> bool) -> impl IntoResponse + use<> {
+fn probe_response(health: &WorkerHealth, is_healthy: fn(&WorkerHealth) -> bool) -> impl IntoResponse + use<> {
     let failed = health.checks.iter().filter(|check| check.state == CheckState::Failed);
     let reasons = || failed.map(|check| format!("{}: {}\n", check.name, check.detail)).collect();
-    let is_well = is_well(health);
-    (code(is_well), if is_well { "ok\n".to_owned() } else { reasons() })
+    let is_healthy = is_healthy(health);
+    (status_code(is_healthy), if is_healthy { "ok\n".to_owned() } else { reasons() })
 }
 
-fn whole(health: &WorkerHealth) -> impl IntoResponse + use<> {
+fn health_response(health: &WorkerHealth) -> impl IntoResponse + use<> {
     let check = |Check { name, state, since, detail, .. }: &Check| json!({ "name": name, "state": state.as_str(), "since": since.and_then(rfc3339), "detail": detail });
     let checks: Vec<_> = health.checks.iter().map(check).collect();
     let body = json!({ "live": health.live, "ready": health.ready, "checks": checks });
-    (code(health.ready), [(CONTENT_TYPE, "application/json")], format!("{body:#}\n"))
+    (status_code(health.ready), [(CONTENT_TYPE, "application/json")], format!("{body:#}\n"))
 }
 
 /// `2026-02-28T23:59:07Z`: whole seconds, in UTC. Nothing for a time that no calendar has.

@@ -13,7 +13,7 @@ use super::{Probed, router};
 use crate::{Error, Result};
 
 /// How long an answer may take that is under way at the end.
-const LAST_ANSWER: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What [`serve`] has begun. Dropping this changes nothing.
 #[derive(Debug)]
@@ -31,38 +31,42 @@ pub struct Probes {
 /// [`Error::Backend`] that names the address, where nobody can listen on it: another program has the port, say.
 pub async fn serve(address: impl ToSocketAddrs + Debug, probed: impl Into<Probed>) -> Result<Probes> {
     let probed = probed.into();
-    let refused = |error: io::Error| {
+    let bind_error = |error: io::Error| {
         let address = format!("{address:?}").replace('"', "");
         Error::backend(format!("probes can't be answered on {address}: {error}"))
     };
-    let listener = TcpListener::bind(&address).await.map_err(refused)?;
-    let address = listener.local_addr().map_err(refused)?;
+    let listener = TcpListener::bind(&address).await.map_err(bind_error)?;
+    let address = listener.local_addr().map_err(bind_error)?;
     let (stop, stopped) = oneshot::channel();
-    let over = (probed.ended)();
-    let over = async move {
+    let shutdown = (probed.ended)();
+    let shutdown = async move {
         tokio::select! {
-            () = over => {}
+            () = shutdown => {}
             Ok(()) = stopped => {}
         }
     };
-    let serving = tokio::spawn(answer(listener, router(probed), over));
+    let serving = tokio::spawn(serve_until(listener, router(probed), shutdown));
     Ok(Probes { address, stop, serving })
 }
 
 /// Until it is over, and a moment longer for those who have asked by then.
-async fn answer(listener: TcpListener, router: Router, over: impl Future<Output = ()> + Send + 'static) {
-    let (told, is_over) = oneshot::channel::<()>();
+async fn serve_until(
+    listener: TcpListener,
+    router: Router,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) {
+    let (shutdown_sender, shutdown_started) = oneshot::channel::<()>();
     let serving = axum::serve(listener, router).with_graceful_shutdown(async move {
-        over.await;
-        drop(told);
+        shutdown.await;
+        drop(shutdown_sender);
     });
-    let late = async {
-        let _ = is_over.await;
-        tokio::time::sleep(LAST_ANSWER).await;
+    let deadline = async {
+        let _ = shutdown_started.await;
+        tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
     };
     tokio::select! {
         _ = serving.into_future() => {}
-        () = late => {}
+        () = deadline => {}
     }
 }
 

@@ -27,7 +27,7 @@ pub enum Settled {
 /// When that queue was never declared on this backend.
 #[track_caller]
 pub fn enqueued<J: Job>(backend: &MemoryBackend) -> Vec<J> {
-    decoded(backend.pending(J::QUEUE).into_iter().chain(backend.deferred(J::QUEUE)))
+    decode_jobs(backend.pending(J::QUEUE).into_iter().chain(backend.deferred(J::QUEUE)))
 }
 
 /// The jobs of a type that were settled so, in their order.
@@ -43,17 +43,17 @@ pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
         Settled::Deferred => AckKind::Deferred,
         Settled::Discarded => AckKind::Discarded,
         Settled::Dead => {
-            return decoded(backend.dead_letters(J::QUEUE).into_iter().map(|(dead, _)| dead));
+            return decode_jobs(backend.dead_letters(J::QUEUE).into_iter().map(|(dead, _)| dead));
         }
     };
     // The history is one for all queues; this look panics where that of the job is unknown.
     backend.unsettled(J::QUEUE);
-    decoded(
+    decode_jobs(
         backend.settled().into_iter().filter(|(_, settled)| *settled == kind).map(|(envelope, _)| envelope),
     )
 }
 
-fn decoded<J: Job>(envelopes: impl Iterator<Item = Envelope>) -> Vec<J> {
+fn decode_jobs<J: Job>(envelopes: impl Iterator<Item = Envelope>) -> Vec<J> {
     envelopes
         .filter(|envelope| envelope.job_type == J::NAME)
         .filter_map(|envelope| envelope.decode().ok())
@@ -75,7 +75,7 @@ pub fn check<J: Job>(backend: &MemoryBackend, what: &str, found: &[J], wanted: &
         holds,
         "expected {wanted} `{}` {what}, found {matches}; there is {}",
         J::NAME,
-        Everything(backend)
+        BackendDump(backend)
     );
 }
 
@@ -104,9 +104,9 @@ impl<J> fmt::Debug for Wanted<'_, J> {
 }
 
 /// All that a backend holds and has settled, a line each.
-pub(super) struct Everything<'a>(pub(super) &'a MemoryBackend);
+pub(super) struct BackendDump<'a>(pub(super) &'a MemoryBackend);
 
-impl fmt::Display for Everything<'_> {
+impl fmt::Display for BackendDump<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut lines = Vec::new();
         let line = |state: &str, envelope: &Envelope| {
