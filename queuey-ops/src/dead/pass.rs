@@ -6,34 +6,30 @@ use std::time::Duration;
 use queuey_core::{Result, operate::Reading};
 use tokio::time::Instant;
 
-use super::DeadLetters;
 use crate::{letter::Letter, progress::Progress};
 
 /// How long a pass lasts at most.
-const MOST: Duration = Duration::from_secs(600);
+const MAX_PASS_DURATION: Duration = Duration::from_secs(600);
 
 pub(super) struct Pass {
     reading: Box<dyn Reading>,
     pub(super) progress: Progress,
-    until: Instant,
-    left: u64,
-}
-
-impl DeadLetters {
-    /// Begins a pass over all that are there now.
-    pub(super) async fn pass(&self) -> Result<Pass> {
-        let reading = self.read().await?;
-        let left = reading.ready();
-        self.progress.begin(left);
-        Ok(Pass { reading, progress: self.progress.clone(), until: Instant::now() + MOST, left })
-    }
+    deadline: Instant,
+    unread: u64,
 }
 
 impl Pass {
+    /// Starts a pass over the ready messages of `reading`, and reports their number to `progress`.
+    pub(super) fn new(reading: Box<dyn Reading>, progress: Progress) -> Self {
+        let unread = reading.ready();
+        progress.start_pass(unread);
+        Pass { reading, progress, deadline: Instant::now() + MAX_PASS_DURATION, unread }
+    }
+
     /// The next letter, with its number in this pass. `None` at the end, once it has lasted for too long, and when it is
     /// stopped.
     pub(super) async fn next(&mut self) -> Result<Option<(u64, Letter)>> {
-        if self.left == 0 || self.progress.is_stopped() || Instant::now() >= self.until {
+        if self.unread == 0 || self.progress.is_stopped() || Instant::now() >= self.deadline {
             return Ok(None);
         }
         let read = tokio::select! {
@@ -41,9 +37,9 @@ impl Pass {
             () = self.progress.stopped() => None,
         };
         Ok(read.map(|read| {
-            self.left -= 1;
-            self.progress.see();
-            (read.number, Letter::read(read.message))
+            self.unread -= 1;
+            self.progress.record_seen();
+            (read.number, Letter::from_message(read.message))
         }))
     }
 
@@ -53,10 +49,10 @@ impl Pass {
     }
 
     pub(super) fn unseen(&self) -> u64 {
-        self.left
+        self.unread
     }
 
-    pub(super) async fn end(self) {
+    pub(super) async fn close(self) {
         self.reading.end().await;
     }
 }

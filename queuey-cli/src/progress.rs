@@ -5,26 +5,30 @@ use std::{future::Future, time::Duration};
 use indicatif::{ProgressBar, ProgressStyle};
 use queuey_ops::Progress;
 
-use crate::{exit::Failure, output::Output};
+use crate::{output::Output, signal::shutdown_signal};
 
 /// How long something may take before a bar is shown.
-const SHORT: Duration = Duration::from_secs(1);
+const PROGRESS_BAR_DELAY: Duration = Duration::from_secs(1);
 
 /// Time after a signal in which further signals belong to the same request: process groups may deliver one stop as two
 /// signals.
-const SAME_REQUEST: Duration = Duration::from_secs(1);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// How often the bar moves.
-const TICK: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits for `work`. The first signal stops it in order: all messages that it has read are returned to their queue.
 /// Another signal, at least a second later, ends the process at once.
-pub(crate) async fn watch<T>(output: &Output, progress: &Progress, work: impl Future<Output = T>) -> T {
+pub(crate) async fn with_progress<T>(
+    output: &Output,
+    progress: &Progress,
+    work: impl Future<Output = T>,
+) -> T {
     tokio::pin!(work);
     let started = tokio::time::Instant::now();
     let bar = ProgressBar::hidden();
     // Heard all the time, for a signal may come at any moment.
-    let mut ended = Box::pin(asked_to_end());
+    let mut signal = Box::pin(shutdown_signal());
     let mut stopped_at: Option<tokio::time::Instant> = None;
     loop {
         tokio::select! {
@@ -33,58 +37,29 @@ pub(crate) async fn watch<T>(output: &Output, progress: &Progress, work: impl Fu
                 bar.finish_and_clear();
                 return result;
             }
-            () = &mut ended => {
-                ended.set(asked_to_end());
+            () = &mut signal => {
+                signal.set(shutdown_signal());
                 if let Some(stopped_at) = stopped_at {
-                    if stopped_at.elapsed() < SAME_REQUEST {
+                    if stopped_at.elapsed() < SIGNAL_DEBOUNCE {
                         continue;
                     }
-                    output.say("ended at once: what was sent may still arrive, and its originals stay");
+                    output.print_message("ended at once: what was sent may still arrive, and its originals stay");
                     std::process::exit(crate::exit::Exit::Interrupted as i32);
                 }
                 stopped_at = Some(tokio::time::Instant::now());
-                output.say("interrupted: what is in hand is finished, and the rest goes back");
+                output.print_message("interrupted: what is in hand is finished, and the rest goes back");
                 progress.stop();
             }
-            () = tokio::time::sleep(TICK) => {
-                if output.is_lively && started.elapsed() > SHORT {
-                    show(&bar, progress);
+            () = tokio::time::sleep(REDRAW_INTERVAL) => {
+                if output.shows_progress && started.elapsed() > PROGRESS_BAR_DELAY {
+                    draw_bar(&bar, progress);
                 }
             }
         }
     }
 }
 
-/// Waits for something that may be left at any moment.
-pub(crate) async fn unless_interrupted<T>(
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    tokio::select! {
-        biased;
-        done = work => done,
-        () = asked_to_end() => Err(Failure::interrupted()),
-    }
-}
-
-/// Resolves at Ctrl-C, and when a platform wants the program to end.
-pub(crate) async fn asked_to_end() {
-    #[cfg(unix)]
-    let terminated = async {
-        use tokio::signal::unix::{SignalKind, signal};
-        match signal(SignalKind::terminate()) {
-            Ok(mut terminated) => drop(terminated.recv().await),
-            Err(_) => std::future::pending().await,
-        }
-    };
-    #[cfg(not(unix))]
-    let terminated = std::future::pending::<()>();
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        () = terminated => {}
-    }
-}
-
-fn show(bar: &ProgressBar, progress: &Progress) {
+fn draw_bar(bar: &ProgressBar, progress: &Progress) {
     if bar.is_hidden() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template("{bar:30} {pos}/{len} looked at, {msg}, {elapsed}");

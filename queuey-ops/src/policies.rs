@@ -1,0 +1,117 @@
+//! Finds broker policies that drop jobs or release them early. Pure.
+
+use regex::Regex;
+use serde_json::Value;
+
+use crate::{management::Policy, queue_role::QueuesByRole, version::major_and_minor};
+
+/// What a policy must not set on queues that hold jobs, and what comes of it.
+const HARMFUL_ON_DELAY_QUEUES: [(&str, &str); 6] = [
+    ("message-ttl", "releases jobs early"),
+    ("expires", "deletes queues with jobs in them"),
+    ("max-length", "drops jobs"),
+    ("max-length-bytes", "drops jobs"),
+    ("dead-letter-routing-key", "leads jobs elsewhere"),
+    ("overflow", "drops jobs"),
+];
+
+/// The same for dead letters.
+const HARMFUL_ON_DEAD_LETTER_QUEUES: [(&str, &str); 5] = [
+    ("message-ttl", "lets dead letters vanish"),
+    ("expires", "deletes dead letters"),
+    ("max-length", "drops dead letters"),
+    ("max-length-bytes", "drops dead letters"),
+    ("delivery-limit", "drops dead letters that were read so often, up to RabbitMQ 4.2"),
+];
+
+/// What it must not set on the queues that workers consume.
+const HARMFUL_ON_WORK_QUEUES: [(&str, &str); 5] = [
+    ("message-ttl", "drops jobs that wait for longer"),
+    ("expires", "deletes queues with jobs on them"),
+    ("max-length", "drops the oldest jobs"),
+    ("max-length-bytes", "drops the oldest jobs"),
+    ("consumer-timeout", "runs jobs again that take longer, up to RabbitMQ 4.2"),
+];
+
+/// Returns `false` if the value of a policy has no effect on a queue, or a harmless one.
+fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
+    match key {
+        // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument, but only the
+        // lowest delay level and the classic hold queues also have a routing key.
+        "dead-letter-routing-key" => queue.contains(".delay.") && !queue.ends_with(".delay.00"),
+        "delivery-limit" => value.as_i64().is_some_and(|limit| limit >= 0),
+        "consumer-timeout" => value.as_u64().is_some_and(|ms| ms < DEFAULT_ACK_TIMEOUT_MS),
+        _ => true,
+    }
+}
+
+/// Removes the keys of policies that are harmless on this version of the broker.
+///
+/// Since 4.3 a message that was only read doesn't count as delivered, and the consumers of workers set their own
+/// timeout.
+pub(crate) fn effective_policies(mut policies: Vec<Policy>, version: Option<&str>) -> Vec<Policy> {
+    if version.and_then(major_and_minor).is_some_and(|version| version >= (4, 3)) {
+        for policy in &mut policies {
+            policy
+                .definition
+                .retain(|key, _| !["delivery-limit", "consumer-timeout"].contains(&key.as_str()));
+        }
+    }
+    policies
+}
+
+/// Default acknowledgement timeout of RabbitMQ.
+const DEFAULT_ACK_TIMEOUT_MS: u64 = 30 * 60 * 1_000;
+
+/// A policy that catches queues which must be left alone: its name, and what comes of it.
+pub(crate) type HarmfulPolicy = (String, String);
+
+/// The harm that policies do to these queues. Of several that fit a queue, the one of the highest priority counts.
+pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Vec<HarmfulPolicy> {
+    let matchers: Vec<_> = policies.iter().map(|policy| Regex::new(&policy.pattern).ok()).collect();
+    let matches = |index: usize, queue: &str| {
+        let is_for_queues = match &*policies[index].apply_to {
+            "exchanges" | "streams" => false,
+            // What jobs wait in says by its name which of the two it is.
+            "classic_queues" => !queue.contains(".delay."),
+            "quorum_queues" => !queue.contains(".deferred."),
+            _ => true,
+        };
+        is_for_queues && matchers[index].as_ref().is_some_and(|matcher| matcher.is_match(queue))
+    };
+    let applies = |index: usize, queue: &str| {
+        let beats = |other: &usize| {
+            policies[*other].is_operator_policy == policies[index].is_operator_policy
+                && policies[*other].priority > policies[index].priority
+        };
+        matches(index, queue) && !(0..policies.len()).filter(beats).any(|other| matches(other, queue))
+    };
+    let mut harms = Vec::new();
+    for (index, Policy { name, pattern, definition, .. }) in policies.iter().enumerate() {
+        for (kind, queues, harmful) in [
+            ("work queues", &queues.work, &HARMFUL_ON_WORK_QUEUES[..]),
+            ("hold queues", &queues.hold, &HARMFUL_ON_DELAY_QUEUES[..]),
+            ("dead-letter queues", &queues.dead, &HARMFUL_ON_DEAD_LETTER_QUEUES[..]),
+        ] {
+            let affected: Vec<_> = queues.iter().filter(|queue| applies(index, queue)).collect();
+            // A full queue that refuses jobs loses none.
+            let refuses = definition
+                .get("overflow")
+                .and_then(|value| value.as_str())
+                .is_some_and(|value| value.starts_with("reject-publish") && kind != "hold queues");
+            let harmful = harmful.iter().filter(|(key, _)| !(refuses && key.starts_with("max-length")));
+            for (key, harm) in harmful {
+                let Some(value) = definition.get(*key) else { continue };
+                let affected = affected.iter().filter(|queue| is_harmful(key, value, queue)).count();
+                if affected == 0 {
+                    continue;
+                }
+                let detail = format!(
+                    "({pattern}) sets {key} {value} on {affected} {kind}: {harm}; narrow its pattern"
+                );
+                harms.push((name.clone(), detail));
+            }
+        }
+    }
+    harms
+}
