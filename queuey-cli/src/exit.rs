@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::ExitCode};
 
-use queuey_core::{__private::with_sources, Error};
+use queuey_core::{__private::format_error_chain, Error};
 
 /// What the code of an end means. It is a promise to scripts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl From<Error> for Failure {
             Error::AccessRefused { .. } | Error::NotConnected | Error::GaveUp { .. } => Exit::NoAccess,
             _ => Exit::Failed,
         };
-        Failure::new(exit, with_sources(&error))
+        Failure::new(exit, format_error_chain(&error))
     }
 }
 

@@ -34,7 +34,7 @@ mod erased;
 pub use crate::{
     address::trim_address,
     clock::now_ms,
-    error::{Difference, queue_mismatch_error, with_sources as format_error_chain},
+    error::{Difference, format_error_chain, queue_mismatch_error},
     queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},
 };
 pub(crate) use erased::{WeakBackend, erase};

@@ -15,7 +15,7 @@ use format::{
     bullet_list, describe_differences, format_distinct_from, missing_handler_hint, similar_states_hint,
 };
 pub use mismatch::{Difference, queue_mismatch_error};
-pub use sources::with_sources;
+pub use sources::format_error_chain;
 pub(crate) use sources::{chain, fmt_with_sources, shortened, without_values};
 
 /// An error of any source, as handlers and backends hand it over.

@@ -4,7 +4,7 @@ use std::{error::Error as StdError, fmt, time::Duration};
 
 use crate::{
     duration::human,
-    error::{BoxError, chain, fmt_with_sources, with_sources},
+    error::{BoxError, chain, fmt_with_sources, format_error_chain},
 };
 
 /// What a handler answers.
@@ -193,7 +193,7 @@ impl JobError {
 
     /// The texts of the whole source chain joined by `: `, each once; empty where there is no error behind it.
     pub fn reason(&self) -> String {
-        self.source().map(with_sources).unwrap_or_default()
+        self.source().map(format_error_chain).unwrap_or_default()
     }
 
     /// What becomes of the job, in words, where that is not for the policy to say.

@@ -14,7 +14,7 @@ pub use crate::{
     __path as path,
     address::trim_address as bare_address,
     clock::now_ms,
-    error::{Difference, queue_mismatch_error as mismatch, with_sources},
+    error::{Difference, format_error_chain, queue_mismatch_error as mismatch},
     extract::{HandlerArg, IntoJobResult, Source, States},
     job::{Job, JobRegistration},
     job_error::JobResult,

@@ -31,7 +31,7 @@ use crate::{
     control::{is_marked, join_control, prepare_control},
     delay::DelayRequest,
     delivery::{ConsumeTarget, SettleServices},
-    error::{failure, with_sources},
+    error::{failure, format_error_chain},
     options::RabbitMqOptions,
     schedules::{schedules, take_seat},
     topology::Topology,
@@ -143,7 +143,7 @@ impl Shared {
         *why = connection.as_ref().err().map(|error| {
             let (since, attempts) =
                 why.as_ref().map_or((SystemTime::now(), 0), |why| (why.since, why.attempts));
-            Reconnecting::new(since, attempts.saturating_add(1), with_sources(error))
+            Reconnecting::new(since, attempts.saturating_add(1), format_error_chain(error))
         });
         connection
     }

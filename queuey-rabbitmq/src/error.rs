@@ -3,7 +3,7 @@
 use lapin::ErrorKind;
 use queuey_core::Error;
 
-pub(crate) use queuey_core::__private::with_sources;
+pub(crate) use queuey_core::__private::format_error_chain;
 
 /// AMQP reply codes that mean something here.
 pub(crate) const ACCESS_REFUSED: u16 = 403;
@@ -23,11 +23,11 @@ pub(crate) fn failure(what: impl Into<String>) -> Error {
 /// What the client library reports, in words.
 pub(crate) fn describe(error: &lapin::Error) -> String {
     match error.kind() {
-        ErrorKind::IOError(error) => with_sources(&**error),
+        ErrorKind::IOError(error) => format_error_chain(&**error),
         ErrorKind::ProtocolError(error) => error.get_message().to_string(),
         ErrorKind::InvalidConnectionState(_) => "the connection is closed".to_owned(),
         ErrorKind::InvalidChannelState(..) => "the channel is closed".to_owned(),
-        _ => with_sources(error),
+        _ => format_error_chain(error),
     }
 }
 
@@ -186,7 +186,7 @@ pub(crate) fn combine_dial_errors(mut errors: Vec<Error>) -> Error {
     }
     let text_of = |error: &Error| match error {
         Error::AccessRefused { what } => what.clone(),
-        other => with_sources(other),
+        other => format_error_chain(other),
     };
     let what = errors.iter().map(text_of).collect::<Vec<_>>().join("; ");
     match errors.iter().any(|error| matches!(error, Error::AccessRefused { .. })) {

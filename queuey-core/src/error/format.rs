@@ -4,7 +4,7 @@ use std::{error::Error, time::Duration};
 
 use super::{
     details::{Origin, Place},
-    sources::with_sources,
+    sources::format_error_chain,
 };
 use crate::duration::{format_exact, human};
 
@@ -45,5 +45,5 @@ pub(super) fn missing_handler_hint(undiscovered: Option<&Origin>) -> String {
 
 /// All of them, a line each.
 pub(super) fn bullet_list(errors: &[impl Error + 'static]) -> String {
-    errors.iter().map(|error| format!("\n- {}", with_sources(error))).collect()
+    errors.iter().map(|error| format!("\n- {}", format_error_chain(error))).collect()
 }

@@ -11,7 +11,7 @@ pub(crate) fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item 
 }
 
 /// Joins the messages of an error and its sources with `: `. Skips a source whose message an outer error already ends with.
-pub fn with_sources(error: &(dyn Error + 'static)) -> String {
+pub fn format_error_chain(error: &(dyn Error + 'static)) -> String {
     unique_messages(error).join(": ")
 }
 

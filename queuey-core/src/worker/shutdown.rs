@@ -8,7 +8,7 @@ use tracing::{error, info, warn};
 use crate::{
     backend::Backend,
     clock,
-    error::with_sources,
+    error::format_error_chain,
     worker::{
         handle::WorkerHandle, receive::Consumers, report::RunReport, run::executor::Executor,
         shared::WorkerShared,
@@ -76,7 +76,7 @@ async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) 
             if let Err(error) = backend.flush(&queue.config).await {
                 error!(
                     queue = queue.name,
-                    error = with_sources(&error),
+                    error = format_error_chain(&error),
                     "not all that was settled reached the broker"
                 );
             }
@@ -94,7 +94,7 @@ pub(crate) async fn close_backend(backend: &dyn Backend, shared: &WorkerShared) 
     }
     match tokio::time::timeout(CLOSE_TIMEOUT, backend.close()).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => error!(error = with_sources(&error), "the backend was closed with an error"),
+        Ok(Err(error)) => error!(error = format_error_chain(&error), "the backend was closed with an error"),
         Err(_) => error!("the backend did not close in time"),
     }
 }

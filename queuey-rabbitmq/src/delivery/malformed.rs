@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     amqp::{acks::AckMethod, message::Message},
-    error::with_sources,
+    error::format_error_chain,
     message::{Death, ForeignMessage},
     options::DeadLetters,
 };
@@ -33,7 +33,7 @@ pub(crate) async fn dead_letter_malformed(
 ) -> Option<Error> {
     let services = ack_handle.source().services.clone();
     let queue = ack_handle.source().config.name.clone();
-    let detail = with_sources(&why);
+    let detail = format_error_chain(&why);
     let reported = received.data.get(..MAX_REPORTED_BYTES).unwrap_or(&received.data).to_vec();
     let settled = if services.context.options.dead_letters == DeadLetters::Reject {
         ack_handle.settle(AckMethod::Reject).await
@@ -56,7 +56,7 @@ pub(crate) async fn dead_letter_malformed(
         Ok(()) => Some(Error::Malformed { queue, reason: detail, body: Body(reported) }),
         Err(SettleFailure::Lost(_)) => None,
         Err(SettleFailure::Permanent(error)) => {
-            let error = with_sources(&error);
+            let error = format_error_chain(&error);
             tracing::error!(
                 queue,
                 error,

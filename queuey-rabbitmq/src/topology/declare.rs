@@ -15,7 +15,7 @@ use crate::{
         channels::{Channel, Channels},
         connection::Redeclare,
     },
-    error::{RefusalDuration, failure, with_sources},
+    error::{RefusalDuration, failure, format_error_chain},
     options::{DeadLetters, TopologyMode},
 };
 
@@ -36,7 +36,7 @@ impl Topology {
                 Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
                 // It is there, and its node will be.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(queue = config.name, error = with_sources(&error), "gone on without it");
+                    warn!(queue = config.name, error = format_error_chain(&error), "gone on without it");
                 }
                 other => other?,
             }
@@ -60,7 +60,7 @@ impl Topology {
         for spec in self.specs(config).map_err(local_refusal)? {
             match self.declare_one(channel, channels, &spec).await {
                 Err(DeclareError::Refused { error, .. }) if spec.name.as_str() != config.name => {
-                    let error = with_sources(&error);
+                    let error = format_error_chain(&error);
                     warn!(
                         queue = config.name,
                         error, "the dead-letter queue can't be had: dead letters will wait"
@@ -90,7 +90,7 @@ impl Topology {
                 Ok(())
             }
             Err(DeclareError::Refused { error, .. }) => {
-                let error = with_sources(&error);
+                let error = format_error_chain(&error);
                 warn!(
                     queue = config.name,
                     error, "the queue can't be bound to its delay levels: jobs will wait there"
@@ -241,7 +241,7 @@ impl Redeclare for Topology {
 async fn verify(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
     match declare_passive(channel, spec).await {
         Err(DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. }) => {
-            let error = with_sources(&error);
+            let error = format_error_chain(&error);
             warn!(
                 queue = spec.name.as_str(),
                 error, "cannot check whether the queue exists: assuming it does"

@@ -12,7 +12,7 @@ use super::{
     queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
     registry::Topology,
 };
-use crate::{amqp::channels::Channels, error::with_sources};
+use crate::{amqp::channels::Channels, error::format_error_chain};
 
 impl Topology {
     /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which deletes
@@ -54,7 +54,7 @@ impl Topology {
                 Err(DeclareError::Refused { error, lasts, missing })
             }
             Err(DeclareError::Refused { error, .. }) => {
-                let error = with_sources(&error);
+                let error = format_error_chain(&error);
                 warn!(queue = config.name, error, "a hold queue can't be declared: jobs can't wait in it");
                 Ok(())
             }

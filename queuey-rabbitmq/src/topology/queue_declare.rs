@@ -6,7 +6,7 @@ use queuey_core::{Error, Result};
 use super::arguments::QueueSpec;
 use crate::{
     amqp::channels::{Channel, Channels},
-    error::{Refusal, RefusalDuration, describe, with_sources},
+    error::{Refusal, RefusalDuration, describe, format_error_chain},
 };
 
 /// Why a declare was not answered with yes.
@@ -35,7 +35,7 @@ impl DeclareError {
     pub(crate) fn why(&self) -> String {
         match self {
             DeclareError::Lost(error) => describe(error),
-            DeclareError::Refused { error, .. } => with_sources(error),
+            DeclareError::Refused { error, .. } => format_error_chain(error),
         }
     }
 

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     amqp::connection::{ConnectionHandle, LiveConnection},
-    error::{describe, failure, with_sources},
+    error::{describe, failure, format_error_chain},
 };
 
 /// How long the broker's answer for a queue is waited for, as a part of `publish_timeout`: since 4.3 it takes a minute where the
@@ -132,7 +132,7 @@ impl StartupDeclare<'_> {
             return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
                 // It is there, and its node will be.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(queue = config.name, error = with_sources(&error), "gone on without it");
+                    warn!(queue = config.name, error = format_error_chain(&error), "gone on without it");
                     Ok(T::default())
                 }
                 declared => declared,

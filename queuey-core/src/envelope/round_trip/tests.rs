@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::SerializeSeq}
 use super::*;
 use crate::{
     envelope::Envelope,
-    error::with_sources,
+    error::format_error_chain,
     queue::{QueueConfig, QueueSet},
 };
 
@@ -60,14 +60,14 @@ macro_rules! job {
 #[track_caller]
 fn accepted<J: Job>(job: &J) {
     if let Err(error) = Envelope::new(job) {
-        panic!("{}", with_sources(&error));
+        panic!("{}", format_error_chain(&error));
     }
 }
 
 #[track_caller]
 fn refused<J: Job>(job: &J, parts: &[&str]) {
     let error = Envelope::new(job).map(|envelope| envelope.payload).expect_err("accepted");
-    let text = with_sources(&error);
+    let text = format_error_chain(&error);
     assert!(parts.iter().all(|part| text.contains(part)), "{text}");
 }
 

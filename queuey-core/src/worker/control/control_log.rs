@@ -7,7 +7,7 @@ use tracing::warn;
 
 use crate::{
     backend::Backend,
-    error::{Error, with_sources},
+    error::{Error, format_error_chain},
 };
 
 /// How long the broker may take to make the log before the worker goes on.
@@ -36,7 +36,7 @@ impl ControlLog {
                 ControlLog::new(Some(log))
             }
             Ok(Err(error)) => {
-                let error = with_sources(&error);
+                let error = format_error_chain(&error);
                 warn!(
                     log,
                     error,

@@ -13,7 +13,7 @@ use crate::{
     backend::Backend,
     clock,
     control::{Change, ControlState, Event, Member, Request},
-    error::with_sources,
+    error::format_error_chain,
     pause::Pause,
     worker::control::state::Control,
 };
@@ -75,7 +75,7 @@ async fn follow_log(
                 .await;
             }
             Err(error) => {
-                warn!(log, error = with_sources(&error), "the control log can't be heard: tried again");
+                warn!(log, error = format_error_chain(&error), "the control log can't be heard: tried again");
             }
         }
         tokio::time::sleep(delay).await;
@@ -96,7 +96,7 @@ async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: o
             match &marked {
                 Ok(_) => _ = unchecked.remove(queue),
                 Err(error) if unchecked.insert(queue.to_owned()) => {
-                    let error = with_sources(error);
+                    let error = format_error_chain(error);
                     warn!(
                         queue,
                         error, "cannot check whether the queue is paused: this worker misses a pause of it"
@@ -159,7 +159,11 @@ impl ControlListener<'_> {
         let (queue, pause) = (*queue, pause.clone());
         let change = Change::Pause(vec![queue.to_owned()], pause.clone());
         if let Err(error) = self.member.tell(&change, &pause.by).await {
-            warn!(queue, error = with_sources(&error), "the other workers can't be told of a rate limit");
+            warn!(
+                queue,
+                error = format_error_chain(&error),
+                "the other workers can't be told of a rate limit"
+            );
             self.pending_rate_limits.clear();
             self.published_revision = 0;
         }

@@ -17,7 +17,7 @@ use tracing::warn;
 
 use crate::{
     backend::{Backend, Delivery, DeliveryStream},
-    error::{Error, Result, with_sources},
+    error::{Error, Result, format_error_chain},
     worker::{
         delivery::{Execution, Prefetch, PrefetchPermit},
         receive::old_queue::consume_old_queue,
@@ -116,7 +116,7 @@ impl Consumers {
             if let Err(error) = backend.declare(std::slice::from_ref(&settings.queues[queue].config)).await {
                 warn!(
                     queue = settings.queues[queue].name,
-                    error = with_sources(&error),
+                    error = format_error_chain(&error),
                     "can't look after the queue"
                 );
             }
@@ -182,7 +182,7 @@ async fn subscribe(
         if !health.connected && health.reconnecting.is_none() {
             return Err(error);
         }
-        warn!(queue = queue.name, error = with_sources(&error), "can't subscribe now: tried again");
+        warn!(queue = queue.name, error = format_error_chain(&error), "can't subscribe now: tried again");
         delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }

@@ -8,7 +8,7 @@ use tracing::{info, warn};
 
 use crate::{
     backend::{Backend, DeliveryStream},
-    error::{Error, Result, with_sources},
+    error::{Error, Result, format_error_chain},
     worker::settings::Settings,
 };
 
@@ -38,7 +38,7 @@ pub(super) fn consume_old_queue(
                 }
                 Err(error) => {
                     if !matches!(error, Error::NoQueue(_)) {
-                        let error = with_sources(&error);
+                        let error = format_error_chain(&error);
                         warn!(queue = config.name, %old, error, "the old queue can't be worked off now: tried again");
                     }
                     let next = delay.map_or(MIN_RETRY_DELAY, |delay| (delay * 2).min(MAX_RETRY_DELAY));

@@ -7,7 +7,7 @@ use crate::{
     clock,
     dead_letter::DeadLetterCause,
     duration::human,
-    error::with_sources,
+    error::format_error_chain,
     observe::{JobOutcome, Operation},
     settlement::Settlement,
     worker::{
@@ -109,7 +109,7 @@ pub(super) async fn count_redelivery(
             execution.stage.slot.republished();
             return ControlFlow::Break(Disposition::Returned);
         }
-        Err(SettleError { error, delivery }) => (with_sources(&error), delivery),
+        Err(SettleError { error, delivery }) => (format_error_chain(&error), delivery),
     };
     let Some(delivery) = delivery else {
         log!(warn, context.job, error, "redelivery lost before it started");

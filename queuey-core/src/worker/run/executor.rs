@@ -11,7 +11,7 @@ use crate::{
     backend::DeliveryStream,
     clock,
     dead_letter::Malformed,
-    error::{Error, Result, with_sources},
+    error::{Error, Result, format_error_chain},
     observe::{JobOutcome, Subject},
     propagator::Starting,
     rate::Pace,
@@ -139,7 +139,7 @@ impl Executor {
                 Ok(())
             }
             Some(error) => {
-                error!(queue = name, error = with_sources(&error), "consumer failed");
+                error!(queue = name, error = format_error_chain(&error), "consumer failed");
                 Err(error)
             }
             None => Err(Error::ConsumerStopped(name.to_owned())),

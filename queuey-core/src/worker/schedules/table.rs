@@ -7,7 +7,7 @@ use tracing::warn;
 use crate::{
     cancellation::Cancellation,
     envelope::Envelope,
-    error::{BuildError, with_sources},
+    error::{BuildError, format_error_chain},
     recurring::{Firing, Rule, ScheduleRegistration, Scheduled},
     worker::{handlers::registry::Registry, settings::Settings},
 };
@@ -43,8 +43,10 @@ impl Schedules {
             unknown_since: None,
         };
         let job = scheduled.envelope(&firing);
-        job.inspect_err(|error| warn!(queue, error = with_sources(error), "a scheduled job can't be made"))
-            .ok()
+        job.inspect_err(|error| {
+            warn!(queue, error = format_error_chain(error), "a scheduled job can't be made");
+        })
+        .ok()
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{
     cancellation::Cancellation,
     clock,
     envelope::Envelope,
-    error::with_sources,
+    error::format_error_chain,
     observe::{Observation, Operation},
     recurring::{Action, Doubt, Firing, Leader, Next, Notice, Notices, Seat, Told},
     worker::{
@@ -91,7 +91,7 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
             Err(error) => {
                 warn!(
                     queue = queue.name,
-                    error = with_sources(&error),
+                    error = format_error_chain(&error),
                     "no place at the schedules: tried again"
                 );
             }
@@ -281,7 +281,7 @@ impl<'a> ScheduleTask<'a> {
         let job = match scheduled.envelope(&firing) {
             Ok(job) => Box::new(job),
             Err(error) => {
-                let (schedule, error) = (&firing.schedule, with_sources(&error));
+                let (schedule, error) = (&firing.schedule, format_error_chain(&error));
                 error!(schedule, tick = firing.tick, error, "a tick has no job, and is left out");
                 return self.leader.pass(&firing);
             }
@@ -334,7 +334,7 @@ impl<'a> ScheduleTask<'a> {
         let error = if let Told::Refused(error) = result { Some(error) } else { None };
         self.queue.notify(&Observation::Published { queue, operation, took, error });
         if let Some(error) = error {
-            let error = with_sources(error);
+            let error = format_error_chain(error);
             warn!(queue, schedule, tick = firing.tick, error, "a schedule can't be fired: tried again");
             return;
         }

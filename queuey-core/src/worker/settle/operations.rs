@@ -9,7 +9,7 @@ use crate::{
     BoxFuture,
     backend::{Delivery, SettleError},
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
-    error::{Error, shortened, with_sources},
+    error::{Error, format_error_chain, shortened},
     observe::{JobOutcome, Observation, Operation, Subject},
     settlement::Settlement,
     worker::{
@@ -196,7 +196,7 @@ fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool
 
 fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
     let SettleError { error, delivery } = settled.err()?;
-    let error = with_sources(&error);
+    let error = format_error_chain(&error);
     if delivery.is_none() {
         warn_of_lost(context, &error);
     }

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
-    error::{combine_dial_errors, describe, dial_error, failure, with_sources},
+    error::{combine_dial_errors, describe, dial_error, failure, format_error_chain},
 };
 
 /// How to dial.
@@ -156,7 +156,7 @@ impl Dialler {
             }
         }
         // `localhost` has two addresses, which usually fail with the same error.
-        errors.dedup_by_key(|error| with_sources(error));
+        errors.dedup_by_key(|error| format_error_chain(error));
         Err(combine_dial_errors(errors))
     }
 
@@ -169,7 +169,8 @@ impl Dialler {
         let resolved = resolving
             .await
             .map_err(|_| failed(&format!("its name was not resolved within {:?}", self.timeout)))?;
-        let mut all: Vec<SocketAddr> = resolved.map_err(|error| failed(&with_sources(&error)))?.collect();
+        let mut all: Vec<SocketAddr> =
+            resolved.map_err(|error| failed(&format_error_chain(&error)))?.collect();
         let mut known = HashSet::new();
         all.retain(|socket| known.insert(*socket));
         if all.is_empty() { Err(failed("its name has no address")) } else { Ok(all) }

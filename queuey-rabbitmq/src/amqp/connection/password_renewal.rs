@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tracing::{debug, warn};
 
 use super::{ConnectionHandle, LiveConnection};
-use crate::error::{describe, with_sources};
+use crate::error::{describe, format_error_chain};
 
 /// Pause after a renewal that failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -40,7 +40,7 @@ impl ConnectionHandle {
                         let updating = live.channels.connection.update_secret(secret, "renewed".into());
                         updating.await.map(|()| credentials.valid_for).map_err(|error| describe(&error))
                     }
-                    Err(error) => Err(with_sources(&error)),
+                    Err(error) => Err(format_error_chain(&error)),
                 };
                 next = match renewed {
                     Ok(valid_for) => {

@@ -13,7 +13,7 @@ use tracing::{debug, error, warn};
 
 use super::{ConnectionHandle, ConnectionStatus, LiveConnection, not_connected, sleep_or_pend};
 use crate::{
-    error::{describe, with_sources},
+    error::{describe, format_error_chain},
     event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
 };
@@ -288,7 +288,8 @@ impl ConnectionHandle {
     }
 
     async fn dial_and_redeclare(&self) -> Result<Arc<LiveConnection>, String> {
-        let live = LiveConnection::new(self.dialler.dial().await.map_err(|error| with_sources(&error))?);
+        let live =
+            LiveConnection::new(self.dialler.dial().await.map_err(|error| format_error_chain(&error))?);
         self.spawn_password_renewal(&live);
         let (context, on) = (self.context.clone(), live.clone());
         let mut redeclaring = tokio::spawn(async move {

@@ -16,7 +16,7 @@ use crate::{
         channel::{CANCEL_TIMEOUT, ConsumerChannel},
         end_reason::{EndReason, ResubscribeError},
     },
-    error::{RefusalDuration, describe, with_sources},
+    error::{RefusalDuration, describe, format_error_chain},
     event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
     topology::{DeclareError, Suspension},
@@ -257,7 +257,7 @@ impl Subscription {
     /// Subscribes to a queue that is there.
     async fn open_extra_channel(&self) -> Result<ConsumerChannel, String> {
         let attaching = async {
-            let live = self.connection.live().await.map_err(|error| with_sources(&error))?;
+            let live = self.connection.live().await.map_err(|error| format_error_chain(&error))?;
             let active = ConsumerChannel::open(&self.services, &self.target, live, &self.dropped).await;
             active.map_err(|refused| refused.why())
         };

@@ -14,7 +14,7 @@ use super::{AckHandle, SettleFailure, sleep_until};
 use crate::{
     amqp::acks::AckMethod,
     delivery::{services::Successor, source::DeliverySource, transience::Transience},
-    error::with_sources,
+    error::format_error_chain,
     message::warn_about_message,
     topology::DEFAULT_ACK_TIMEOUT,
 };
@@ -192,7 +192,7 @@ async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> R
         if transience == Transience::Permanent {
             return Err(error);
         }
-        let description = with_sources(&error);
+        let description = format_error_chain(&error);
         // An operator may have mended the one, and meet the next.
         blocked_guard = (transience == Transience::NeedsOperator)
             .then(|| source.services.blocked_settlements.enter(queue, &description))
