@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::ExitCode};
 
-use queuey_core::{__private::format_error_chain, Error};
+use queuey_core::{Error, backend::format_error_chain};
 
 /// What the code of an end means. It is a promise to scripts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

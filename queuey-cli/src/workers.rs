@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use queuey_core::{__private::now_ms, control::WorkerReport};
+use queuey_core::{backend::now_ms, control::WorkerReport};
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,4 +1,4 @@
-//! All that the expansions of queuey-macros and the backends of this project may call. No promise is made to others.
+//! Items for the expansions of queuey-macros and for the other crates of this project. They may change in any release.
 
 pub use core::{
     column, concat, file, line, module_path,
@@ -12,16 +12,11 @@ pub use inventory;
 use crate::BoxFuture;
 pub use crate::{
     __path as path,
-    address::trim_address as bare_address,
     clock::now_ms,
-    error::{Difference, format_error_chain, queue_mismatch_error as mismatch},
     extract::{HandlerArg, IntoJobResult, Source, States},
     job::{Job, JobRegistration},
     job_error::JobResult,
-    queue::{
-        PAUSE_MARKER_SUFFIX as PAUSED, QueueConfig, QueueKind, QueueSet, QueueSuffixes as Names,
-        SCHEDULE_QUEUE_SUFFIX as SCHEDULES, validate_queues as check_queues,
-    },
+    queue::{QueueConfig, QueueKind, QueueSet},
     rate::{Pace, Rate},
     recurring::{Missed, Schedule, ScheduleRegistration},
     retry::{RetryKeys, RetryPolicy},

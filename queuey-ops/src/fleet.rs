@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 use queuey_core::{
-    __private::now_ms,
     Backend, Envelope, Error, Pause, Result,
+    backend::now_ms,
     control::{Change, ControlState, Member, Request, WorkerReport, control_names},
     operate::Operate,
 };

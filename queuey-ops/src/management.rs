@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use queuey_core::{__private::bare_address, operate::Message};
+use queuey_core::{backend::trim_address, operate::Message};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use ureq::{Agent, Proxy, http::StatusCode};
@@ -56,7 +56,7 @@ impl Management {
     pub fn new(amqp: &str, url: Option<&str>) -> Result<Self, ManagementError> {
         let parse = |text: &str| {
             let wrong = |why: String| ManagementError::Unreachable { at: "its address".to_owned(), why };
-            let text = bare_address(text).map_err(|why| wrong(why.to_owned()))?;
+            let text = trim_address(text).map_err(|why| wrong(why.to_owned()))?;
             match Url::parse(text) {
                 Ok(url) if url.has_host() => Ok(url),
                 Ok(_) => Err(wrong("it names no host; write http://host:15672".to_owned())),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo};
-use queuey_core::{__private::bare_address, Error, Result};
+use queuey_core::{Error, Result, backend::trim_address};
 
 /// What an address is expected to look like; it is in every refusal.
 const FORMAT_HINT: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
@@ -32,7 +32,7 @@ impl Address {
     ///
     /// [`Error::InvalidAddress`], which never shows the address: it may hold a password.
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        let address = bare_address(text)
+        let address = trim_address(text)
             .and_then(Parts::split)
             .and_then(|parts| parts.parse())
             .map_err(|why| Error::InvalidAddress { why: format!("{why}; {FORMAT_HINT}") })?;

@@ -3,7 +3,7 @@
 use lapin::ErrorKind;
 use queuey_core::Error;
 
-pub(crate) use queuey_core::__private::format_error_chain;
+pub(crate) use queuey_core::backend::format_error_chain;
 
 /// AMQP reply codes that mean something here.
 pub(crate) const ACCESS_REFUSED: u16 = 403;

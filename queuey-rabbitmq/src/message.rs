@@ -7,7 +7,7 @@ use lapin::{
     BasicProperties,
     types::{AMQPValue, FieldTable, LongString, ShortString},
 };
-use queuey_core::{__private::now_ms, Envelope, Result};
+use queuey_core::{Envelope, Result, backend::now_ms};
 use uuid::Uuid;
 
 mod foreign;

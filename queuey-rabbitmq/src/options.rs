@@ -3,8 +3,8 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    __private::Names,
     Error, MAX_DELAY, Result,
+    backend::QueueSuffixes,
     observe::{Observer, Observers},
 };
 
@@ -102,9 +102,9 @@ impl Default for RabbitMqOptions {
             connection_name: program(),
             addresses: Vec::new(),
             credentials: None,
-            dead_suffix: Names::DEFAULT.dead.to_owned(),
+            dead_suffix: QueueSuffixes::DEFAULT.dead.to_owned(),
             dead_letters: DeadLetters::Declare,
-            deferred_suffix: Names::DEFAULT.hold.to_owned(),
+            deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::AsQueue,
             retry_granularity: Duration::from_secs(1),
             deferred_granularity: Duration::from_secs(1),
@@ -266,8 +266,8 @@ impl RabbitMqOptions {
         Self { observers: self.observers.with(observer), ..self }
     }
 
-    pub(crate) fn names(&self) -> Names<'_> {
-        Names { dead: &self.dead_suffix, hold: &self.deferred_suffix }
+    pub(crate) fn names(&self) -> QueueSuffixes<'_> {
+        QueueSuffixes { dead: &self.dead_suffix, hold: &self.deferred_suffix }
     }
 
     pub(crate) fn heartbeat_seconds(&self) -> u16 {

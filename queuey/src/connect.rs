@@ -5,7 +5,9 @@ use std::{
     sync::{Arc, LazyLock, Mutex, PoisonError},
 };
 
-use crate::{__private::bare_address, Backend, Error, MemoryBackend, Result};
+use queuey_core::backend::trim_address;
+
+use crate::{Backend, Error, MemoryBackend, Result};
 
 /// The memory backends of this process by name. They live as long as it does, so that a producer and a worker that
 /// connect one after the other find the same jobs.
@@ -32,7 +34,7 @@ static MEMORY_BACKENDS: LazyLock<Mutex<HashMap<String, MemoryBackend>>> = LazyLo
 /// ```
 pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
     let invalid = |why: &str| Error::InvalidAddress { why: why.to_owned() };
-    let url = bare_address(url).map_err(invalid)?;
+    let url = trim_address(url).map_err(invalid)?;
     match url.split_once("://") {
         Some(("memory", name)) => Ok(Arc::new(memory_backend(name))),
         #[cfg(feature = "rabbitmq")]

@@ -4,8 +4,8 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use queuey_core::{
-    __private::now_ms,
     Error, QueueConfig, QueueKind, Rate, Result,
+    backend::now_ms,
     operate::{Message, Operate},
 };
 

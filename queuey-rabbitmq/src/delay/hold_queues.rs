@@ -10,8 +10,8 @@ use std::{
 
 use lapin::types::ShortString;
 use queuey_core::{
-    __private::now_ms,
     Error, Result,
+    backend::now_ms,
     observe::{HoldLease, Observation},
 };
 use tracing::debug;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use lapin::types::ShortString;
-use queuey_core::{__private::now_ms, Error, Result};
+use queuey_core::{Error, Result, backend::now_ms};
 use tracing::debug;
 use uuid::Uuid;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lapin::message::Delivery as Received;
-use queuey_core::{__private::now_ms, BoxFuture, Delivery, Envelope, Result, SettleError, Settlement};
+use queuey_core::{BoxFuture, Delivery, Envelope, Result, SettleError, Settlement, backend::now_ms};
 
 mod transience;
 mod slow_settlements;

@@ -1,8 +1,8 @@
 //! Queues that are there beside how they would be declared.
 
 use queuey_core::{
-    __private::{Difference, mismatch},
     Error, QueueConfig, Result,
+    backend::{Difference, queue_mismatch_error},
 };
 
 use super::{
@@ -32,7 +32,7 @@ impl Topology {
             // What was learnt until the connection breaks is told.
             let _ = find_differences(channels, &mut differences).await;
         }
-        mismatch(queue, &differences.found_so_far)
+        queue_mismatch_error(queue, &differences.found_so_far)
     }
 
     /// Returns how an existing queue differs from its declaration, and the drawback of a queue that can be used all the

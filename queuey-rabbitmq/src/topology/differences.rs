@@ -1,7 +1,7 @@
 //! All that differs between a queue that exists and its declaration. The broker tells one argument at a time, so it is asked
 //! again, each time with what it has told. What to ask is decided without it.
 
-use queuey_core::{__private::Difference, Error};
+use queuey_core::{Error, backend::Difference};
 
 use super::arguments::{ARG_DELIVERY_LIMIT, ARG_MAX_PRIORITY, ARG_QUEUE_TYPE, QueueSpec};
 
@@ -90,7 +90,7 @@ impl DifferenceSearch {
 mod tests {
     use std::time::Duration;
 
-    use queuey_core::{__private::mismatch, QueueConfig, QueueKind};
+    use queuey_core::{QueueConfig, QueueKind, backend::queue_mismatch_error};
 
     use super::*;
     use crate::{options::RabbitMqOptions, topology::arguments::work_queue_spec};
@@ -106,7 +106,7 @@ mod tests {
         let compared = ["durable", "x-message-ttl", own, "x-dead-letter-routing-key", ARG_QUEUE_TYPE];
         let differs = |argument: &&&str| existing.value_of(argument) != asked.value_of(argument);
         let Some(argument) = compared.iter().find(differs) else { return Ok(()) };
-        Err(mismatch(
+        Err(queue_mismatch_error(
             "q",
             &[Difference {
                 argument: (*argument).to_owned(),
@@ -165,9 +165,12 @@ mod tests {
     fn a_value_that_was_cut_off_is_asked_for_without_the_argument() {
         let answer = |found: Option<&str>| {
             let found = found.map(str::to_owned);
-            mismatch("q", &[Difference { argument: "durable".into(), found, wanted: "another value".into() }])
+            queue_mismatch_error(
+                "q",
+                &[Difference { argument: "durable".into(), found, wanted: "another value".into() }],
+            )
         };
-        let other = mismatch(
+        let other = queue_mismatch_error(
             "q",
             &[Difference { argument: "x".into(), found: Some("1".into()), wanted: "2".into() }],
         );

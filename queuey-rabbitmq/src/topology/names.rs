@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey_core::__private::{PAUSED, SCHEDULES};
+use queuey_core::backend::{PAUSE_MARKER_SUFFIX, SCHEDULE_QUEUE_SUFFIX};
 
 /// The longest `x-message-ttl` and `x-expires` in use here: 32 bits of milliseconds.
 pub const MAX_TTL_MS: u32 = u32::MAX;
@@ -40,7 +40,7 @@ pub fn deferred_queue_name(queue: &str, suffix: &str, ttl_ms: u32) -> String {
 /// The name of the queue whose presence says that `queue` is paused, for workers without a control log.
 #[must_use]
 pub fn pause_marker_name(queue: &str) -> String {
-    format!("{queue}{PAUSED}")
+    format!("{queue}{PAUSE_MARKER_SUFFIX}")
 }
 
 /// The name of the queue that keeps the schedules of `queue`.
@@ -50,7 +50,7 @@ pub fn pause_marker_name(queue: &str) -> String {
 /// ```
 #[must_use]
 pub fn schedule_queue_name(queue: &str) -> String {
-    format!("{queue}{SCHEDULES}")
+    format!("{queue}{SCHEDULE_QUEUE_SUFFIX}")
 }
 
 /// The name of a delay level of `queue`: of its exchange, and of the queue in which jobs wait 2^level seconds.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use lapin::types::ShortString;
-use queuey_core::{__private::check_queues, Error, QueueConfig, QueueKind, Result};
+use queuey_core::{Error, QueueConfig, QueueKind, Result, backend::validate_queues};
 use tracing::{error, info, warn};
 
 use super::{
@@ -49,7 +49,7 @@ impl Topology {
     /// Checks queues before anything is made of them.
     pub(crate) fn check(&self, configs: &[QueueConfig]) -> Result<()> {
         // Each by itself, for the first that is wrong is told.
-        check_queues(configs, self.options.names())?;
+        validate_queues(configs, self.options.names())?;
         // What was declared earlier belongs to the same backend: no name may be taken by it either.
         let mut all: BTreeMap<String, QueueConfig> =
             self.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
@@ -65,7 +65,7 @@ impl Topology {
                 return Err(Error::InvalidQueue { name: name.clone(), why });
             }
         }
-        check_queues(&all.into_values().collect::<Vec<_>>(), self.options.names())
+        validate_queues(&all.into_values().collect::<Vec<_>>(), self.options.names())
     }
 
     /// How a queue was declared here; `None` for one that was not.
