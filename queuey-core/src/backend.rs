@@ -14,21 +14,20 @@
 //! The types for optional features are in [`recurring`](crate::recurring), [`control`](crate::control) and
 //! [`operate`](crate::operate).
 
-use std::{any::Any, fmt, pin::Pin, sync::Arc, time::Duration, time::SystemTime};
+use std::{any::Any, sync::Arc, time::Duration, time::SystemTime};
 
-use futures_util::{FutureExt, Stream, StreamExt};
+use futures_util::StreamExt;
 
 use crate::{
     BoxFuture,
     control_log::Joining,
-    dead_letter::DeadLetterCause,
     envelope::Envelope,
-    error::{Error, Result, fmt_with_sources},
+    error::{Error, Result},
     queue::QueueConfig,
     recurring::{Listing, TakingSeat},
-    settlement::Settlement,
 };
 
+mod delivery;
 mod erased;
 
 pub use crate::{
@@ -37,6 +36,7 @@ pub use crate::{
     error::{Difference, format_error_chain, queue_mismatch_error},
     queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},
 };
+pub use delivery::{Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
 
 /// A broker, or what stands for one. Every call is bounded in time.
@@ -232,98 +232,6 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// Where the broker could not be told; it is closed all the same.
     fn close(&self) -> BoxFuture<'_, Result<()>>;
-}
-
-/// The deliveries of one consumer. [`Error::Malformed`] is an item that more may follow; after any other error, and
-/// after the end, the consumer is gone for good.
-pub type DeliveryStream = Pin<Box<dyn Stream<Item = Result<Box<dyn Delivery>>> + Send>>;
-
-/// An envelope in the hands of a worker. It is settled once; dropped unsettled, it goes back to its queue.
-pub trait Delivery: Send + 'static {
-    /// The job.
-    fn envelope(&self) -> &Envelope;
-
-    /// Whether it was handed out before and never settled, as the broker says.
-    fn redelivered(&self) -> bool;
-
-    /// How often it was handed out before, where the broker counts.
-    fn delivery_count(&self) -> Option<u32>;
-
-    /// How long ago the wait was over from which it comes. `None` where it was not held, or where that is not known.
-    fn overdue(&self) -> Option<Duration> {
-        None
-    }
-
-    /// Ends the delivery. A passing trouble is waited out inside, while the delivery lives.
-    fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>>;
-
-    /// Resolves when the broker will hand this delivery out again, whatever is done with it. Never by default.
-    fn lost(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-
-    /// Whether it is lost already. Override it where that can be told without a future.
-    fn is_lost(&self) -> bool {
-        self.lost().now_or_never().is_some()
-    }
-
-    /// Settles as done.
-    fn ack(self: Box<Self>) -> BoxFuture<'static, Result<(), SettleError>> {
-        self.settle(Settlement::Ack)
-    }
-
-    /// Publishes `next` after `delay` at the back of the queue, then acknowledges.
-    fn retry(
-        self: Box<Self>,
-        next: Envelope,
-        delay: Duration,
-    ) -> BoxFuture<'static, Result<(), SettleError>> {
-        self.settle(Settlement::Retry { next, delay })
-    }
-
-    /// Publishes `next` after `delay` ahead of the backlog, then acknowledges.
-    fn defer(
-        self: Box<Self>,
-        next: Envelope,
-        delay: Duration,
-    ) -> BoxFuture<'static, Result<(), SettleError>> {
-        self.settle(Settlement::Defer { next, delay })
-    }
-
-    /// Keeps the job as a dead letter of cause [`Fatal`](DeadLetterCause::Fatal), then acknowledges.
-    fn dead_letter(self: Box<Self>, reason: String) -> BoxFuture<'static, Result<(), SettleError>> {
-        self.settle(Settlement::DeadLetter { cause: DeadLetterCause::Fatal, reason })
-    }
-
-    /// Hands the delivery back.
-    fn requeue(self: Box<Self>) -> BoxFuture<'static, Result<(), SettleError>> {
-        self.settle(Settlement::Requeue)
-    }
-}
-
-/// Why a delivery could not be settled.
-#[derive(thiserror::Error)]
-#[error("{} could not be settled", which(.delivery.as_deref()))]
-pub struct SettleError {
-    /// What went wrong.
-    #[source]
-    pub error: Error,
-    /// The delivery, where this settlement can never succeed and another may. `None` where the delivery is lost: the
-    /// broker hands it out again.
-    pub delivery: Option<Box<dyn Delivery>>,
-}
-
-fn which(delivery: Option<&dyn Delivery>) -> String {
-    match delivery.map(Delivery::envelope) {
-        Some(Envelope { job_id, queue, .. }) => format!("the delivery of job {job_id} from queue `{queue}`"),
-        None => "a delivery that is lost".to_owned(),
-    }
-}
-
-impl fmt::Debug for SettleError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt_with_sources(self, f)
-    }
 }
 
 /// How a backend stands.

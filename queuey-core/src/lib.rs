@@ -25,7 +25,6 @@ mod job;
 mod trace_context;
 mod envelope;
 mod dead_letter;
-mod settlement;
 pub mod recurring;
 mod control_log;
 pub mod backend;
@@ -49,7 +48,7 @@ pub mod __private;
 /// A boxed future, as traits behind a pointer return it.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-pub use backend::{Backend, Delivery, DeliveryStream, Health, Reconnecting, SettleError};
+pub use backend::{Backend, Delivery, DeliveryStream, Health, Reconnecting, SettleError, Settlement};
 pub use context::{Cancelled, JobContext};
 pub use dead_letter::{DeadLetter, DeadLetterCause, DeadLetterHook, FnDeadLetterHook, Malformed};
 pub use envelope::{Envelope, EnvelopeError};
@@ -68,6 +67,5 @@ pub use queue_name::QueueName;
 pub use queue_sets::QueueSets;
 pub use rate::Rate;
 pub use retry::{Backoff, Jitter, RetryDecision, RetryPolicy};
-pub use settlement::Settlement;
 pub use trace_context::TraceContext;
 pub use worker::{Counts, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};

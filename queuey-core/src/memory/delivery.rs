@@ -22,12 +22,11 @@ use super::{
 };
 use crate::{
     BoxFuture,
-    backend::{Delivery, DeliveryStream, SettleError},
+    backend::{Delivery, DeliveryStream, SettleError, Settlement},
     cancellation::Cancellation,
     envelope::Envelope,
     error::{self, Error, Result},
     queue::QueueKind,
-    settlement::Settlement,
 };
 
 /// The most bytes of a message that is no job that its error carries.

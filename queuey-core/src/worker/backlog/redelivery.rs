@@ -110,7 +110,11 @@ impl OwnRequeues {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{BoxFuture, backend::SettleError, envelope::Envelope, settlement::Settlement};
+    use crate::{
+        BoxFuture,
+        backend::{SettleError, Settlement},
+        envelope::Envelope,
+    };
 
     struct FakeDelivery(Envelope, bool, Option<u32>);
 

@@ -3,13 +3,12 @@
 use std::{ops::ControlFlow, time::Duration};
 
 use crate::{
-    backend::SettleError,
+    backend::{SettleError, Settlement},
     clock,
     dead_letter::DeadLetterCause,
     duration::human,
     error::format_error_chain,
     observe::{JobOutcome, Operation},
-    settlement::Settlement,
     worker::{
         delivery::{Execution, Started},
         log::log,

@@ -13,9 +13,8 @@ use tokio::task::JoinHandle;
 use tracing::{Instrument, Span, error};
 
 use crate::{
-    backend::Delivery,
+    backend::{Delivery, Settlement},
     job_error::JobErrorKind,
-    settlement::Settlement,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight, Started},

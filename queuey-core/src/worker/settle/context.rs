@@ -5,10 +5,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    backend::{Delivery, SettleError},
+    backend::{Delivery, SettleError, Settlement},
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     retry::RetryPolicy,
-    settlement::Settlement,
     worker::{handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared},
 };
 

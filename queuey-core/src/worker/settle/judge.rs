@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use crate::{
+    backend::Settlement,
     dead_letter::DeadLetterCause,
     duration::human,
     envelope::Envelope,
     job_error::JobErrorKind,
     observe::Failure,
     retry::{RetryDecision, RetryPolicy},
-    settlement::Settlement,
 };
 
 /// What an attempt came to.

@@ -7,11 +7,10 @@ use tracing::{error, info};
 
 use crate::{
     BoxFuture,
-    backend::{Delivery, SettleError},
+    backend::{Delivery, SettleError, Settlement},
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
     error::{Error, format_error_chain, shortened},
     observe::{JobOutcome, Observation, Operation, Subject},
-    settlement::Settlement,
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         log::log,
