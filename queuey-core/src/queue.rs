@@ -15,7 +15,11 @@ pub const MAX_DELAY: Duration = Duration::from_millis((u32::MAX / 2) as u64);
 
 mod keys;
 mod validate;
+mod name;
+mod sets;
 
+pub use name::QueueName;
+pub use sets::QueueSets;
 pub use validate::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues};
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.

@@ -18,8 +18,7 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result},
     operate::Operate,
-    queue::{QueueConfig, QueueSuffixes, validate_queues},
-    queue_name::QueueName,
+    queue::{QueueConfig, QueueName, QueueSuffixes, validate_queues},
     recurring::{Listing, TakingSeat},
 };
 

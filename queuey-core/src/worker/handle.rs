@@ -7,7 +7,7 @@ use crate::{
     error::{Error, Result},
     health::WorkerHealth,
     pause::{Asker, Pause},
-    queue_name::QueueName,
+    queue::QueueName,
     worker::{report::RunReport, settings::read_counters, shared::WorkerShared, stats::Stats},
 };
 
