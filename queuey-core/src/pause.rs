@@ -78,31 +78,31 @@ impl Pause {
 
 /// Who can pause a queue of a worker, each without the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum PauseSource {
     /// The application, by the handle of the worker.
     Application,
     /// A job that was [rate limited](crate::JobError::rate_limited).
-    Job,
+    RateLimit,
     /// Whoever tells all workers.
-    Fleet,
+    Control,
 }
 
 /// What is asked of one queue. It is paused as long as anybody wants it to be.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Wishes([Option<Pause>; 3]);
+pub(crate) struct PauseRequests([Option<Pause>; 3]);
 
-impl Wishes {
-    pub(crate) fn set(&mut self, asker: Asker, pause: Option<Pause>) {
-        self.0[asker as usize] = pause;
+impl PauseRequests {
+    pub(crate) fn set(&mut self, source: PauseSource, pause: Option<Pause>) {
+        self.0[source as usize] = pause;
     }
 
     /// What one of them wants, if that is not over.
-    pub(crate) fn of(&self, asker: Asker, now_ms: u64) -> Option<&Pause> {
-        self.0[asker as usize].as_ref().filter(|pause| pause.lasts(now_ms))
+    pub(crate) fn active_from(&self, source: PauseSource, now_ms: u64) -> Option<&Pause> {
+        self.0[source as usize].as_ref().filter(|pause| pause.lasts(now_ms))
     }
 
     /// The pause that lasts the longest.
-    pub(crate) fn holds(&self, now_ms: u64) -> Option<&Pause> {
+    pub(crate) fn longest_active(&self, now_ms: u64) -> Option<&Pause> {
         let lasting = self.0.iter().flatten().filter(|pause| pause.lasts(now_ms));
         lasting.reduce(|longest, other| if longest.outlasts(other) { longest } else { other })
     }
@@ -130,15 +130,15 @@ mod tests {
         fn a_queue_is_paused_exactly_while_anybody_wants_it(
             wants in prop::array::uniform3(pause()), now in 0..120_u64,
         ) {
-            let mut wishes = Wishes::default();
-            for (asker, pause) in [Asker::Application, Asker::Job, Asker::Fleet].into_iter().zip(wants.clone()) {
-                wishes.set(asker, pause);
+            let mut requests = PauseRequests::default();
+            for (source, pause) in [PauseSource::Application, PauseSource::RateLimit, PauseSource::Control].into_iter().zip(wants.clone()) {
+                requests.set(source, pause);
             }
             let wanted = wants.iter().flatten().any(|pause| pause.until_ms.is_none_or(|until| until > now));
-            prop_assert_eq!(wishes.holds(now).is_some(), wanted);
-            if let Some(until) = wishes.holds(now).and_then(|pause| pause.until_ms) {
+            prop_assert_eq!(requests.longest_active(now).is_some(), wanted);
+            if let Some(until) = requests.longest_active(now).and_then(|pause| pause.until_ms) {
                 // It ends at once for all of them.
-                prop_assert!(wishes.holds(until).is_none());
+                prop_assert!(requests.longest_active(until).is_none());
             }
         }
     }

@@ -17,7 +17,7 @@ pub use crate::{
     job::{Job, JobRegistration},
     job_error::JobResult,
     queue::{QueueConfig, QueueKind, QueueSet},
-    rate::{Pace, Rate},
+    rate::{Rate, RateLimiter},
     recurring::{Missed, Schedule, ScheduleRegistration},
     retry::{RetryKeys, RetryPolicy},
     unraw::Unraw,

@@ -72,7 +72,7 @@ impl<'de> Deserialize<'de> for Rate {
 
 /// Holds whoever is faster than a rate. What was not used earlier is not made up for.
 #[derive(Debug, Clone)]
-pub struct Pace {
+pub struct RateLimiter {
     rate: Rate,
     /// How much earlier than its time one may go, so that timers need not be exact.
     burst_tolerance: Duration,
@@ -80,24 +80,24 @@ pub struct Pace {
     busy_until: Instant,
 }
 
-impl Pace {
+impl RateLimiter {
     /// Each at its time.
-    pub fn exact(rate: Rate, now: Instant) -> Self {
-        Pace { rate, burst_tolerance: Duration::ZERO, busy_until: now }
+    pub fn without_burst(rate: Rate, now: Instant) -> Self {
+        RateLimiter { rate, burst_tolerance: Duration::ZERO, busy_until: now }
     }
 
     /// Those of a tenth of a second together, for whoever counts each by itself.
-    pub fn in_batches(rate: Rate, now: Instant) -> Self {
-        Pace { rate, burst_tolerance: rate.duration_of(rate.batch(usize::MAX) - 1), busy_until: now }
+    pub fn with_burst(rate: Rate, now: Instant) -> Self {
+        RateLimiter { rate, burst_tolerance: rate.duration_of(rate.batch(usize::MAX) - 1), busy_until: now }
     }
 
     /// When the next may go; it may be over.
-    pub fn next(&self) -> Instant {
+    pub fn next_allowed(&self) -> Instant {
         self.busy_until.checked_sub(self.burst_tolerance).unwrap_or(self.busy_until)
     }
 
     /// So many go now.
-    pub fn went(&mut self, count: usize, now: Instant) {
+    pub fn record(&mut self, count: usize, now: Instant) {
         self.busy_until = self.busy_until.max(now) + self.rate.duration_of(count);
     }
 }
@@ -131,11 +131,11 @@ mod tests {
         ) {
             let rate = Rate::per_second(NonZeroU32::new(count).unwrap());
             let start = Instant::now();
-            let (mut pace, mut now, mut starts) = (Pace::in_batches(rate, start), start, Vec::new());
+            let (mut limiter, mut now, mut starts) = (RateLimiter::with_burst(rate, start), start, Vec::new());
             for step in steps {
                 now += Duration::from_millis(step);
-                while pace.next() <= now {
-                    pace.went(1, now);
+                while limiter.next_allowed() <= now {
+                    limiter.record(1, now);
                     starts.push(now);
                 }
             }

@@ -6,7 +6,7 @@ use crate::{
     clock,
     error::{Error, Result},
     health::WorkerHealth,
-    pause::{Asker, Pause},
+    pause::{Pause, PauseSource},
     queue::QueueName,
     worker::{report::RunReport, settings::read_counters, shared::WorkerShared, stats::Stats},
 };
@@ -56,7 +56,7 @@ impl WorkerHandle {
     /// As [`pause`](Self::pause).
     pub fn resume(&self, queue: impl QueueName) -> Result<()> {
         let index = self.queue_index(queue.queue_name())?;
-        self.0.pauses.set(index, Asker::Job, None);
+        self.0.pauses.set(index, PauseSource::RateLimit, None);
         self.set_pause(queue.queue_name(), None)
     }
 
@@ -66,7 +66,7 @@ impl WorkerHandle {
     }
 
     fn set_pause(&self, queue: &str, pause: Option<Pause>) -> Result<()> {
-        self.0.pauses.set(self.queue_index(queue)?, Asker::Application, pause);
+        self.0.pauses.set(self.queue_index(queue)?, PauseSource::Application, pause);
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use queuey_core::{
 use uuid::Uuid;
 
 use super::{PublishFailure, publish_with_retry, sweep::MAX_BATCH_SIZE};
-use crate::{encoding, export_record, letter::Letter, progress::Progress, rate::Pace};
+use crate::{encoding, export_record, letter::Letter, progress::Progress, rate::Throttle};
 
 /// Header with the name of the queue that a dead letter was consumed from.
 const ORIGINAL_QUEUE_HEADER: &str = "x-original-queue";
@@ -186,7 +186,7 @@ pub async fn import(
     options: Import,
 ) -> ImportReport {
     let batch_size = options.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE));
-    let (mut pace, mut batch) = (Pace::new(options.rate.filter(|_| !options.is_dry_run)), Vec::new());
+    let (mut throttle, mut batch) = (Throttle::new(options.rate.filter(|_| !options.is_dry_run)), Vec::new());
     let mut lines =
         LineValidator { backend, options: &options, existing_queues: BTreeSet::new(), seen: HashSet::new() };
     let mut report =
@@ -229,7 +229,7 @@ pub async fn import(
         last = number;
         if batch.len() == batch_size {
             tokio::select! {
-                () = pace.wait(batch.len()) => {}
+                () = throttle.wait(batch.len()) => {}
                 () = options.progress.stopped() => return report,
             }
             publish_batch(backend, &options, &mut batch, &mut report).await;

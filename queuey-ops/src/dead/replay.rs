@@ -10,7 +10,7 @@ use super::{
     source::SourceQueue,
     sweep::{LetterProcessor, MAX_BATCH_SIZE, Selection, sweep},
 };
-use crate::{filter::Filter, letter::Letter, rate::Pace};
+use crate::{filter::Filter, letter::Letter, rate::Throttle};
 
 /// How many letters are named in a report that were not replayed.
 const MAX_REPORTED_REASONS: usize = 100;
@@ -117,7 +117,7 @@ impl ReplayReport {
 struct Replayer<'a> {
     source: &'a SourceQueue,
     replay: Replay,
-    pace: Pace,
+    throttle: Throttle,
     /// How many more may be taken.
     remaining_limit: u64,
     /// The bodies of the dead letters whose jobs were sent and not confirmed. A later pass meets these letters again, and leaves them.
@@ -166,7 +166,7 @@ impl LetterProcessor for Replayer<'_> {
     }
 
     async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
-        self.pace.wait(letters.len()).await;
+        self.throttle.wait(letters.len()).await;
         let job = |letter| Ok(Replayed::new(self.replay.build_job(letter)?, &self.source.name));
         let jobs: Result<Vec<Replayed>, String> = letters.iter().map(job).collect();
         let jobs = jobs.map_err(Error::backend)?;
@@ -197,9 +197,9 @@ pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<Repla
     if replay.dry_run {
         return dry_run(source, replay).await;
     }
-    let pace = Pace::new(replay.rate);
+    let throttle = Throttle::new(replay.rate);
     let (unconfirmed, report) = (HashSet::new(), ReplayReport::default());
-    let mut replayer = Replayer { source, replay, pace, remaining_limit: 0, unconfirmed, report };
+    let mut replayer = Replayer { source, replay, throttle, remaining_limit: 0, unconfirmed, report };
     let unseen = sweep(source, &mut replayer).await?;
     let remaining = source.stable_count().await?;
     Ok(ReplayReport { unseen, remaining, ..replayer.report })
@@ -264,9 +264,9 @@ mod tests {
         backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
         let source = &DeadLetters::open(&backend, "mails").await.unwrap().source;
         let replay = Replay::default().limit(2);
-        let (pace, report) = (Pace::new(None), ReplayReport::default());
+        let (throttle, report) = (Throttle::new(None), ReplayReport::default());
         let mut replayer =
-            Replayer { source, replay, pace, remaining_limit: 0, unconfirmed: HashSet::new(), report };
+            Replayer { source, replay, throttle, remaining_limit: 0, unconfirmed: HashSet::new(), report };
         let dead = letter("fatal");
         for _ in 0..2 {
             replayer.on_pass_start();

@@ -17,7 +17,7 @@ use crate::{
     management::Management,
     progress::Progress,
     queue::peek::is_quorum,
-    rate::Pace,
+    rate::Throttle,
     topology::delay_queues_of,
 };
 
@@ -93,7 +93,7 @@ pub async fn relocate(
         request,
         to,
         progress,
-        pace: Pace::new(request.rate),
+        throttle: Throttle::new(request.rate),
         from_delay_queue: true,
         moved: 0,
         unconfirmed: 0,
@@ -144,7 +144,7 @@ struct Mover<'a> {
     request: &'a Move,
     to: QueueConfig,
     progress: &'a Progress,
-    pace: Pace,
+    throttle: Throttle,
     /// Whether the jobs are those of a hold queue.
     from_delay_queue: bool,
     moved: u64,
@@ -172,7 +172,7 @@ impl LetterProcessor for Mover<'_> {
     }
 
     async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
-        self.pace.wait(letters.len()).await;
+        self.throttle.wait(letters.len()).await;
         let (backend, to, from_delay_queue) = (self.backend, &self.to, self.from_delay_queue);
         let messages: Vec<Message> =
             letters.iter().map(|letter| with_delivery_mode(&letter.message, to)).collect();

@@ -8,7 +8,7 @@ use crate::{
     cancellation::Cancellation,
     clock,
     control::{ControlState, QueueReport, WorkerReport},
-    pause::Asker,
+    pause::PauseSource,
     worker::{
         control::control_log::ControlLog,
         pause::state::Pauses,
@@ -53,10 +53,10 @@ impl Control {
             if old == new {
                 continue;
             }
-            self.pauses.set(index, Asker::Fleet, new.clone());
+            self.pauses.set(index, PauseSource::Control, new.clone());
             // Somebody has resumed it for all, and so for the one whose job had met the limit.
             if new.is_none() && old.is_some_and(|old| old.lasts(clock::now_ms())) {
-                self.pauses.set(index, Asker::Job, None);
+                self.pauses.set(index, PauseSource::RateLimit, None);
             }
         }
     }

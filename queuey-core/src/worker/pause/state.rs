@@ -14,7 +14,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::{
     clock,
     error::shortened,
-    pause::{Asker, Pause, Wishes},
+    pause::{Pause, PauseRequests, PauseSource},
     worker::settings::ConsumedQueue,
 };
 
@@ -23,7 +23,7 @@ const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(15 * 60);
 
 /// What is asked of the queues, in the order of the plan.
 pub(crate) struct Pauses {
-    requests: Mutex<Vec<Wishes>>,
+    requests: Mutex<Vec<PauseRequests>>,
     /// Grows with every change, so that the worker looks without a lock.
     revision: AtomicU64,
     /// Wakes the worker. There is one.
@@ -41,7 +41,7 @@ pub(crate) struct Pauses {
 impl Pauses {
     pub(crate) fn new(queues: usize) -> Self {
         Pauses {
-            requests: Mutex::new(vec![Wishes::default(); queues]),
+            requests: Mutex::new(vec![PauseRequests::default(); queues]),
             revision: AtomicU64::new(0),
             changed: Notify::new(),
             rate_limited: Notify::new(),
@@ -52,7 +52,7 @@ impl Pauses {
     }
 
     /// Pauses a queue for one of those who can, or no longer.
-    pub(crate) fn set(&self, queue: usize, source: Asker, pause: Option<Pause>) {
+    pub(crate) fn set(&self, queue: usize, source: PauseSource, pause: Option<Pause>) {
         let pause = pause.map(|pause| self.with_jitter(pause));
         self.lock()[queue].set(source, pause);
         self.notify_changed();
@@ -77,11 +77,14 @@ impl Pauses {
         // Jobs that were under way meet it one after the other.
         {
             let mut requests = self.lock();
-            if requests[queue].of(Asker::Job, now).is_some_and(|known| known.outlasts(&pause)) {
+            if requests[queue]
+                .active_from(PauseSource::RateLimit, now)
+                .is_some_and(|known| known.outlasts(&pause))
+            {
                 return;
             }
             lock(&self.unshared_rate_limits)[queue] = Some(pause.clone());
-            requests[queue].set(Asker::Job, Some(self.with_jitter(pause)));
+            requests[queue].set(PauseSource::RateLimit, Some(self.with_jitter(pause)));
         }
         self.notify_changed();
         self.rate_limited.notify_one();
@@ -107,13 +110,13 @@ impl Pauses {
 
     /// Whether anybody has paused something lately: most never do.
     fn has_requests(&self) -> bool {
-        self.lock().iter().any(|requests| *requests != Wishes::default())
+        self.lock().iter().any(|requests| *requests != PauseRequests::default())
     }
 
     /// By what each queue is paused.
     pub(crate) fn current(&self) -> Vec<Option<Pause>> {
         let now = clock::now_ms();
-        self.lock().iter().map(|requests| requests.holds(now).cloned()).collect()
+        self.lock().iter().map(|requests| requests.longest_active(now).cloned()).collect()
     }
 
     /// Returns the pause of each paused queue, by the name of the queue.
@@ -138,7 +141,7 @@ impl Pauses {
         self.rate_limited.notified().await;
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Wishes>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<PauseRequests>> {
         lock(&self.requests)
     }
 }

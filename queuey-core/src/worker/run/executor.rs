@@ -14,7 +14,7 @@ use crate::{
     error::{Error, Result, format_error_chain},
     observe::{JobOutcome, Subject},
     propagator::Starting,
-    rate::Pace,
+    rate::RateLimiter,
     worker::{
         backlog::{
             queues::Arrival,
@@ -39,7 +39,7 @@ pub(crate) struct Executor {
     pub(super) shared: Arc<WorkerShared>,
     pub(super) scheduler: Scheduler<Execution>,
     /// How fast jobs of each queue may start, where that is bounded.
-    rate_limiters: Vec<Option<Pace>>,
+    rate_limiters: Vec<Option<RateLimiter>>,
     own_requeues: OwnRequeues,
     pub(super) completions: Arc<CompletionQueue>,
     /// What came back and the scheduler is being told of; kept for its allocation.
@@ -61,7 +61,7 @@ impl Executor {
             prefetch: queue.config.prefetch.into(),
             copies_come_first: queue.config.max_priority.is_some(),
         });
-        let limiter = |rate| Pace::in_batches(rate, Instant::now());
+        let limiter = |rate| RateLimiter::with_burst(rate, Instant::now());
         Executor {
             rate_limiters: shared
                 .settings
@@ -164,9 +164,9 @@ impl Executor {
     /// Has a queue rest whose jobs start as fast as they may.
     fn apply_rate_limit(&mut self, queue: usize, now: Instant) {
         let Some(limiter) = &mut self.rate_limiters[queue] else { return };
-        limiter.went(1, now);
-        if limiter.next() > now {
-            self.scheduler.throttle(queue, limiter.next());
+        limiter.record(1, now);
+        if limiter.next_allowed() > now {
+            self.scheduler.throttle(queue, limiter.next_allowed());
         }
     }
 
