@@ -6,8 +6,10 @@ mod rules;
 mod probe;
 
 pub use probe::BackendProbe;
-pub(crate) use probe::Onset;
-pub(crate) use rules::{End, Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, judge};
+pub(crate) use probe::SinceTracker;
+pub(crate) use rules::{
+    ExitReason, HealthFacts, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts, evaluate,
+};
 
 /// The check that an alarm of the broker is told by.
 const ALARM_CHECK: &str = "alarm";

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{
     WorkerHealth,
-    rules::{ConnectionStatus, Facts, judge},
+    rules::{ConnectionStatus, HealthFacts, evaluate},
 };
 use crate::{
     backend::{Backend, Health, WeakBackend},
@@ -43,17 +43,17 @@ pub struct BackendProbe {
 /// Since when it is as it is.
 #[derive(Default)]
 struct ProbeState {
-    blocked: Onset,
-    reconnecting: Onset,
+    blocked: SinceTracker,
+    reconnecting: SinceTracker,
     /// Which outage that is: the one before may have ended between two looks.
     outage_start: Option<SystemTime>,
-    given_up: Onset,
-    closed: Onset,
+    given_up: SinceTracker,
+    closed: SinceTracker,
 }
 
 /// When something began, as far as it was looked at.
 #[derive(Default)]
-pub(crate) struct Onset(Option<Instant>);
+pub(crate) struct SinceTracker(Option<Instant>);
 
 /// What a look at a backend gave.
 pub(crate) struct BackendSnapshot {
@@ -76,11 +76,11 @@ impl BackendProbe {
 
     /// How it stands, answered from memory. Where the backend needs longer to say, a check says that.
     pub fn health(&self) -> WorkerHealth {
-        let BackendSnapshot { connection, blocked, .. } = self.look(Instant::now());
-        judge(&Facts { worker: None, connection, blocked }, clock::now())
+        let BackendSnapshot { connection, blocked, .. } = self.snapshot(Instant::now());
+        evaluate(&HealthFacts { worker: None, connection, blocked }, clock::now())
     }
 
-    pub(crate) fn look(&self, now: Instant) -> BackendSnapshot {
+    pub(crate) fn snapshot(&self, now: Instant) -> BackendSnapshot {
         let health = match self.upgrade().map(|backend| backend.health().now_or_never()) {
             Some(Some(health)) => health,
             // The backend can't report its health without waiting.
@@ -95,7 +95,7 @@ impl BackendProbe {
             None => Health::default(),
         };
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let blocked = state.blocked.of(health.blocked.clone(), now);
+        let blocked = state.blocked.track(health.blocked.clone(), now);
         BackendSnapshot { connection: state.connection(&health, now), blocked, health: Some(health) }
     }
 }
@@ -104,11 +104,11 @@ impl ProbeState {
     fn connection(&mut self, health: &Health, now: Instant) -> ConnectionStatus {
         let outage_start = health.reconnecting.as_ref().map(|reconnecting| reconnecting.since);
         if std::mem::replace(&mut self.outage_start, outage_start) != outage_start {
-            self.reconnecting = Onset::default();
+            self.reconnecting = SinceTracker::default();
         }
-        let given_up = self.given_up.of(health.given_up.clone(), now);
-        let reconnecting = self.reconnecting.of(health.reconnecting.clone(), now);
-        let closed = self.closed.of((!health.connected).then_some(()), now);
+        let given_up = self.given_up.track(health.given_up.clone(), now);
+        let reconnecting = self.reconnecting.track(health.reconnecting.clone(), now);
+        let closed = self.closed.track((!health.connected).then_some(()), now);
         match (given_up, reconnecting, closed) {
             (Some((since, why)), ..) => ConnectionStatus::GivenUp(since, why),
             (None, Some((seen, reconnecting)), _) => ConnectionStatus::Reconnecting {
@@ -123,9 +123,9 @@ impl ProbeState {
     }
 }
 
-impl Onset {
+impl SinceTracker {
     /// What is so now, with how long it has been.
-    pub(crate) fn of<T>(&mut self, what: Option<T>, now: Instant) -> Option<(Duration, T)> {
+    pub(crate) fn track<T>(&mut self, what: Option<T>, now: Instant) -> Option<(Duration, T)> {
         let Some(what) = what else {
             self.0 = None;
             return None;

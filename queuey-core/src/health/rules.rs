@@ -25,7 +25,7 @@ const MIN_REPORTED_FAILURES: u64 = 3;
 
 /// What is known.
 #[derive(Debug, Clone)]
-pub(crate) struct Facts {
+pub(crate) struct HealthFacts {
     /// `None` in a process that only enqueues.
     pub(crate) worker: Option<WorkerFacts>,
     pub(crate) connection: ConnectionStatus,
@@ -54,7 +54,7 @@ pub(crate) struct WorkerFacts {
     pub(crate) phase: Phase,
     /// How long ago a task panicked whose place another has taken.
     pub(crate) panicked: Option<Duration>,
-    pub(crate) slots: Slots,
+    pub(crate) slots: SlotUsage,
     pub(crate) queues: Vec<QueueFacts>,
 }
 
@@ -64,19 +64,19 @@ pub(crate) enum Phase {
     Starting(Duration),
     /// How long ago its dispatcher came round, and whether it was told to stop.
     Working {
-        came_round: Duration,
-        stops: bool,
+        heartbeat_age: Duration,
+        is_stopping: bool,
     },
     /// With its limit.
     Draining(Duration, Duration),
-    Ended(Duration, End),
+    Ended(Duration, ExitReason),
 }
 
 /// How a run came to its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum ExitReason {
     /// It gave its report.
-    Over,
+    Finished,
     Panicked,
     /// Its future was dropped.
     Dropped,
@@ -84,10 +84,10 @@ pub(crate) enum End {
 
 /// How many jobs run at once.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Slots {
-    pub(crate) all: usize,
+pub(crate) struct SlotUsage {
+    pub(crate) total: usize,
     /// Since when all are taken.
-    pub(crate) taken: Option<Duration>,
+    pub(crate) full_for: Option<Duration>,
 }
 
 /// What is known of a queue that a worker consumes.
@@ -97,17 +97,17 @@ pub(crate) struct QueueFacts {
     /// Why it can't be consumed.
     pub(crate) suspended: Option<(Duration, String)>,
     /// Since when it has no consumer, whatever the reason.
-    pub(crate) unconsumed: Option<Duration>,
+    pub(crate) no_consumer: Option<Duration>,
     /// What keeps its deliveries from being settled.
-    pub(crate) held_up: Option<(Duration, String)>,
-    pub(crate) recent: Recent,
+    pub(crate) settle_blocked: Option<(Duration, String)>,
+    pub(crate) recent: RunCounts,
     /// That it is paused, in words.
     pub(crate) paused: Option<String>,
 }
 
 /// How runs have ended lately.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Recent {
+pub(crate) struct RunCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,
 }
@@ -130,7 +130,7 @@ struct Finding {
 }
 
 /// Decides. `now` is what the times of the checks are reckoned from.
-pub(crate) fn judge(facts: &Facts, now: SystemTime) -> WorkerHealth {
+pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
     let mut findings = Vec::new();
     if let Some(WorkerFacts { phase, panicked, .. }) = &facts.worker {
         findings.extend([check_worker(*phase, *panicked), check_dispatcher(*phase)]);
@@ -156,10 +156,14 @@ fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
             finding(Severity::NotLive, since, &format!("it should have shut down within {}", human(limit)))
         }
         Phase::Draining(since, _) => finding(Severity::NotReady, since, "it shuts down"),
-        Phase::Ended(since, End::Over) => finding(Severity::NotLive, since, "it has ended"),
-        Phase::Ended(since, End::Panicked) => finding(Severity::NotLive, since, "it panicked"),
-        Phase::Ended(since, End::Dropped) => finding(Severity::NotLive, since, "its future was dropped"),
-        Phase::Working { stops: true, .. } => finding(Severity::NotReady, Duration::ZERO, "it shuts down"),
+        Phase::Ended(since, ExitReason::Finished) => finding(Severity::NotLive, since, "it has ended"),
+        Phase::Ended(since, ExitReason::Panicked) => finding(Severity::NotLive, since, "it panicked"),
+        Phase::Ended(since, ExitReason::Dropped) => {
+            finding(Severity::NotLive, since, "its future was dropped")
+        }
+        Phase::Working { is_stopping: true, .. } => {
+            finding(Severity::NotReady, Duration::ZERO, "it shuts down")
+        }
         Phase::Working { .. } => match panicked.filter(|since| *since < PANIC_REPORT_WINDOW) {
             Some(since) => finding(
                 Severity::Degraded,
@@ -173,10 +177,10 @@ fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
 
 fn check_dispatcher(phase: Phase) -> Finding {
     match phase {
-        Phase::Working { came_round, .. } if came_round >= MAX_HEARTBEAT_AGE => Finding::new(
+        Phase::Working { heartbeat_age, .. } if heartbeat_age >= MAX_HEARTBEAT_AGE => Finding::new(
             "dispatcher",
             Severity::NotLive,
-            came_round,
+            heartbeat_age,
             "it does not come round: something blocks its thread",
         ),
         _ => Finding::ok("dispatcher"),
@@ -219,9 +223,9 @@ fn check_alarm(blocked: Option<&(Duration, String)>) -> Finding {
     }
 }
 
-fn check_slots(Slots { all, taken }: Slots) -> Finding {
-    match taken {
-        Some(since) => Finding::new("slots", Severity::Degraded, since, &format!("all {all} are taken")),
+fn check_slots(SlotUsage { total, full_for }: SlotUsage) -> Finding {
+    match full_for {
+        Some(since) => Finding::new("slots", Severity::Degraded, since, &format!("all {total} are taken")),
         None => Finding::ok("slots"),
     }
 }
@@ -232,21 +236,21 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         |since: Duration| if since < NO_CONSUMER_GRACE { Severity::Degraded } else { Severity::NotReady };
     match facts {
         QueueFacts { paused: Some(paused), .. } => Finding { detail: paused.clone(), ..Finding::ok(&name) },
-        QueueFacts { suspended: Some((since, why)), unconsumed, .. } => {
+        QueueFacts { suspended: Some((since, why)), no_consumer, .. } => {
             // The broker may have refused it some time after it was lost.
-            let since = since.max(unconsumed.as_ref().unwrap_or(since));
+            let since = since.max(no_consumer.as_ref().unwrap_or(since));
             Finding::new(&name, severity_after(*since), *since, &format!("it can't be consumed: {why}"))
         }
-        QueueFacts { unconsumed: Some(since), .. } => {
+        QueueFacts { no_consumer: Some(since), .. } => {
             Finding::new(&name, severity_after(*since), *since, "it has no consumer")
         }
-        QueueFacts { held_up: Some((since, why)), .. } => Finding::new(
+        QueueFacts { settle_blocked: Some((since, why)), .. } => Finding::new(
             &name,
             Severity::Degraded,
             *since,
             &format!("its deliveries can't be settled: {why}"),
         ),
-        QueueFacts { recent: Recent { succeeded, failed }, .. }
+        QueueFacts { recent: RunCounts { succeeded, failed }, .. }
             if *failed >= MIN_REPORTED_FAILURES.max(*succeeded) =>
         {
             let detail = format!("{failed} of the last {} runs failed", succeeded + failed);

@@ -11,20 +11,20 @@ fn because(since: u64) -> Option<(Duration, String)> {
 }
 
 /// A worker that is well, with two queues.
-fn well() -> Facts {
+fn well() -> HealthFacts {
     let queue = |name| QueueFacts {
         name,
         suspended: None,
-        unconsumed: None,
-        held_up: None,
-        recent: Recent { succeeded: 100, failed: 2 },
+        no_consumer: None,
+        settle_blocked: None,
+        recent: RunCounts { succeeded: 100, failed: 2 },
         paused: None,
     };
-    Facts {
+    HealthFacts {
         worker: Some(WorkerFacts {
-            phase: Phase::Working { came_round: seconds(5), stops: false },
+            phase: Phase::Working { heartbeat_age: seconds(5), is_stopping: false },
             panicked: None,
-            slots: Slots { all: 4, taken: None },
+            slots: SlotUsage { total: 4, full_for: None },
             queues: vec![queue("mails"), queue("orders")],
         }),
         connection: ConnectionStatus::Up,
@@ -32,39 +32,39 @@ fn well() -> Facts {
     }
 }
 
-fn in_phase(phase: Phase) -> Facts {
+fn in_phase(phase: Phase) -> HealthFacts {
     let mut facts = well();
     facts.worker.as_mut().unwrap().phase = phase;
     facts
 }
 
-fn connected(connection: ConnectionStatus) -> Facts {
-    Facts { connection, ..well() }
+fn connected(connection: ConnectionStatus) -> HealthFacts {
+    HealthFacts { connection, ..well() }
 }
 
-fn reconnecting(since: u64) -> Facts {
+fn reconnecting(since: u64) -> HealthFacts {
     connected(ConnectionStatus::Reconnecting { since: seconds(since), attempts: 3, reason: "refused".into() })
 }
 
-fn with_queue(change: impl FnOnce(&mut QueueFacts)) -> Facts {
+fn with_queue(change: impl FnOnce(&mut QueueFacts)) -> HealthFacts {
     let mut facts = well();
     change(&mut facts.worker.as_mut().unwrap().queues[1]);
     facts
 }
 
-fn with_worker(change: impl FnOnce(&mut WorkerFacts)) -> Facts {
+fn with_worker(change: impl FnOnce(&mut WorkerFacts)) -> HealthFacts {
     let mut facts = well();
     change(facts.worker.as_mut().unwrap());
     facts
 }
 
 /// What it is, the facts, their codes, and the checks that are not well.
-type Row = (&'static str, Facts, (u16, u16), &'static [&'static str]);
+type Row = (&'static str, HealthFacts, (u16, u16), &'static [&'static str]);
 
 /// The codes of `/live` and `/ready`, and the checks that are not well.
-fn told(facts: &Facts) -> (u16, u16, Vec<String>) {
+fn told(facts: &HealthFacts) -> (u16, u16, Vec<String>) {
     let code = |is_so| if is_so { 200 } else { 503 };
-    let health = judge(facts, SystemTime::UNIX_EPOCH + seconds(1_000_000));
+    let health = evaluate(facts, SystemTime::UNIX_EPOCH + seconds(1_000_000));
     let unwell = health.checks.iter().filter(|check| check.state != CheckState::Ok);
     let unwell = unwell.map(|check| format!("{} {}", check.name, check.state)).collect();
     (code(health.live), code(health.ready), unwell)
@@ -72,7 +72,7 @@ fn told(facts: &Facts) -> (u16, u16, Vec<String>) {
 
 #[test]
 fn every_row_of_the_table_has_its_codes() {
-    let working = |came_round, stops| in_phase(Phase::Working { came_round, stops });
+    let working = |heartbeat_age, is_stopping| in_phase(Phase::Working { heartbeat_age, is_stopping });
     let ended = |end| in_phase(Phase::Ended(NOW, end));
     let rows: Vec<Row> = vec![
         ("all is well", well(), (200, 200), &[]),
@@ -85,9 +85,9 @@ fn every_row_of_the_table_has_its_codes() {
             (503, 503),
             &["worker failed", "dispatcher failed"],
         ),
-        ("it panicked", ended(End::Panicked), (503, 503), &["worker failed"]),
-        ("it was dropped", ended(End::Dropped), (503, 503), &["worker failed"]),
-        ("it has ended", ended(End::Over), (503, 503), &["worker failed"]),
+        ("it panicked", ended(ExitReason::Panicked), (503, 503), &["worker failed"]),
+        ("it was dropped", ended(ExitReason::Dropped), (503, 503), &["worker failed"]),
+        ("it has ended", ended(ExitReason::Finished), (503, 503), &["worker failed"]),
         (
             "reconnecting was given up",
             connected(ConnectionStatus::GivenUp(NOW, "refused".into())),
@@ -133,33 +133,33 @@ fn every_row_of_the_table_has_its_codes() {
         ),
         (
             "a consumer went just now",
-            with_queue(|queue| queue.unconsumed = Some(seconds(29))),
+            with_queue(|queue| queue.no_consumer = Some(seconds(29))),
             (200, 200),
             &["queue orders degraded"],
         ),
         (
             "a queue has no consumer",
-            with_queue(|queue| queue.unconsumed = Some(seconds(30))),
+            with_queue(|queue| queue.no_consumer = Some(seconds(30))),
             (200, 503),
             &["queue orders failed"],
         ),
         // Ready all the same.
-        ("an alarm", Facts { blocked: because(99), ..well() }, (200, 200), &["alarm degraded"]),
+        ("an alarm", HealthFacts { blocked: because(99), ..well() }, (200, 200), &["alarm degraded"]),
         (
             "all slots are taken",
-            with_worker(|worker| worker.slots.taken = Some(seconds(99))),
+            with_worker(|worker| worker.slots.full_for = Some(seconds(99))),
             (200, 200),
             &["slots degraded"],
         ),
         (
             "jobs fail",
-            with_queue(|queue| queue.recent = Recent { succeeded: 3, failed: 3 }),
+            with_queue(|queue| queue.recent = RunCounts { succeeded: 3, failed: 3 }),
             (200, 200),
             &["queue orders degraded"],
         ),
         (
             "a few jobs fail",
-            with_queue(|queue| queue.recent = Recent { succeeded: 0, failed: 2 }),
+            with_queue(|queue| queue.recent = RunCounts { succeeded: 0, failed: 2 }),
             (200, 200),
             &[],
         ),
@@ -171,7 +171,7 @@ fn every_row_of_the_table_has_its_codes() {
         ),
         (
             "what is settled is held up",
-            with_queue(|queue| queue.held_up = because(99)),
+            with_queue(|queue| queue.settle_blocked = because(99)),
             (200, 200),
             &["queue orders degraded"],
         ),
@@ -198,17 +198,17 @@ fn every_row_of_the_table_has_its_codes() {
 
 #[test]
 fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
-    let alone = |connection, blocked| Facts { worker: None, connection, blocked };
+    let alone = |connection, blocked| HealthFacts { worker: None, connection, blocked };
     assert_eq!(told(&alone(ConnectionStatus::Up, None)), (200, 200, vec![]));
     assert_eq!(told(&alone(ConnectionStatus::Closed(NOW), None)).1, 503);
-    let blocked = judge(&alone(ConnectionStatus::Up, because(3)), SystemTime::UNIX_EPOCH + seconds(10));
+    let blocked = evaluate(&alone(ConnectionStatus::Up, because(3)), SystemTime::UNIX_EPOCH + seconds(10));
     assert!(blocked.ready);
     let strict = blocked.unready_when_blocked();
     assert!(strict.live && !strict.ready);
     let alarm = strict.checks.iter().find(|check| check.name == ALARM_CHECK).unwrap();
     assert_eq!((alarm.state, alarm.since), (CheckState::Failed, Some(SystemTime::UNIX_EPOCH + seconds(7))));
     assert_eq!(alarm.detail, "the broker takes no messages: because");
-    let well = judge(&well(), SystemTime::UNIX_EPOCH);
+    let well = evaluate(&well(), SystemTime::UNIX_EPOCH);
     assert_eq!(well.clone().unready_when_blocked(), well);
 }
 
@@ -217,7 +217,7 @@ fn a_connection_that_is_open_is_not_said_to_be_dialled() {
     for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, dialled 3 times: refused")] {
         let facts =
             connected(ConnectionStatus::Reconnecting { since: NOW, attempts, reason: "refused".into() });
-        let health = judge(&facts, SystemTime::UNIX_EPOCH);
+        let health = evaluate(&facts, SystemTime::UNIX_EPOCH);
         let check = health.checks.iter().find(|check| check.name == "connection").unwrap();
         assert_eq!(check.detail, wanted);
     }

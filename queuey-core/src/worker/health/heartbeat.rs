@@ -17,7 +17,7 @@ use tracing::error;
 
 use crate::{
     clock,
-    health::End,
+    health::ExitReason,
     worker::health::{liveness::RunStage, monitor::HealthMonitor},
 };
 
@@ -33,7 +33,7 @@ pub(crate) struct RunGuard {
     /// They end with it. In tasks of their own, for starting and draining are life, too.
     _tasks: JoinSet<()>,
     /// Kind of end that the drop records, unless the thread panics.
-    end: End,
+    end: ExitReason,
 }
 
 impl RunGuard {
@@ -43,12 +43,12 @@ impl RunGuard {
         if monitor.settings.heartbeat_file.is_some() {
             tasks.spawn(touch_while_live(monitor.clone()));
         }
-        RunGuard { monitor: monitor.clone(), _tasks: tasks, end: End::Dropped }
+        RunGuard { monitor: monitor.clone(), _tasks: tasks, end: ExitReason::Dropped }
     }
 
     /// Records that the run has reached its regular end.
     pub(crate) fn mark_finished(&mut self) {
-        self.end = End::Over;
+        self.end = ExitReason::Finished;
     }
 }
 
@@ -57,7 +57,7 @@ impl Drop for RunGuard {
     /// that still has something to put in order would be taken for dead at once, and one that took its place under the same
     /// path would lose its own.
     fn drop(&mut self) {
-        let end = if std::thread::panicking() { End::Panicked } else { self.end };
+        let end = if std::thread::panicking() { ExitReason::Panicked } else { self.end };
         self.monitor.liveness.set_stage(RunStage::Ended(end));
         self.monitor.liveness.ended.cancel();
     }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::{
     cancellation::Cancellation,
     clock,
-    health::{BackendProbe, End, Onset, Recent},
+    health::{BackendProbe, ExitReason, RunCounts, SinceTracker},
 };
 
 /// The marks of a run, and what was seen of it before.
@@ -37,13 +37,13 @@ pub(crate) enum RunStage {
     Starting,
     Working,
     Draining,
-    Ended(End),
+    Ended(ExitReason),
 }
 
 /// What the last looks found, for what only two of them can tell.
 #[derive(Default)]
 pub(crate) struct HealthHistory {
-    pub(crate) slots_full: Onset,
+    pub(crate) slots_full: SinceTracker,
     /// In the order of the plan.
     pub(crate) queues: Vec<QueueHealthHistory>,
     pub(crate) outcomes: OutcomeSnapshots,
@@ -52,17 +52,17 @@ pub(crate) struct HealthHistory {
 /// Since when a queue is as it is.
 #[derive(Default)]
 pub(crate) struct QueueHealthHistory {
-    pub(crate) suspended: Onset,
-    pub(crate) unconsumed: Onset,
-    pub(crate) held_up: Onset,
+    pub(crate) suspended: SinceTracker,
+    pub(crate) no_consumer: SinceTracker,
+    pub(crate) settle_blocked: SinceTracker,
 }
 
 /// How all runs have ended up to two moments, of which the later is a minute old at most: so there is always one to compare
 /// with.
 #[derive(Default)]
 pub(crate) struct OutcomeSnapshots {
-    earlier: Vec<Recent>,
-    later: Vec<Recent>,
+    earlier: Vec<RunCounts>,
+    later: Vec<RunCounts>,
     snapshot_at: Option<Instant>,
 }
 
@@ -134,7 +134,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl OutcomeSnapshots {
     /// Takes in how all runs have ended so far, queue by queue, and gives how those of the last minute or two have.
-    pub(crate) fn recent(&mut self, totals: &[Recent], now: Instant) -> Vec<Recent> {
+    pub(crate) fn recent(&mut self, totals: &[RunCounts], now: Instant) -> Vec<RunCounts> {
         const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
         if self
             .snapshot_at
@@ -144,7 +144,7 @@ impl OutcomeSnapshots {
             self.snapshot_at = Some(now);
         }
         let before = |queue| self.earlier.get(queue).copied().unwrap_or_default();
-        let since = |(queue, totals): (usize, &Recent)| Recent {
+        let since = |(queue, totals): (usize, &RunCounts)| RunCounts {
             succeeded: totals.succeeded - before(queue).succeeded,
             failed: totals.failed - before(queue).failed,
         };

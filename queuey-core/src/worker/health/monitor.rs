@@ -8,7 +8,10 @@ use crate::{
     backend::Health,
     cancellation::Cancellation,
     clock,
-    health::{BackendProbe, Facts, Phase, QueueFacts, Recent, Slots, WorkerFacts, WorkerHealth, judge},
+    health::{
+        BackendProbe, HealthFacts, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts, WorkerHealth,
+        evaluate,
+    },
     worker::{
         health::liveness::{HealthHistory, Liveness, QueueHealthHistory, RunStage},
         pause::state::Pauses,
@@ -38,32 +41,36 @@ impl HealthMonitor {
     /// How the worker stands. Since when, it knows as well as it was asked often; a run asks itself.
     pub(crate) fn check(&self) -> WorkerHealth {
         let now = Instant::now();
-        let backend = self.liveness.backend.look(now);
+        let backend = self.liveness.backend.snapshot(now);
         // Before the numbers are read: what is remembered of them must be older.
         let mut history = self.liveness.history();
         let stats = read_counters(&self.settings.queues);
         let is_full = stats.in_flight >= self.settings.concurrency as u64;
-        let slots_full = history.slots_full.of(is_full.then_some(()), now);
+        let slots_full = history.slots_full.track(is_full.then_some(()), now);
         let worker = WorkerFacts {
             phase: self.phase(now),
             panicked: self.liveness.last_panic(now),
-            slots: Slots { all: self.settings.concurrency, taken: slots_full.map(|(since, ())| since) },
+            slots: SlotUsage {
+                total: self.settings.concurrency,
+                full_for: slots_full.map(|(since, ())| since),
+            },
             queues: self.queue_facts(&mut history, &stats, backend.health.as_ref(), now),
         };
         drop(history);
-        let facts = Facts { worker: Some(worker), connection: backend.connection, blocked: backend.blocked };
-        judge(&facts, clock::now())
+        let facts =
+            HealthFacts { worker: Some(worker), connection: backend.connection, blocked: backend.blocked };
+        evaluate(&facts, clock::now())
     }
 
     fn phase(&self, now: Instant) -> Phase {
         match self.liveness.stage(now) {
             (RunStage::Starting, since) => Phase::Starting(since),
             (RunStage::Working, _) => {
-                let stops = self.shutdown.is_cancelled();
+                let is_stopping = self.shutdown.is_cancelled();
                 // An idle dispatcher runs its loop less often if tokio's clock is paused.
-                let came_round =
+                let heartbeat_age =
                     self.liveness.heartbeat_age(now).saturating_sub(clock::stretched(Duration::ZERO));
-                Phase::Working { came_round, stops }
+                Phase::Working { heartbeat_age, is_stopping }
             }
             (RunStage::Draining, since) => Phase::Draining(since, self.settings.shutdown_timeout),
             (RunStage::Ended(end), since) => Phase::Ended(since, end),
@@ -77,11 +84,11 @@ impl HealthMonitor {
         health: Option<&Health>,
         now: Instant,
     ) -> Vec<QueueFacts> {
-        let runs = |counts: &Counts| Recent {
+        let runs = |counts: &Counts| RunCounts {
             succeeded: counts.succeeded + counts.discarded,
             failed: counts.retried + counts.dead_total(),
         };
-        let totals: Vec<Recent> =
+        let totals: Vec<RunCounts> =
             self.settings.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
         let recent = history.outcomes.recent(&totals, now);
         // Before and after that it is not to consume anything.
@@ -101,7 +108,7 @@ impl QueueHealthHistory {
     fn facts(
         &mut self,
         name: &'static str,
-        recent: Recent,
+        recent: RunCounts,
         health: Option<&Health>,
         now: Instant,
     ) -> QueueFacts {
@@ -109,12 +116,12 @@ impl QueueHealthHistory {
             all.iter().find(|(queue, _)| queue == name).map(|(_, why)| why.clone())
         };
         let has_no_consumer = |health: &&Health| !health.consuming.iter().any(|queue| queue == name);
-        let unconsumed = self.unconsumed.of(health.filter(has_no_consumer), now);
+        let no_consumer = self.no_consumer.track(health.filter(has_no_consumer), now);
         QueueFacts {
             name,
-            suspended: self.suspended.of(health.and_then(|health| why(&health.suspended)), now),
-            unconsumed: unconsumed.map(|(since, _)| since),
-            held_up: self.held_up.of(health.and_then(|health| why(&health.held_up)), now),
+            suspended: self.suspended.track(health.and_then(|health| why(&health.suspended)), now),
+            no_consumer: no_consumer.map(|(since, _)| since),
+            settle_blocked: self.settle_blocked.track(health.and_then(|health| why(&health.held_up)), now),
             recent,
             paused: None,
         }
