@@ -18,5 +18,5 @@ pub use schedule::{Schedule, Tick};
 pub use scheduled::{JobSchedule, ScheduleRegistration};
 pub use subscription::{Notices, Received, Seat, Seated, TakingSeat};
 
-pub(crate) use leader::{Action, Doubt, Leader, Next, Rule};
-pub(crate) use scheduled::Scheduled;
+pub(crate) use leader::{Leader, LeaderAction, LeaderPoll, ScheduleRule, UnconfirmedJob};
+pub(crate) use scheduled::ScheduledJob;

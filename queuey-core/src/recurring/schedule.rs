@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use queuey_cron::Cron;
 
 use super::{
-    leader::Rule,
+    leader::ScheduleRule,
     missed::{CatchUp, Missed},
     recurrence::Recurrence,
 };
@@ -103,7 +103,7 @@ impl Schedule {
     /// # Errors
     ///
     /// What is wrong with it.
-    pub(crate) fn resolve(&self, job: &str, index: usize) -> Result<Rule, String> {
+    pub(crate) fn resolve(&self, job: &str, index: usize) -> Result<ScheduleRule, String> {
         let recurrence = match (&self.when, &self.zone) {
             (Trigger::Cron(expression), zone) => {
                 Recurrence::cron(expression, zone.as_deref().unwrap_or("UTC"))?
@@ -121,7 +121,7 @@ impl Schedule {
             return Err(format!("its name must have 1 to {MAX_NAME_BYTES} bytes"));
         }
         let numbered = || if index == 0 { job.to_owned() } else { format!("{job}#{}", index + 1) };
-        Ok(Rule {
+        Ok(ScheduleRule {
             name: self.name.clone().unwrap_or_else(numbered),
             text: recurrence.text(),
             recurrence,

@@ -53,7 +53,7 @@ impl<J> fmt::Debug for JobSchedule<J> {
 
 /// A schedule of any job, and where it is written.
 #[derive(Clone)]
-pub(crate) struct Scheduled {
+pub(crate) struct ScheduledJob {
     pub(crate) job: &'static str,
     pub(crate) queue: &'static str,
     pub(crate) schedule: Schedule,
@@ -61,10 +61,10 @@ pub(crate) struct Scheduled {
     make: EnvelopeFactory,
 }
 
-impl Scheduled {
+impl ScheduledJob {
     pub(crate) fn new<J: Job>(schedule: JobSchedule<J>, place: Place) -> Self {
         let JobSchedule { schedule, make, .. } = schedule;
-        Scheduled { job: J::NAME, queue: J::QUEUE.name(), schedule, place, make }
+        ScheduledJob { job: J::NAME, queue: J::QUEUE.name(), schedule, place, make }
     }
 
     /// The job of a firing, under an id that follows from the tick.
@@ -92,7 +92,7 @@ impl Scheduled {
 #[derive(Debug)]
 pub struct ScheduleRegistration {
     set: fn() -> TypeId,
-    scheduled: fn(&ScheduleRegistration) -> Vec<Scheduled>,
+    scheduled: fn(&ScheduleRegistration) -> Vec<ScheduledJob>,
     schedules: fn() -> Vec<Schedule>,
     place: Place,
 }
@@ -112,13 +112,13 @@ impl ScheduleRegistration {
         }
     }
 
-    fn scheduled<J: Job + Default>(&self) -> Vec<Scheduled> {
+    fn scheduled<J: Job + Default>(&self) -> Vec<ScheduledJob> {
         let schedules = (self.schedules)().into_iter();
-        schedules.map(|schedule| Scheduled::new(schedule.job(|_| J::default()), self.place)).collect()
+        schedules.map(|schedule| ScheduledJob::new(schedule.job(|_| J::default()), self.place)).collect()
     }
 
     /// The derived schedules of a queue set that are linked into this program, those of a job in their order.
-    pub(crate) fn all(set: TypeId) -> impl Iterator<Item = Scheduled> {
+    pub(crate) fn all(set: TypeId) -> impl Iterator<Item = ScheduledJob> {
         let of_set = move |registration: &&'static ScheduleRegistration| (registration.set)() == set;
         inventory::iter::<ScheduleRegistration>()
             .filter(of_set)

@@ -26,7 +26,7 @@ use crate::envelope::Envelope;
 
 mod schedule_state;
 
-pub(crate) use schedule_state::Rule;
+pub(crate) use schedule_state::ScheduleRule;
 use schedule_state::{ScheduleState, Step};
 
 /// How long after its barrier a leader still waits for the last firing of a schedule before it begins it.
@@ -40,34 +40,34 @@ const REPUBLISH_BACKOFF_MS: u64 = 1_000;
 
 /// Something that is to be done.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Action {
+pub(crate) enum LeaderAction {
     /// To fire a tick.
     Fire(Firing),
-    Tell(Notice),
+    PublishNotice(Notice),
     /// To put a job on its queue that may be there.
-    Repeat(Doubt),
-    LetGo(u64),
+    Republish(UnconfirmedJob),
+    Ack(u64),
     /// To forget the job of a firing: its queue has refused it.
-    Forget(Firing),
+    ForgetRejected(Firing),
     /// To tell somebody what the schedules are.
-    Answer(String, Listing),
+    ReplyWithListing(String, Listing),
     /// To tell observers that this worker leads now.
-    Lead,
+    NotifyLeadership,
     /// To warn that the previous leader fired a schedule at another time than this worker would have.
-    WarnOfZone {
+    WarnZoneMismatch {
         schedule: String,
         fired: u64,
         own: u64,
     },
     /// To take the place anew.
-    Leave,
+    Resubscribe,
 }
 
 /// What is to be done next: something, or nothing before an instant.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Next {
-    Act(Action),
-    Wait(u64),
+pub(crate) enum LeaderPoll {
+    Action(LeaderAction),
+    WaitUntil(u64),
 }
 
 /// How a worker stands at a schedule queue.
@@ -79,14 +79,14 @@ enum LeaderRole {
 
 /// A job that may be on its queue, or not.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Doubt {
+pub(crate) struct UnconfirmedJob {
     tag: u64,
     firing: Firing,
     pub(crate) job: Box<Envelope>,
 }
 
 pub(crate) struct Leader {
-    rules: Arc<[Rule]>,
+    rules: Arc<[ScheduleRule]>,
     /// Who this is, for people.
     name: String,
     /// How often a notice is told anew, for the broker allows none to be held for ever.
@@ -95,18 +95,18 @@ pub(crate) struct Leader {
     barrier: u128,
     role: LeaderRole,
     schedules: BTreeMap<String, ScheduleState>,
-    unconfirmed_jobs: Vec<Doubt>,
+    unconfirmed_jobs: Vec<UnconfirmedJob>,
     /// Where answers are awaited.
     listing_requests: Vec<String>,
     /// No job is repeated before.
     republish_at: u64,
     /// What the clock said last.
     last_clock_ms: u64,
-    actions: VecDeque<Action>,
+    actions: VecDeque<LeaderAction>,
 }
 
 impl Leader {
-    pub(crate) fn new(rules: Arc<[Rule]>, name: &str, renewal_interval_ms: u64, now: u64) -> Self {
+    pub(crate) fn new(rules: Arc<[ScheduleRule]>, name: &str, renewal_interval_ms: u64, now: u64) -> Self {
         let mut leader = Leader {
             rules,
             name: name.to_owned(),
@@ -129,7 +129,7 @@ impl Leader {
     }
 
     /// Takes in what came.
-    pub(crate) fn receive(&mut self, (tag, notice): Received, now: u64) {
+    pub(crate) fn on_notice(&mut self, (tag, notice): Received, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let LeaderRole::Follower { .. } = self.role {
             self.role = LeaderRole::Candidate { since: now };
@@ -141,41 +141,43 @@ impl Leader {
                 let state = self.schedules.entry(firing.schedule.clone());
                 let state = state.or_insert_with(|| ScheduleState::new(firing.clone()));
                 state.next_check_at = 0;
-                self.actions.extend(state.take_rejected_by_job_queue(firing.generation).map(Action::Forget));
-                self.actions.extend(state.receive(tag, firing, now).map(Action::LetGo));
+                self.actions.extend(
+                    state.take_rejected_by_job_queue(firing.generation).map(LeaderAction::ForgetRejected),
+                );
+                self.actions.extend(state.on_notice(tag, firing, now).map(LeaderAction::Ack));
             }
-            Notice::Doubt { firing, job } => self.unconfirmed_jobs.push(Doubt { tag, firing, job }),
+            Notice::Doubt { firing, job } => self.unconfirmed_jobs.push(UnconfirmedJob { tag, firing, job }),
             Notice::Barrier(id) => {
-                self.actions.push_back(Action::LetGo(tag));
+                self.actions.push_back(LeaderAction::Ack(tag));
                 if id.as_u128() == self.barrier && !self.is_leader() {
                     self.become_leader(now);
                 }
             }
             Notice::Question { reply_to } => {
-                self.actions.push_back(Action::LetGo(tag));
+                self.actions.push_back(LeaderAction::Ack(tag));
                 self.listing_requests.push(reply_to);
             }
-            Notice::Unknown => self.actions.push_back(Action::LetGo(tag)),
+            Notice::Unknown => self.actions.push_back(LeaderAction::Ack(tag)),
         }
     }
 
     /// Takes the answer to a firing that was told, or fired.
-    pub(crate) fn answer(&mut self, firing: &Firing, outcome: &Told, now: u64) {
+    pub(crate) fn on_publish_result(&mut self, firing: &Firing, outcome: &Told, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let Some(state) = self.schedules.get_mut(&firing.schedule) {
             state.next_check_at = 0;
-            state.answer(firing.generation, outcome, now);
+            state.on_publish_result(firing.generation, outcome, now);
             if matches!(outcome, Told::Refused(_)) && !state.is_rejection_ambiguous(firing) {
-                self.actions.push_back(Action::Forget(firing.clone()));
+                self.actions.push_back(LeaderAction::ForgetRejected(firing.clone()));
             }
         }
     }
 
     /// Takes the answer to a job that was repeated.
-    pub(crate) fn answer_repeat(&mut self, unconfirmed: Doubt, outcome: &Told, now: u64) {
+    pub(crate) fn on_republish_result(&mut self, unconfirmed: UnconfirmedJob, outcome: &Told, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let Told::Kept = outcome {
-            self.actions.push_back(Action::LetGo(unconfirmed.tag));
+            self.actions.push_back(LeaderAction::Ack(unconfirmed.tag));
         } else {
             self.unconfirmed_jobs.push(unconfirmed);
             self.republish_at = now + REPUBLISH_BACKOFF_MS;
@@ -183,10 +185,10 @@ impl Leader {
     }
 
     /// Takes that a job could not be made: its tick is over.
-    pub(crate) fn pass(&mut self, firing: &Firing) {
+    pub(crate) fn skip_run(&mut self, firing: &Firing) {
         if let Some(state) = self.schedules.get_mut(&firing.schedule) {
             state.next_check_at = 0;
-            state.pass();
+            state.skip_run();
         }
     }
 
@@ -202,10 +204,10 @@ impl Leader {
     }
 
     /// What is to be done now. Asked for until there is nothing more.
-    pub(crate) fn next(&mut self, now: u64) -> Next {
+    pub(crate) fn poll(&mut self, now: u64) -> LeaderPoll {
         self.adjust_for_clock_rollback(now);
         if let Some(action) = self.actions.pop_front() {
-            return Next::Act(action);
+            return LeaderPoll::Action(action);
         }
         match self.role {
             LeaderRole::Follower { since } | LeaderRole::Candidate { since }
@@ -217,12 +219,12 @@ impl Leader {
                 };
                 self.role = again;
                 self.publish_barrier();
-                self.next(now)
+                self.poll(now)
             }
             LeaderRole::Follower { since } | LeaderRole::Candidate { since } => {
-                Next::Wait(since + BARRIER_INTERVAL_MS)
+                LeaderPoll::WaitUntil(since + BARRIER_INTERVAL_MS)
             }
-            LeaderRole::Leader { since } => self.next_as_leader(since, now),
+            LeaderRole::Leader { since } => self.poll_as_leader(since, now),
         }
     }
 
@@ -241,31 +243,34 @@ impl Leader {
     }
 
     fn publish_barrier(&mut self) {
-        self.actions.push_back(Action::Tell(Notice::Barrier(Uuid::from_u128(self.barrier))));
+        self.actions.push_back(LeaderAction::PublishNotice(Notice::Barrier(Uuid::from_u128(self.barrier))));
     }
 
     fn become_leader(&mut self, now: u64) {
         self.role = LeaderRole::Leader { since: now };
-        self.actions.push_back(Action::Lead);
+        self.actions.push_back(LeaderAction::NotifyLeadership);
         for state in self.schedules.values_mut() {
             (state.tick_at_takeover, state.is_fallback) = (state.firing.tick, state.firing.is_fallback());
             let rule = self.rules.iter().find(|rule| rule.name == state.firing.schedule);
             let own = rule.map_or(state.firing.tick, |rule| state.done_until(rule));
             if own != state.firing.tick {
                 let (schedule, fired) = (state.firing.schedule.clone(), state.firing.tick);
-                self.actions.push_back(Action::WarnOfZone { schedule, fired, own });
+                self.actions.push_back(LeaderAction::WarnZoneMismatch { schedule, fired, own });
             }
         }
     }
 
-    fn next_as_leader(&mut self, since: u64, now: u64) -> Next {
+    fn poll_as_leader(&mut self, since: u64, now: u64) -> LeaderPoll {
         let grace_end = since + TAKEOVER_GRACE_MS;
         if now >= grace_end {
             self.start_new_schedules(now);
         }
         if let Some(reply_to) = self.listing_requests.pop() {
             let firings = self.schedules.values().map(|state| state.firing.clone());
-            return Next::Act(Action::Answer(reply_to, Listing::new(Some(self.name.clone()), firings)));
+            return LeaderPoll::Action(LeaderAction::ReplyWithListing(
+                reply_to,
+                Listing::new(Some(self.name.clone()), firings),
+            ));
         }
         let mut until = if now < grace_end { grace_end } else { u64::MAX };
         if !self.unconfirmed_jobs.is_empty() {
@@ -273,27 +278,29 @@ impl Leader {
             if now < from {
                 until = until.min(from);
             } else if let Some(unconfirmed) = self.unconfirmed_jobs.pop() {
-                return Next::Act(self.resolve_unconfirmed(unconfirmed));
+                return LeaderPoll::Action(self.resolve_unconfirmed(unconfirmed));
             }
         }
         for (name, state) in &mut self.schedules {
             if state.next_check_at <= now {
                 let rule = self.rules.iter().find(|rule| rule.name == *name);
                 match state.step(rule, now, self.renewal_interval_ms, &self.name) {
-                    Step::Fire(firing) => return Next::Act(Action::Fire(firing)),
-                    Step::Publish(firing) => return Next::Act(Action::Tell(Notice::Fired(firing))),
-                    Step::Resubscribe => return Next::Act(Action::Leave),
+                    Step::Fire(firing) => return LeaderPoll::Action(LeaderAction::Fire(firing)),
+                    Step::Publish(firing) => {
+                        return LeaderPoll::Action(LeaderAction::PublishNotice(Notice::Fired(firing)));
+                    }
+                    Step::Resubscribe => return LeaderPoll::Action(LeaderAction::Resubscribe),
                     Step::Remove(tag) => {
                         let name = name.clone();
                         self.schedules.remove(&name);
-                        return Next::Act(Action::LetGo(tag));
+                        return LeaderPoll::Action(LeaderAction::Ack(tag));
                     }
                     Step::Wait(until) => state.next_check_at = until,
                 }
             }
             until = until.min(state.next_check_at);
         }
-        Next::Wait(until)
+        LeaderPoll::WaitUntil(until)
     }
 
     /// Begins the schedules that were never fired: from now on.
@@ -315,12 +322,12 @@ impl Leader {
 
     /// A job whose fate is unknown is repeated, with two exceptions. If its firing was lost as well, its tick was not done, and is
     /// fired anyway. If it was refused while somebody deleted the schedule queue, it is on its own queue.
-    fn resolve_unconfirmed(&self, unconfirmed: Doubt) -> Action {
+    fn resolve_unconfirmed(&self, unconfirmed: UnconfirmedJob) -> LeaderAction {
         match self.schedules.get(&unconfirmed.firing.schedule) {
             Some(state) if state.tick_at_takeover < unconfirmed.firing.tick || state.is_fallback => {
-                Action::LetGo(unconfirmed.tag)
+                LeaderAction::Ack(unconfirmed.tag)
             }
-            _ => Action::Repeat(unconfirmed),
+            _ => LeaderAction::Republish(unconfirmed),
         }
     }
 }

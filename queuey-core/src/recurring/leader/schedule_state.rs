@@ -23,7 +23,7 @@ const INITIAL_BACKOFF_MS: u64 = 250;
 
 /// A schedule as this worker has it.
 #[derive(Debug, Clone)]
-pub(crate) struct Rule {
+pub(crate) struct ScheduleRule {
     pub(crate) name: String,
     pub(crate) recurrence: Recurrence,
     pub(crate) text: String,
@@ -104,7 +104,7 @@ impl ScheduleState {
     }
 
     /// Keeps the notice that holds, and gives the number of the other one.
-    pub(super) fn receive(&mut self, tag: u64, firing: Firing, now: u64) -> Option<u64> {
+    pub(super) fn on_notice(&mut self, tag: u64, firing: Firing, now: u64) -> Option<u64> {
         if let Some(pending) = &mut self.pending {
             pending.is_delivered |= firing.generation >= pending.generation;
         }
@@ -130,7 +130,7 @@ impl ScheduleState {
     }
 
     /// Takes the answer to what was told last.
-    pub(super) fn answer(&mut self, generation: u64, outcome: &Told, now: u64) {
+    pub(super) fn on_publish_result(&mut self, generation: u64, outcome: &Told, now: u64) {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.generation == generation) else {
             return;
         };
@@ -165,7 +165,7 @@ impl ScheduleState {
     }
 
     /// The tick that was to be fired has no job, and counts as done.
-    pub(super) fn pass(&mut self) {
+    pub(super) fn skip_run(&mut self) {
         (self.pending, self.publish_again_at) = (None, Some(0));
     }
 
@@ -202,7 +202,13 @@ impl ScheduleState {
         self.next_check_at = 0;
     }
 
-    pub(super) fn step(&mut self, rule: Option<&Rule>, now: u64, renewal_interval_ms: u64, by: &str) -> Step {
+    pub(super) fn step(
+        &mut self,
+        rule: Option<&ScheduleRule>,
+        now: u64,
+        renewal_interval_ms: u64,
+        by: &str,
+    ) -> Step {
         if let Some(pending) = &self.pending {
             return match pending.confirmed_at.map(|confirmed_at| confirmed_at + NOTICE_DELIVERY_TIMEOUT_MS) {
                 Some(lost) if lost <= now => Step::Resubscribe,
@@ -235,12 +241,12 @@ impl ScheduleState {
 
     /// Returns the time up to which no scheduled run is missing. A previous leader with other time zone data may have
     /// fired the next run of this worker already.
-    pub(super) fn done_until(&self, rule: &Rule) -> u64 {
+    pub(super) fn done_until(&self, rule: &ScheduleRule) -> u64 {
         if self.was_fired(rule) { rule.recurrence.tick_fired_at(self.firing.tick) } else { self.firing.tick }
     }
 
     /// Returns true if the last firing was one of this rule. `by` is empty if the schedule has not fired under its present rule.
-    fn was_fired(&self, rule: &Rule) -> bool {
+    fn was_fired(&self, rule: &ScheduleRule) -> bool {
         !self.firing.by.is_empty() && self.firing.rule == rule.text
     }
 

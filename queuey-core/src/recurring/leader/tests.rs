@@ -11,9 +11,9 @@ use crate::{
     },
 };
 
-fn rule(name: &str, every: u64, missed: Missed) -> Rule {
+fn rule(name: &str, every: u64, missed: Missed) -> ScheduleRule {
     let recurrence = Recurrence::Every(every);
-    Rule {
+    ScheduleRule {
         name: name.into(),
         text: recurrence.text(),
         recurrence,
@@ -29,7 +29,7 @@ fn refused() -> Told {
 enum Sent {
     Fired(Firing),
     Told(Notice),
-    Repeated(Doubt),
+    Repeated(UnconfirmedJob),
 }
 
 struct Worker {
@@ -45,11 +45,11 @@ impl Worker {
         let Some((what, told)) = self.answers.pop_front() else { return false };
         match what {
             Sent::Fired(firing) => {
-                self.leader.answer(&firing, &told, now);
+                self.leader.on_publish_result(&firing, &told, now);
                 self.refused.extend(matches!(told, Told::Refused(_)).then_some(firing));
             }
-            Sent::Told(Notice::Fired(firing)) => self.leader.answer(&firing, &told, now),
-            Sent::Repeated(doubt) => self.leader.answer_repeat(doubt, &told, now),
+            Sent::Told(Notice::Fired(firing)) => self.leader.on_publish_result(&firing, &told, now),
+            Sent::Repeated(unconfirmed) => self.leader.on_republish_result(unconfirmed, &told, now),
             Sent::Told(_) => {}
         }
         true
@@ -61,7 +61,7 @@ impl Worker {
 struct World {
     rng: Rng,
     now: u64,
-    rules: Arc<[Rule]>,
+    rules: Arc<[ScheduleRule]>,
     workers: Vec<Worker>,
     ready: VecDeque<Notice>,
     /// What the first worker holds: it alone is given notices.
@@ -77,7 +77,7 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, rules: Vec<Rule>) -> Self {
+    fn new(seed: u64, rules: Vec<ScheduleRule>) -> Self {
         World {
             rng: Rng::with_seed(seed),
             now: 1_000_000_000,
@@ -130,7 +130,7 @@ impl World {
                 }
             }
             Sent::Repeated(_) if self.is_full => return refused(),
-            Sent::Repeated(Doubt { firing, .. }) => {
+            Sent::Repeated(UnconfirmedJob { firing, .. }) => {
                 *self.fired.entry((firing.schedule.clone(), firing.tick)).or_default() += u32::from(to_queue);
             }
         }
@@ -221,7 +221,7 @@ impl World {
             && let Some(notice) = self.ready.pop_front()
         {
             self.held.insert(self.next_number, notice.clone());
-            leader.leader.receive((self.next_number, notice), self.now);
+            leader.leader.on_notice((self.next_number, notice), self.now);
             self.next_number += 1;
         }
     }
@@ -233,17 +233,25 @@ impl World {
             return;
         }
         let Worker { leader, sent, refused, .. } = &mut self.workers[worker];
-        match leader.next(now) {
-            Next::Act(Action::Fire(firing)) => sent.push_back(Sent::Fired(firing)),
-            Next::Act(Action::Tell(notice)) => sent.push_back(Sent::Told(notice)),
-            Next::Act(Action::Repeat(doubt)) => sent.push_back(Sent::Repeated(doubt)),
-            Next::Act(Action::LetGo(number)) => {
+        match leader.poll(now) {
+            LeaderPoll::Action(LeaderAction::Fire(firing)) => sent.push_back(Sent::Fired(firing)),
+            LeaderPoll::Action(LeaderAction::PublishNotice(notice)) => sent.push_back(Sent::Told(notice)),
+            LeaderPoll::Action(LeaderAction::Republish(unconfirmed)) => {
+                sent.push_back(Sent::Repeated(unconfirmed));
+            }
+            LeaderPoll::Action(LeaderAction::Ack(number)) => {
                 assert!(worker > 0 || self.held.remove(&number).is_some(), "let go of {number} twice");
             }
-            Next::Act(Action::Forget(firing)) => refused.retain(|refused| *refused != firing),
-            Next::Act(Action::Lead | Action::Answer(..) | Action::WarnOfZone { .. }) => {}
-            Next::Act(Action::Leave) => panic!("a place was given up that was good"),
-            Next::Wait(until) => assert!(until > now),
+            LeaderPoll::Action(LeaderAction::ForgetRejected(firing)) => {
+                refused.retain(|refused| *refused != firing);
+            }
+            LeaderPoll::Action(
+                LeaderAction::NotifyLeadership
+                | LeaderAction::ReplyWithListing(..)
+                | LeaderAction::WarnZoneMismatch { .. },
+            ) => {}
+            LeaderPoll::Action(LeaderAction::Resubscribe) => panic!("a place was given up that was good"),
+            LeaderPoll::WaitUntil(until) => assert!(until > now),
         }
     }
 
@@ -357,7 +365,7 @@ fn daily_report(missed: Missed, tick: u64, mut now: u64) -> (Vec<(u64, u64)>, Ve
     let recurrence = Recurrence::cron("30 2 * * *", "UTC").unwrap();
     let text = recurrence.text();
     let catch_up = CatchUp { missed, within: None };
-    let rules = Arc::from([Rule { name: "report".into(), recurrence, text: text.clone(), catch_up }]);
+    let rules = Arc::from([ScheduleRule { name: "report".into(), recurrence, text: text.clone(), catch_up }]);
     let mut leader = Leader::new(rules, "b", u64::MAX, now);
     let fired = Firing {
         schedule: "report".into(),
@@ -367,19 +375,23 @@ fn daily_report(missed: Missed, tick: u64, mut now: u64) -> (Vec<(u64, u64)>, Ve
         by: "a".into(),
         unknown_since: None,
     };
-    leader.receive((1, Notice::Fired(fired)), now);
+    leader.on_notice((1, Notice::Fired(fired)), now);
     let (mut warnings, mut ticks) = (Vec::new(), Vec::new());
     while now < DUE + 30 * HOUR {
-        match leader.next(now) {
-            Next::Act(Action::Tell(Notice::Barrier(id))) => leader.receive((2, Notice::Barrier(id)), now),
-            Next::Act(Action::WarnOfZone { fired, own, .. }) => warnings.push((fired, own)),
-            Next::Act(Action::Fire(firing)) => {
-                ticks.push(firing.tick);
-                leader.answer(&firing, &Told::Kept, now);
-                leader.receive((3, Notice::Fired(firing)), now);
+        match leader.poll(now) {
+            LeaderPoll::Action(LeaderAction::PublishNotice(Notice::Barrier(id))) => {
+                leader.on_notice((2, Notice::Barrier(id)), now);
             }
-            Next::Act(_) => {}
-            Next::Wait(until) => now = until,
+            LeaderPoll::Action(LeaderAction::WarnZoneMismatch { fired, own, .. }) => {
+                warnings.push((fired, own));
+            }
+            LeaderPoll::Action(LeaderAction::Fire(firing)) => {
+                ticks.push(firing.tick);
+                leader.on_publish_result(&firing, &Told::Kept, now);
+                leader.on_notice((3, Notice::Fired(firing)), now);
+            }
+            LeaderPoll::Action(_) => {}
+            LeaderPoll::WaitUntil(until) => now = until,
         }
     }
     (warnings, ticks)

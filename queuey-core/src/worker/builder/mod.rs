@@ -13,7 +13,7 @@ use crate::{
     observe::Observer,
     propagator::{Propagation, Propagator},
     queue::QueueSet,
-    recurring::{JobSchedule, Scheduled},
+    recurring::{JobSchedule, ScheduledJob},
     retry::RetryPolicy,
     worker::{
         Worker,
@@ -87,7 +87,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.options.scheduled.push(Scheduled::new(schedule, Location::caller().into()));
+        self.options.scheduled.push(ScheduledJob::new(schedule, Location::caller().into()));
         self
     }
 

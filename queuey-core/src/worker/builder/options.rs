@@ -24,7 +24,7 @@ use crate::{
     observe::{Observers, Scope},
     propagator::Propagation,
     queue::{QueueConfig, QueueSet},
-    recurring::Scheduled,
+    recurring::ScheduledJob,
     retry::RetryPolicy,
     worker::{
         builder::{
@@ -78,7 +78,7 @@ pub(super) struct WorkerOptions {
     pub(super) handlers: Vec<RegisteredHandler>,
     pub(super) discover_handlers: bool,
     pub(super) states: States,
-    pub(super) scheduled: Vec<Scheduled>,
+    pub(super) scheduled: Vec<ScheduledJob>,
     /// Mistakes in the calls so far. `build()` finds the others.
     pub(super) errors: Vec<BuildError>,
     pub(super) concurrency: Option<usize>,

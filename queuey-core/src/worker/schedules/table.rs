@@ -8,7 +8,7 @@ use crate::{
     cancellation::Cancellation,
     envelope::Envelope,
     error::{BuildError, format_error_chain},
-    recurring::{Firing, Rule, ScheduleRegistration, Scheduled},
+    recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
     worker::{handlers::registry::Registry, settings::Settings},
 };
 
@@ -54,13 +54,13 @@ impl Schedules {
 pub(crate) struct QueueSchedules {
     /// The place of the queue in the plan.
     pub(crate) queue: usize,
-    pub(crate) rules: Arc<[Rule]>,
-    pub(crate) scheduled: Vec<Scheduled>,
+    pub(crate) rules: Arc<[ScheduleRule]>,
+    pub(crate) scheduled: Vec<ScheduledJob>,
 }
 
 impl QueueSchedules {
     /// The schedule of this name.
-    pub(crate) fn find(&self, name: &str) -> Option<&Scheduled> {
+    pub(crate) fn find(&self, name: &str) -> Option<&ScheduledJob> {
         self.rules.iter().position(|rule| rule.name == name).map(|index| &self.scheduled[index])
     }
 }
@@ -70,11 +70,12 @@ pub(crate) fn collect_schedules(
     set: TypeId,
     queues: &[&'static str],
     registry: &Registry,
-    added: Vec<Scheduled>,
+    added: Vec<ScheduledJob>,
     errors: &mut Vec<BuildError>,
 ) -> Vec<QueueSchedules> {
-    let is_handled = |entry: &Scheduled| registry.find(entry.job).is_some() && queues.contains(&entry.queue);
-    let mut all: Vec<Scheduled> = ScheduleRegistration::all(set).filter(is_handled).collect();
+    let is_handled =
+        |entry: &ScheduledJob| registry.find(entry.job).is_some() && queues.contains(&entry.queue);
+    let mut all: Vec<ScheduledJob> = ScheduleRegistration::all(set).filter(is_handled).collect();
     // The order of registrations is the linker's.
     all.sort_by_key(|entry| entry.job);
     for entry in added {
@@ -98,13 +99,14 @@ pub(crate) fn collect_schedules(
 }
 
 /// Each schedule with its rule. One name is one schedule, for its last firing is kept by it.
-fn resolve_rules(all: &[Scheduled], errors: &mut Vec<BuildError>) -> Vec<(Rule, Scheduled)> {
-    let (mut next_indexes, mut rules): (HashMap<&str, usize>, Vec<(Rule, Scheduled)>) = Default::default();
+fn resolve_rules(all: &[ScheduledJob], errors: &mut Vec<BuildError>) -> Vec<(ScheduleRule, ScheduledJob)> {
+    let (mut next_indexes, mut rules): (HashMap<&str, usize>, Vec<(ScheduleRule, ScheduledJob)>) =
+        Default::default();
     for entry in all {
         let index = next_indexes.entry(entry.job).or_default();
         match entry.schedule.resolve(entry.job, *index) {
             Ok(rule) => {
-                let same = |(other, first): &&(Rule, Scheduled)| {
+                let same = |(other, first): &&(ScheduleRule, ScheduledJob)| {
                     other.name == rule.name && first.queue == entry.queue
                 };
                 if let Some((_, first)) = rules.iter().find(same) {
@@ -120,6 +122,6 @@ fn resolve_rules(all: &[Scheduled], errors: &mut Vec<BuildError>) -> Vec<(Rule, 
     rules
 }
 
-fn schedule_error(entry: &Scheduled, why: String) -> BuildError {
+fn schedule_error(entry: &ScheduledJob, why: String) -> BuildError {
     BuildError::Schedule { job: entry.job, place: entry.place, why }
 }

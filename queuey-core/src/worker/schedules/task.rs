@@ -16,7 +16,7 @@ use crate::{
     envelope::Envelope,
     error::format_error_chain,
     observe::{Observation, Operation},
-    recurring::{Action, Doubt, Firing, Leader, Next, Notice, Notices, Seat, Told},
+    recurring::{Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob},
     worker::{
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
@@ -117,7 +117,7 @@ struct Carryover {
 enum Publish {
     Fired(Firing, Instant),
     Notice(Notice),
-    Repeated(Doubt),
+    Repeated(UnconfirmedJob),
 }
 
 /// Tells observers that a worker fires the schedules of a queue, and when it does no more, whatever ends that.
@@ -201,7 +201,7 @@ impl<'a> ScheduleTask<'a> {
                 () = &mut stop => break,
                 Some((publish, result)) = self.publishes.next() => self.on_publish_result(publish, &result),
                 received = notices.next() => match received {
-                    Some(received) => self.leader.receive(received, clock::passed_ms()),
+                    Some(received) => self.leader.on_notice(received, clock::passed_ms()),
                     None => break,
                 },
                 () = tokio::time::sleep(wait) => {}
@@ -230,32 +230,32 @@ impl<'a> ScheduleTask<'a> {
     /// Does all there is to do now. Gives when there will be more, or nothing where the place is to be given up.
     async fn run_due_actions(&mut self) -> Option<u64> {
         loop {
-            match self.leader.next(clock::passed_ms()) {
-                Next::Wait(until) => return Some(until),
-                Next::Act(Action::Fire(firing)) => self.fire(firing),
-                Next::Act(Action::Tell(notice)) => self.publish_notice(notice),
-                Next::Act(Action::Repeat(doubt)) => {
+            match self.leader.poll(clock::passed_ms()) {
+                LeaderPoll::WaitUntil(until) => return Some(until),
+                LeaderPoll::Action(LeaderAction::Fire(firing)) => self.fire(firing),
+                LeaderPoll::Action(LeaderAction::PublishNotice(notice)) => self.publish_notice(notice),
+                LeaderPoll::Action(LeaderAction::Republish(unconfirmed)) => {
                     let subscription = self.subscription;
                     self.publishes.push(Box::pin(async move {
-                        let result = subscription.repeat(&doubt.job).await;
-                        (Publish::Repeated(doubt), result)
+                        let result = subscription.repeat(&unconfirmed.job).await;
+                        (Publish::Repeated(unconfirmed), result)
                     }));
                 }
-                Next::Act(Action::Answer(reply_to, listing)) => {
+                LeaderPoll::Action(LeaderAction::ReplyWithListing(reply_to, listing)) => {
                     self.subscription.answer(&reply_to, &listing).await;
                     self.last_active = Instant::now();
                 }
-                Next::Act(Action::LetGo(number)) => {
+                LeaderPoll::Action(LeaderAction::Ack(number)) => {
                     self.subscription.let_go(number).await;
                     self.last_active = Instant::now();
                 }
-                Next::Act(Action::Forget(firing)) => self.remove_unconfirmed(&firing),
-                Next::Act(Action::Lead) => {
+                LeaderPoll::Action(LeaderAction::ForgetRejected(firing)) => self.remove_unconfirmed(&firing),
+                LeaderPoll::Action(LeaderAction::NotifyLeadership) => {
                     info!(queue = self.queue.name, "worker fires the schedules of the queue from now on");
                     let queue = self.queue;
                     self.leadership.get_or_insert_with(|| LeadershipGuard::begin(queue));
                 }
-                Next::Act(Action::WarnOfZone { schedule, fired, own }) => {
+                LeaderPoll::Action(LeaderAction::WarnZoneMismatch { schedule, fired, own }) => {
                     let time = |ms| Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok();
                     warn!(
                         queue = self.queue.name,
@@ -265,7 +265,7 @@ impl<'a> ScheduleTask<'a> {
                         "another worker fired this schedule at a time when it is not due in this worker: give all workers the same time zone data (tzdata)"
                     );
                 }
-                Next::Act(Action::Leave) => {
+                LeaderPoll::Action(LeaderAction::Resubscribe) => {
                     warn!(
                         queue = self.queue.name,
                         "the broker refuses the schedules, or lost what was told of one: place taken anew"
@@ -277,13 +277,15 @@ impl<'a> ScheduleTask<'a> {
     }
 
     fn fire(&mut self, firing: Firing) {
-        let Some(scheduled) = self.schedules.find(&firing.schedule) else { return self.leader.pass(&firing) };
+        let Some(scheduled) = self.schedules.find(&firing.schedule) else {
+            return self.leader.skip_run(&firing);
+        };
         let job = match scheduled.envelope(&firing) {
             Ok(job) => Box::new(job),
             Err(error) => {
                 let (schedule, error) = (&firing.schedule, format_error_chain(&error));
                 error!(schedule, tick = firing.tick, error, "a tick has no job, and is left out");
-                return self.leader.pass(&firing);
+                return self.leader.skip_run(&firing);
             }
         };
         self.unconfirmed.push((firing.clone(), job.clone()));
@@ -307,7 +309,7 @@ impl<'a> ScheduleTask<'a> {
         let now = clock::passed_ms();
         match publish {
             Publish::Fired(firing, since) => {
-                self.leader.answer(&firing, result, now);
+                self.leader.on_publish_result(&firing, result, now);
                 if matches!(result, Told::Kept) {
                     self.remove_unconfirmed(&firing);
                 }
@@ -315,12 +317,12 @@ impl<'a> ScheduleTask<'a> {
                     self.notify_fired(&firing, result, since);
                 }
             }
-            Publish::Notice(Notice::Fired(firing)) => self.leader.answer(&firing, result, now),
+            Publish::Notice(Notice::Fired(firing)) => self.leader.on_publish_result(&firing, result, now),
             Publish::Notice(Notice::Doubt { firing, .. }) if matches!(result, Told::Kept) => {
                 self.remove_unconfirmed(&firing);
             }
             Publish::Notice(_) => {}
-            Publish::Repeated(doubt) => self.leader.answer_repeat(doubt, result, now),
+            Publish::Repeated(unconfirmed) => self.leader.on_republish_result(unconfirmed, result, now),
         }
     }
 
