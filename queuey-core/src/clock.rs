@@ -10,7 +10,7 @@ pub fn now_ms() -> u64 {
 }
 
 /// The same, but only those that are over: what is due at such a time is due by now.
-pub(crate) fn passed_ms() -> u64 {
+pub(crate) fn now_ms_floor() -> u64 {
     millis(now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
@@ -41,13 +41,13 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// This much from now. What a user means by `Duration::MAX` is far off, and no later sum of it overflows.
-pub(crate) fn after(duration: Duration) -> tokio::time::Instant {
+pub(crate) fn deadline_after(duration: Duration) -> tokio::time::Instant {
     tokio::time::Instant::now() + duration.min(FAR_FUTURE)
 }
 
 /// Returns `interval`, or a longer one if tokio's clock is paused and has run ahead. Weeks pass there in a moment while
 /// a job waits, so a check after each thousandth of the lead is exact enough.
-pub(crate) fn stretched(interval: Duration) -> Duration {
+pub(crate) fn scale_for_paused_clock(interval: Duration) -> Duration {
     let ahead = tokio::time::Instant::now().into_std().saturating_duration_since(Instant::now());
     interval.max(ahead / 1_000)
 }
@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn what_is_due_in_this_millisecond_is_not_due_yet_before_its_end() {
         for _ in 0..1_000 {
-            let passed = UNIX_EPOCH + Duration::from_millis(passed_ms());
+            let passed = UNIX_EPOCH + Duration::from_millis(now_ms_floor());
             assert!(passed <= SystemTime::now());
         }
     }

@@ -67,7 +67,7 @@ pub struct JobContext {
     pub correlation_id: Option<Arc<str>>,
     /// What travels beside the payload.
     pub metadata: Arc<BTreeMap<String, String>>,
-    signals: Signals,
+    signals: CancelSignals,
 }
 
 /// Why [`cancelled()`](JobContext::cancelled) has resolved.
@@ -88,17 +88,17 @@ pub enum Cancelled {
 
 /// What tells a running job to come to an end.
 #[derive(Clone, Default)]
-pub(crate) struct Signals {
+pub(crate) struct CancelSignals {
     /// When the run is about to be cut off.
-    pub(crate) last_call: Option<Instant>,
+    pub(crate) soft_deadline: Option<Instant>,
     /// Asked for what may end it, by those who listen.
-    pub(crate) run: Option<Arc<dyn Run>>,
+    pub(crate) source: Option<Arc<dyn CancelSource>>,
     /// Fired already, in a test.
     preset_reason: Option<Cancelled>,
 }
 
 /// A run of a job, and its delivery.
-pub(crate) trait Run: Send + Sync {
+pub(crate) trait CancelSource: Send + Sync {
     /// Resolves when the worker shuts down.
     fn stopped(&self) -> BoxFuture<'static, ()>;
 
@@ -109,24 +109,24 @@ pub(crate) trait Run: Send + Sync {
     fn ended(self: Arc<Self>) -> BoxFuture<'static, ()>;
 }
 
-impl Signals {
-    pub(crate) fn new(run: Arc<dyn Run>) -> Self {
-        Signals { run: Some(run), ..Self::default() }
+impl CancelSignals {
+    pub(crate) fn new(source: Arc<dyn CancelSource>) -> Self {
+        CancelSignals { source: Some(source), ..Self::default() }
     }
 
     async fn cancelled(self) -> Cancelled {
-        let Signals { last_call, run, preset_reason } = self;
+        let CancelSignals { soft_deadline, source, preset_reason } = self;
         if let Some(why) = preset_reason {
             return why;
         }
-        let last_call = async {
-            match last_call {
+        let soft_deadline = async {
+            match soft_deadline {
                 Some(at) => tokio::time::sleep_until(at).await,
                 None => std::future::pending().await,
             }
         };
-        let (stopped, lost, ended) = match run {
-            Some(run) => (run.stopped(), run.lost(), run.ended()),
+        let (stopped, lost, ended) = match source {
+            Some(source) => (source.stopped(), source.lost(), source.ended()),
             None => (never(), never(), never()),
         };
         tokio::select! {
@@ -134,7 +134,7 @@ impl Signals {
             () = ended => Cancelled::Ended,
             () = stopped => Cancelled::Shutdown,
             () = lost => Cancelled::Lost,
-            () = last_call => Cancelled::TimeLimit,
+            () = soft_deadline => Cancelled::TimeLimit,
         }
     }
 }
@@ -161,16 +161,16 @@ impl JobContext {
             age: Duration::ZERO,
             correlation_id: None,
             metadata: NO_METADATA.clone(),
-            signals: Signals::default(),
+            signals: CancelSignals::default(),
         }
     }
 
-    pub(crate) fn of(
+    pub(crate) fn from_envelope(
         envelope: &Envelope,
         job_type: &'static str,
         queue: &'static str,
         max_attempts: u32,
-        signals: Signals,
+        signals: CancelSignals,
     ) -> Self {
         let metadata = match envelope.metadata.is_empty() {
             true => NO_METADATA.clone(),
@@ -262,8 +262,8 @@ impl JobContext {
     }
 
     /// Sets when `cancelled()` tells that the run is about to be cut off.
-    pub(crate) fn last_call_at(mut self, time: Option<Instant>) -> Self {
-        self.signals.last_call = time;
+    pub(crate) fn with_soft_deadline(mut self, time: Option<Instant>) -> Self {
+        self.signals.soft_deadline = time;
         self
     }
 

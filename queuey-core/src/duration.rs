@@ -47,7 +47,7 @@ pub(crate) fn format_exact(duration: Duration) -> String {
 }
 
 /// Writes the three largest units, for messages: `24d 20h 31m`.
-pub(crate) fn human(duration: Duration) -> String {
+pub(crate) fn format_short(duration: Duration) -> String {
     format_units(duration, 3)
 }
 
@@ -153,9 +153,9 @@ mod tests {
 
     #[test]
     fn messages_show_three_units_and_never_less_than_there_is() {
-        assert_eq!(human(Duration::from_millis(2_147_483_647)), "24d 20h 31m");
-        assert_eq!(human(Duration::from_secs(30 * 86_400)), "30d");
-        assert_eq!(human(Duration::ZERO), "0s");
+        assert_eq!(format_short(Duration::from_millis(2_147_483_647)), "24d 20h 31m");
+        assert_eq!(format_short(Duration::from_secs(30 * 86_400)), "30d");
+        assert_eq!(format_short(Duration::ZERO), "0s");
         assert_eq!(format_exact(Duration::from_micros(1)), "1ms");
         assert!(!format_exact(Duration::MAX).is_empty());
     }

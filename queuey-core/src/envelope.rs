@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::{
     clock,
-    error::{Error, Result, without_values},
+    error::{Error, Result, redact_values},
     job::Job,
     queue::QueueSet,
     trace_context::TraceContext,
@@ -91,7 +91,7 @@ impl Eq for Envelope {}
 
 impl fmt::Debug for EnvelopeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{self}\ncaused by: {}", without_values(&self.0.to_string()))
+        write!(f, "{self}\ncaused by: {}", redact_values(&self.0.to_string()))
     }
 }
 

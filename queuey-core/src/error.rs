@@ -16,7 +16,7 @@ use format::{
 };
 pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::format_error_chain;
-pub(crate) use sources::{chain, fmt_with_sources, shortened, without_values};
+pub(crate) use sources::{chain, fmt_with_sources, redact_values, truncate_for_log};
 
 /// An error of any source, as handlers and backends hand it over.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync + 'static>;
@@ -242,9 +242,9 @@ impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Error::Serde { source: Some(source), .. } => {
-                write!(f, "{self}\ncaused by: {}", without_values(&source.to_string()))
+                write!(f, "{self}\ncaused by: {}", redact_values(&source.to_string()))
             }
-            Error::Malformed { .. } => f.write_str(&without_values(&self.to_string())),
+            Error::Malformed { .. } => f.write_str(&redact_values(&self.to_string())),
             _ => fmt_with_sources(self, f),
         }
     }

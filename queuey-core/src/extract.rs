@@ -54,7 +54,7 @@ impl<A> Source<A> {
     }
 
     /// For a handler that no worker gets to run.
-    pub(crate) fn nowhere() -> Self {
+    pub(crate) fn missing() -> Self {
         Source(Box::new(|_| unreachable!("a worker is not built while a state is missing")))
     }
 }
@@ -84,7 +84,7 @@ struct StateEntry {
 
 impl States {
     /// Keeps `value`, which was given at `place`. A second value of a type would be taken for the first: a mistake.
-    pub(crate) fn give<T: Send + Sync + 'static>(
+    pub(crate) fn insert<T: Send + Sync + 'static>(
         &mut self,
         value: T,
         place: Place,
@@ -217,9 +217,9 @@ mod tests {
     fn a_second_state_of_a_type_is_a_mistake_and_types_are_apart() {
         let (here, there) = (Place { file: "a.rs", line: 1 }, Place { file: "b.rs", line: 2 });
         let mut states = States::default();
-        states.give(1_u8, here).unwrap();
-        states.give("text", here).unwrap();
-        let error = states.give(2_u8, there).unwrap_err().to_string();
+        states.insert(1_u8, here).unwrap();
+        states.insert("text", here).unwrap();
+        let error = states.insert(2_u8, there).unwrap_err().to_string();
         assert!(["`u8`", "a.rs:1", "b.rs:2"].iter().all(|part| error.contains(part)), "{error}");
         assert_eq!(states.get::<&str>(), Some(&"text"));
         assert_eq!(State::<u16>::source(&states).unwrap_err(), "u16");

@@ -3,7 +3,7 @@
 use std::{error::Error as StdError, fmt, time::Duration};
 
 use crate::{
-    duration::human,
+    duration::format_short,
     error::{BoxError, chain, fmt_with_sources, format_error_chain},
 };
 
@@ -141,7 +141,7 @@ impl JobError {
     }
 
     /// The job handed itself back when its time was up.
-    pub(crate) fn gave_up_in_time(limit: Duration) -> Self {
+    pub(crate) fn requeued_at_timeout(limit: Duration) -> Self {
         Self::retryable(TimedOut { limit, gave_up: true })
     }
 
@@ -200,10 +200,10 @@ impl JobError {
     fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind() {
             JobErrorKind::Retryable => return Ok(()),
-            JobErrorKind::RetryAfter(delay) => write!(f, "retry after {}", human(delay))?,
+            JobErrorKind::RetryAfter(delay) => write!(f, "retry after {}", format_short(delay))?,
             JobErrorKind::Fatal => f.write_str("fatal")?,
-            JobErrorKind::Deferred(delay) => write!(f, "deferred for {}", human(delay))?,
-            JobErrorKind::RateLimited(delay) => write!(f, "rate limited for {}", human(delay))?,
+            JobErrorKind::Deferred(delay) => write!(f, "deferred for {}", format_short(delay))?,
+            JobErrorKind::RateLimited(delay) => write!(f, "rate limited for {}", format_short(delay))?,
             JobErrorKind::Discard => f.write_str("discarded")?,
             JobErrorKind::Requeue => f.write_str("handed back")?,
         }

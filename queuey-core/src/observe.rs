@@ -281,7 +281,7 @@ impl Operation {
 
     /// What a delivery that was held had been held for. A retry comes back without a priority, a deferral with one; on a queue
     /// without priorities a deferral after a retry is taken for a retry.
-    pub(crate) fn of_wait(envelope: &Envelope, deferral_priority: u8) -> Self {
+    pub(crate) fn of_delayed(envelope: &Envelope, deferral_priority: u8) -> Self {
         let comes_first = deferral_priority > 0 && envelope.priority == deferral_priority;
         match (envelope.attempt, envelope.deferrals) {
             (1, 0) if !comes_first => Self::Schedule,
@@ -313,7 +313,7 @@ mod tests {
         for ((attempt, deferrals, priority), deferral_priority, expected) in table {
             let mut envelope = Envelope::raw("job", "q", Default::default());
             (envelope.attempt, envelope.deferrals, envelope.priority) = (attempt, deferrals, priority);
-            let wait = Operation::of_wait(&envelope, deferral_priority);
+            let wait = Operation::of_delayed(&envelope, deferral_priority);
             assert_eq!(wait, expected, "{attempt} {deferrals} {priority} of {deferral_priority}");
         }
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{clock, duration::human};
+use crate::{clock, duration::format_short};
 
 /// Why a queue is paused, and for how long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,8 +68,9 @@ impl Pause {
 
     /// In words: `paused for 5m by ana@host: the provider is down`.
     pub fn told(&self, now_ms: u64) -> String {
-        let left =
-            |until: u64| format!(" for {}", human(Duration::from_millis(until.saturating_sub(now_ms))));
+        let left = |until: u64| {
+            format!(" for {}", format_short(Duration::from_millis(until.saturating_sub(now_ms))))
+        };
         let by = if self.by.is_empty() { String::new() } else { format!(" by {}", self.by) };
         let why = if self.why.is_empty() { String::new() } else { format!(": {}", self.why) };
         format!("paused{}{by}{why}", self.until_ms.map_or(String::new(), left))

@@ -87,7 +87,10 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// the errors of [`Backend::declare`].
     pub async fn new(backend: Arc<B>) -> Result<Self> {
         let configs: Vec<QueueConfig> = Q::all().iter().map(QueueSet::config).collect();
-        Q::all().iter().zip(&configs).try_for_each(|(queue, config)| config.check_is_of(queue.name()))?;
+        Q::all()
+            .iter()
+            .zip(&configs)
+            .try_for_each(|(queue, config)| config.check_name_matches(queue.name()))?;
         backend.declare(&configs).await?;
         Ok(Self::new_undeclared(backend))
     }

@@ -80,7 +80,7 @@ pub trait Delivery: Send + 'static {
 
 /// Why a delivery could not be settled.
 #[derive(thiserror::Error)]
-#[error("{} could not be settled", which(.delivery.as_deref()))]
+#[error("{} could not be settled", describe_delivery(.delivery.as_deref()))]
 pub struct SettleError {
     /// What went wrong.
     #[source]
@@ -90,7 +90,7 @@ pub struct SettleError {
     pub delivery: Option<Box<dyn Delivery>>,
 }
 
-fn which(delivery: Option<&dyn Delivery>) -> String {
+fn describe_delivery(delivery: Option<&dyn Delivery>) -> String {
     match delivery.map(Delivery::envelope) {
         Some(Envelope { job_id, queue, .. }) => format!("the delivery of job {job_id} from queue `{queue}`"),
         None => "a delivery that is lost".to_owned(),

@@ -6,7 +6,7 @@ use super::{
     details::{Origin, Place},
     sources::format_error_chain,
 };
-use crate::duration::{format_exact, human};
+use crate::duration::{format_exact, format_short};
 
 /// What differs, each argument with its values where they can be told apart.
 pub(super) fn describe_differences(arguments: &str, found: &str, wanted: &str) -> String {
@@ -24,7 +24,11 @@ pub(super) fn describe_differences(arguments: &str, found: &str, wanted: &str) -
 
 /// A duration as briefly as it can be told from the other.
 pub(super) fn format_distinct_from(duration: Duration, other: Duration) -> String {
-    if human(duration) == human(other) { format_exact(duration) } else { human(duration) }
+    if format_short(duration) == format_short(other) {
+        format_exact(duration)
+    } else {
+        format_short(duration)
+    }
 }
 
 pub(super) fn similar_states_hint(similar: &[(&str, Place)]) -> String {

@@ -20,7 +20,7 @@ pub fn format_error_chain(error: &(dyn Error + 'static)) -> String {
 const MAX_LOGGED_BYTES: usize = 4 * 1024;
 
 /// Cuts a text for the log to [`MAX_LOGGED_BYTES`] bytes, and appends its original size.
-pub(crate) fn shortened(text: &str) -> Cow<'_, str> {
+pub(crate) fn truncate_for_log(text: &str) -> Cow<'_, str> {
     if text.len() <= MAX_LOGGED_BYTES {
         return Cow::Borrowed(text);
     }
@@ -55,7 +55,7 @@ fn unique_messages(error: &(dyn Error + 'static)) -> Vec<String> {
 /// invalid type: string "hunter2", expected u32 at line 1 column 9
 /// invalid type: string, expected u32 at line 1 column 9
 /// ```
-pub(crate) fn without_values(text: &str) -> String {
+pub(crate) fn redact_values(text: &str) -> String {
     let quoted = ["invalid type: ", "invalid value: "].iter().find_map(|what| {
         let start = text.find(what)? + what.len();
         let (quote, end) = (text[start..].find(['"', '`'])? + start, text.rfind(", expected ")?);
@@ -73,14 +73,14 @@ mod tests {
 
     #[test]
     fn a_long_text_is_cut_for_the_log_between_two_characters() {
-        assert_eq!(shortened("short"), "short");
+        assert_eq!(truncate_for_log("short"), "short");
         let long = "é".repeat(MAX_LOGGED_BYTES);
-        let cut = shortened(&long);
+        let cut = truncate_for_log(&long);
         assert!(
             cut.len() < MAX_LOGGED_BYTES + 50 && cut.ends_with("… (cut for the log from 8192 bytes)"),
             "{cut}"
         );
-        assert!(shortened(&format!("a{long}")).starts_with("aé"));
+        assert!(truncate_for_log(&format!("a{long}")).starts_with("aé"));
     }
 
     #[test]
@@ -92,7 +92,7 @@ mod tests {
             (error("[null]"), "invalid type: null, expected u8 at line 1 column 5"),
             (error("["), "EOF while parsing a list at line 1 column 1"),
         ] {
-            assert_eq!(without_values(&text), said, "{text}");
+            assert_eq!(redact_values(&text), said, "{text}");
         }
     }
 }

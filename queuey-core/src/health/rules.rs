@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
-use crate::duration::human;
+use crate::duration::format_short;
 
 /// How long the dispatcher may not come round. It does so every few seconds, whatever there is to do.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
@@ -152,9 +152,11 @@ fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
     let finding = |severity, since, detail: &str| Finding::new("worker", severity, since, detail);
     match phase {
         Phase::Starting(since) => finding(Severity::NotReady, since, "it does not consume yet"),
-        Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => {
-            finding(Severity::NotLive, since, &format!("it should have shut down within {}", human(limit)))
-        }
+        Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => finding(
+            Severity::NotLive,
+            since,
+            &format!("it should have shut down within {}", format_short(limit)),
+        ),
         Phase::Draining(since, _) => finding(Severity::NotReady, since, "it shuts down"),
         Phase::Ended(since, ExitReason::Finished) => finding(Severity::NotLive, since, "it has ended"),
         Phase::Ended(since, ExitReason::Panicked) => finding(Severity::NotLive, since, "it panicked"),

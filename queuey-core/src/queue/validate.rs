@@ -13,7 +13,7 @@ const MAX_NAME_BYTES: usize = 255;
 
 impl QueueConfig {
     /// Refuses a set by hand whose jobs would be sent to another queue than the one that is declared.
-    pub(crate) fn check_is_of(&self, queue: &str) -> Result<()> {
+    pub(crate) fn check_name_matches(&self, queue: &str) -> Result<()> {
         if self.name == queue {
             return Ok(());
         }

@@ -17,7 +17,7 @@ use crate::{
     BoxFuture,
     backend::Delivery,
     cancellation::Cancellation,
-    context::Run,
+    context::CancelSource,
     worker::{backlog::redelivery::Admission, settings::ConsumedQueue, slot_guard::SlotGuard},
 };
 
@@ -130,7 +130,7 @@ impl InFlight {
     }
 }
 
-impl Run for InFlight {
+impl CancelSource for InFlight {
     fn stopped(&self) -> BoxFuture<'static, ()> {
         Box::pin(self.shutdown.cancelled())
     }

@@ -68,7 +68,7 @@ impl ConsumedQueue {
         if self.observers.is_empty() {
             return;
         }
-        let wait = |late| (Operation::of_wait(delivery.envelope(), self.config.deferral_priority()), late);
+        let wait = |late| (Operation::of_delayed(delivery.envelope(), self.config.deferral_priority()), late);
         let late = delivery.overdue().filter(|_| !delivery.redelivered()).map(wait);
         self.notify(&Observation::Delivered { queue: self.name, late });
     }

@@ -36,7 +36,7 @@ pub(crate) async fn drain(
     consumers: Consumers,
     mut executor: Executor,
 ) -> RunReport {
-    let deadline = clock::after(shared.settings.shutdown_timeout);
+    let deadline = clock::deadline_after(shared.settings.shutdown_timeout);
     // The consumers end first, so that nothing that is handed back comes straight in again.
     drop(consumers);
     executor.requeue_pending();

@@ -74,7 +74,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// one gave, and two of one type, are errors of [`build`](Self::build).
     #[track_caller]
     pub fn state<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
-        self.options.errors.extend(self.options.states.give(value, Location::caller().into()).err());
+        self.options.errors.extend(self.options.states.insert(value, Location::caller().into()).err());
         self
     }
 

@@ -14,7 +14,7 @@ pub(super) async fn prepare_broker(
     registry: &Registry,
     schedules: &[QueueSchedules],
 ) -> Result<()> {
-    queues.iter().try_for_each(|queue| queue.config.check_is_of(queue.name))?;
+    queues.iter().try_for_each(|queue| queue.config.check_name_matches(queue.name))?;
     let mut configs: Vec<QueueConfig> = queues.iter().map(|queue| queue.config.clone()).collect();
     backend.declare(&configs).await?;
     if !schedules.is_empty() {

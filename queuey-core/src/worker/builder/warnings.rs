@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use tracing::warn;
 
 use crate::{
-    duration::human,
+    duration::format_short,
     queue::QueueKind,
     retry::RetryPolicy,
     worker::{
@@ -47,7 +47,7 @@ fn warn_of_expiry(settings: &Settings) {
             warn!(
                 queue = queue.name,
                 "jobs that wait longer than {} are destroyed by the broker: set `dead_letter_expired` to keep them",
-                human(ttl)
+                format_short(ttl)
             );
         }
     }
@@ -65,8 +65,8 @@ fn warn_of_timeouts(settings: &Settings) {
             warn!(
                 queue = queue.name,
                 "a delivery may wait for {rounds} runs of up to {}, longer than the broker waits for its acknowledgement ({}): lower the prefetch or the timeout, or raise the broker's limit",
-                human(longest),
-                human(limit)
+                format_short(longest),
+                format_short(limit)
             );
         }
     }

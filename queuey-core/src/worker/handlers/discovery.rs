@@ -61,7 +61,7 @@ impl Wanted<'_> {
     pub fn arg<A: HandlerArg>(&mut self) -> Source<A> {
         A::source(self.states).unwrap_or_else(|state| {
             self.missing.push(state);
-            Source::nowhere()
+            Source::missing()
         })
     }
 

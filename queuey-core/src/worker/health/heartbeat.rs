@@ -66,7 +66,7 @@ impl Drop for RunGuard {
 /// Waits for the next heartbeat: the dispatcher then runs its loop even if it is idle, and the heartbeat file is
 /// touched.
 pub(crate) fn next_heartbeat() -> Sleep {
-    sleep(clock::stretched(HEARTBEAT_INTERVAL))
+    sleep(clock::scale_for_paused_clock(HEARTBEAT_INTERVAL))
 }
 
 /// Keeps it known since when things are as they are, however seldom somebody asks.
@@ -74,7 +74,7 @@ async fn poll_health(monitor: Arc<HealthMonitor>) {
     loop {
         monitor.liveness.record_runtime_progress();
         monitor.check();
-        sleep(clock::stretched(HEALTH_POLL_INTERVAL)).await;
+        sleep(clock::scale_for_paused_clock(HEALTH_POLL_INTERVAL)).await;
     }
 }
 

@@ -68,8 +68,10 @@ impl HealthMonitor {
             (RunStage::Working, _) => {
                 let is_stopping = self.shutdown.is_cancelled();
                 // An idle dispatcher runs its loop less often if tokio's clock is paused.
-                let heartbeat_age =
-                    self.liveness.heartbeat_age(now).saturating_sub(clock::stretched(Duration::ZERO));
+                let heartbeat_age = self
+                    .liveness
+                    .heartbeat_age(now)
+                    .saturating_sub(clock::scale_for_paused_clock(Duration::ZERO));
                 Phase::Working { heartbeat_age, is_stopping }
             }
             (RunStage::Draining, since) => Phase::Draining(since, self.settings.shutdown_timeout),

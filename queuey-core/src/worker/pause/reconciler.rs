@@ -125,7 +125,8 @@ impl PauseReconciler {
         let before = std::mem::replace(&mut self.applied, self.requested.current());
         let now = clock::now_ms();
         let ends = self.applied.iter().flatten().filter_map(|pause| pause.until_ms).min();
-        self.next_expiry = ends.map(|end| clock::after(Duration::from_millis(end.saturating_sub(now))));
+        self.next_expiry =
+            ends.map(|end| clock::deadline_after(Duration::from_millis(end.saturating_sub(now))));
         (0..before.len()).filter(|queue| before[*queue] != self.applied[*queue]).collect()
     }
 

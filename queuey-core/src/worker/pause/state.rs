@@ -13,7 +13,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::{
     clock,
-    error::shortened,
+    error::truncate_for_log,
     pause::{Pause, PauseRequests, PauseSource},
     worker::settings::ConsumedQueue,
 };
@@ -73,7 +73,7 @@ impl Pauses {
     pub(crate) fn pause_for_rate_limit(&self, queue: usize, delay: Duration, why: &str) {
         let (delay, now) = (delay.min(MAX_RATE_LIMIT_PAUSE), clock::now_ms());
         let until = now + clock::millis(delay);
-        let pause = Pause::new("a rate limit", shortened(why)).until_ms(until).spread(delay);
+        let pause = Pause::new("a rate limit", truncate_for_log(why)).until_ms(until).spread(delay);
         // Jobs that were under way meet it one after the other.
         {
             let mut requests = self.lock();

@@ -6,7 +6,7 @@ use crate::{
     backend::{SettleError, Settlement},
     clock,
     dead_letter::DeadLetterCause,
-    duration::human,
+    duration::format_short,
     error::format_error_chain,
     observe::{JobOutcome, Operation},
     worker::{
@@ -57,7 +57,7 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execut
                     warn,
                     context.job,
                     "this worker has no handler for the job: it waits up to {} for a worker with a handler, and then becomes a dead letter",
-                    human(shared.settings.handler_wait)
+                    format_short(shared.settings.handler_wait)
                 );
             }
             let next = envelope.unhandled(since, queue.config.deferral_priority());

@@ -10,7 +10,7 @@ use crate::{
     BoxFuture,
     backend::Delivery,
     clock,
-    context::{JobContext, Signals},
+    context::{CancelSignals, JobContext},
     job_error::{JobError, JobErrorKind, JobResult},
     layer::{Layers, Next},
     observe::{Failure, Observation},
@@ -77,7 +77,7 @@ pub(super) async fn run_attempt<'a>(
     in_flight: &Arc<InFlight>,
     delivery: Box<dyn Delivery>,
 ) -> Option<(Attempt<'a>, Box<dyn Delivery>)> {
-    let signals = Signals::new(in_flight.clone());
+    let signals = CancelSignals::new(in_flight.clone());
     match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.settings.layers) {
         Prepared::Failed(attempt) => Some((attempt, delivery)),
         Prepared::Ready(ready) => {
@@ -94,7 +94,7 @@ fn prepare<'a>(
     registered: &'a RegisteredHandler,
     queue: &'static str,
     delivery: &dyn Delivery,
-    signals: Signals,
+    signals: CancelSignals,
     layers: &Layers,
 ) -> Prepared<'a> {
     let envelope = delivery.envelope();
@@ -112,7 +112,8 @@ fn prepare<'a>(
         }
     };
     let policy = own_policy.map_or(policy, |policy| AttemptPolicy::PerJob(Box::new(policy)));
-    let mut ctx = JobContext::of(envelope, registered.job, queue, policy.max_attempts.max(1), signals);
+    let mut ctx =
+        JobContext::from_envelope(envelope, registered.job, queue, policy.max_attempts.max(1), signals);
     ctx.redeliveries = redelivery_count(delivery);
     let run = match registered.timeout {
         None if layers.is_empty() => job.run(ctx),
@@ -157,9 +158,10 @@ pub async fn within<F>(limit: Duration, ctx: JobContext, run: impl FnOnce(JobCon
 where
     F: Future<Output = JobResult>,
 {
-    let (start, cancellation_time, end) = (Instant::now(), cancellation_time(limit), clock::after(limit));
+    let (start, cancellation_time, end) =
+        (Instant::now(), cancellation_time(limit), clock::deadline_after(limit));
     let subject = ctx.subject();
-    let run = run(ctx.last_call_at(Some(cancellation_time)));
+    let run = run(ctx.with_soft_deadline(Some(cancellation_time)));
     let result = tokio::time::timeout_at(end, run).await.unwrap_or_else(|_| Err(JobError::timed_out(limit)));
     let took = start.elapsed();
     // Only an await lets a run be cut off.
@@ -175,7 +177,7 @@ where
     match result {
         // It was told that its time is up. Handed back with no attempt spent, it would go round for ever.
         Err(error) if error.kind() == JobErrorKind::Requeue && Instant::now() >= cancellation_time => {
-            Err(JobError::gave_up_in_time(limit))
+            Err(JobError::requeued_at_timeout(limit))
         }
         result => result,
     }
@@ -183,7 +185,7 @@ where
 
 /// When `cancelled()` fires before a run is cut off: in its last tenth, at most a second before.
 fn cancellation_time(timeout: Duration) -> Instant {
-    clock::after(timeout - (timeout / 10).min(Duration::from_secs(1)))
+    clock::deadline_after(timeout - (timeout / 10).min(Duration::from_secs(1)))
 }
 
 fn undecodable(error: &serde_json::Error) -> Outcome {

@@ -119,7 +119,7 @@ impl Executor {
             // A job without a handler never runs, so it can't crash this worker.
             poison_risk: registered.map_or(PoisonRisk::None, |_| poison_risk),
             needs_republish: registered.is_some() && admission == Admission::Republish,
-            overdue_at: clock::after(queue.max_pending_time()),
+            overdue_at: clock::deadline_after(queue.max_pending_time()),
         };
         self.scheduler.push(arrival, execution);
     }

@@ -162,7 +162,8 @@ impl<'a> ScheduleTask<'a> {
         // Six times within what the broker allows a worker to hold something. Where the queue has a longer limit that is not the one
         // of its schedules.
         let renewal = clock::millis(queue.max_pending_time().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
-        let leader = Leader::new(schedules.rules.clone(), subscription.name(), renewal, clock::passed_ms());
+        let leader =
+            Leader::new(schedules.rules.clone(), subscription.name(), renewal, clock::now_ms_floor());
         let (publishes, unconfirmed) = (FuturesUnordered::new(), carryover.unconfirmed);
         let last_active = Instant::now();
         let task = ScheduleTask {
@@ -176,7 +177,7 @@ impl<'a> ScheduleTask<'a> {
             leadership: None,
             last_active,
         };
-        if carryover.ended_at_ms + MAX_CARRYOVER_AGE_MS > clock::passed_ms() {
+        if carryover.ended_at_ms + MAX_CARRYOVER_AGE_MS > clock::now_ms_floor() {
             carryover.firings.into_iter().for_each(|firing| task.publish_notice(Notice::Fired(firing)));
         }
         for (firing, job) in &task.unconfirmed {
@@ -191,17 +192,17 @@ impl<'a> ScheduleTask<'a> {
         tokio::pin!(stop);
         while let Some(until) = self.run_due_actions().await {
             let longest = if self.publishes.is_empty() {
-                clock::stretched(CLOCK_POLL_INTERVAL)
+                clock::scale_for_paused_clock(CLOCK_POLL_INTERVAL)
             } else {
                 FREEZE_POLL_INTERVAL
             };
-            let wait = Duration::from_millis(until.saturating_sub(clock::passed_ms())).min(longest);
+            let wait = Duration::from_millis(until.saturating_sub(clock::now_ms_floor())).min(longest);
             tokio::select! {
                 biased;
                 () = &mut stop => break,
                 Some((publish, result)) = self.publishes.next() => self.on_publish_result(publish, &result),
                 received = notices.next() => match received {
-                    Some(received) => self.leader.on_notice(received, clock::passed_ms()),
+                    Some(received) => self.leader.on_notice(received, clock::now_ms_floor()),
                     None => break,
                 },
                 () = tokio::time::sleep(wait) => {}
@@ -222,7 +223,7 @@ impl<'a> ScheduleTask<'a> {
         self.subscription.leave().await;
         Carryover {
             firings: self.leader.into_last_firings(),
-            ended_at_ms: clock::passed_ms(),
+            ended_at_ms: clock::now_ms_floor(),
             unconfirmed: self.unconfirmed,
         }
     }
@@ -230,7 +231,7 @@ impl<'a> ScheduleTask<'a> {
     /// Does all there is to do now. Gives when there will be more, or nothing where the place is to be given up.
     async fn run_due_actions(&mut self) -> Option<u64> {
         loop {
-            match self.leader.poll(clock::passed_ms()) {
+            match self.leader.poll(clock::now_ms_floor()) {
                 LeaderPoll::WaitUntil(until) => return Some(until),
                 LeaderPoll::Action(LeaderAction::Fire(firing)) => self.fire(firing),
                 LeaderPoll::Action(LeaderAction::PublishNotice(notice)) => self.publish_notice(notice),
@@ -306,7 +307,7 @@ impl<'a> ScheduleTask<'a> {
 
     /// Takes an answer in.
     fn on_publish_result(&mut self, publish: Publish, result: &Told) {
-        let now = clock::passed_ms();
+        let now = clock::now_ms_floor();
         match publish {
             Publish::Fired(firing, since) => {
                 self.leader.on_publish_result(&firing, result, now);
@@ -340,7 +341,7 @@ impl<'a> ScheduleTask<'a> {
             warn!(queue, schedule, tick = firing.tick, error, "a schedule can't be fired: tried again");
             return;
         }
-        let late = Duration::from_millis(clock::passed_ms().saturating_sub(firing.tick));
+        let late = Duration::from_millis(clock::now_ms_floor().saturating_sub(firing.tick));
         debug!(queue, schedule, tick = firing.tick, ?late, "schedule fired");
         self.queue.notify(&Observation::Fired {
             queue,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::{
     backend::Settlement,
     dead_letter::DeadLetterCause,
-    duration::human,
+    duration::format_short,
     envelope::Envelope,
     job_error::JobErrorKind,
     observe::Failure,
@@ -103,7 +103,10 @@ fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String
         ),
         RetryDecision::GiveUp => Verdict::dead(
             DeadLetterCause::Expired,
-            format!("too old to be tried again ({}) after attempt {attempt}: {reason}", human(case.age)),
+            format!(
+                "too old to be tried again ({}) after attempt {attempt}: {reason}",
+                format_short(case.age)
+            ),
         ),
     }
 }

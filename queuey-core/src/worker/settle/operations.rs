@@ -9,7 +9,7 @@ use crate::{
     BoxFuture,
     backend::{Delivery, SettleError, Settlement},
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
-    error::{Error, format_error_chain, shortened},
+    error::{Error, format_error_chain, truncate_for_log},
     observe::{JobOutcome, Observation, Operation, Subject},
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
@@ -229,7 +229,7 @@ fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operati
 
 /// Says in the log what becomes of the job.
 fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
-    let reason = &*shortened(reason);
+    let reason = &*truncate_for_log(reason);
     match settlement {
         Settlement::Ack => info!("job succeeded"),
         Settlement::Discard => info!(reason, "job discarded"),
@@ -282,6 +282,6 @@ async fn run_hook<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<Strin
     match run.catch_unwind().await {
         Ok(Ok(())) => None,
         Ok(Err(_)) => Some("took longer than 30 s".to_owned()),
-        Err(panic) => Some(format!("panicked ({})", shortened(&panic_message(panic)))),
+        Err(panic) => Some(format!("panicked ({})", truncate_for_log(&panic_message(panic)))),
     }
 }
