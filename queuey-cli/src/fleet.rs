@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
 
 use clap::Args;
-use queuey_core::{__private::host, Backend, control::WorkerReport};
+use queuey_core::{__private::hostname, Backend, control::WorkerReport};
 use queuey_ops::Fleet;
 use queuey_rabbitmq::RabbitMqBackend;
 
@@ -26,7 +26,7 @@ pub(crate) struct ControlLogArg {
 /// Who somebody is to others: `ana@host`.
 pub(crate) fn operator_name() -> String {
     let user = ["USER", "LOGNAME", "USERNAME"].into_iter().find_map(|name| std::env::var(name).ok());
-    format!("{}@{}", user.unwrap_or_else(|| "somebody".to_owned()), host())
+    format!("{}@{}", user.unwrap_or_else(|| "somebody".to_owned()), hostname())
 }
 
 /// Waits for the answers of workers. Workers cannot answer while the broker blocks publishers.

@@ -21,7 +21,7 @@ pub use crate::{
     recurring::{Missed, Schedule, ScheduleRegistration},
     retry::{RetryKeys, RetryPolicy},
     unraw::Unraw,
-    worker::{Found, HandlerRegistration, Wanted, host, within},
+    worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 
 /// Milliseconds as a duration.

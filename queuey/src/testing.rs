@@ -18,7 +18,7 @@ pub use assertions::{Settled, enqueued, settled};
 use assertions::BackendDump;
 
 use crate::{
-    __private::{IntoJobResult, within},
+    __private::{IntoJobResult, run_with_timeout},
     Backend, Envelope, Job, JobContext, JobHandler, JobResult, MemoryBackend, QueueSet, Result, RetryPolicy,
     Stats, Worker,
 };
@@ -78,7 +78,7 @@ pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: J
     let job =
         envelope.decode().unwrap_or_else(|error| panic!("`{}` does not survive JSON: {error}", H::Job::NAME));
     match handler.timeout().or_else(H::Job::timeout) {
-        Some(limit) => within(limit, ctx, |ctx| handler.run(job, ctx)).await,
+        Some(limit) => run_with_timeout(limit, ctx, |ctx| handler.run(job, ctx)).await,
         None => handler.run(job, ctx).await,
     }
 }

@@ -50,11 +50,11 @@ mod shutdown;
 mod builder;
 
 pub use builder::WorkerBuilder;
-pub use control::state::host;
+pub use control::state::hostname;
 pub use handle::WorkerHandle;
-pub use handlers::discovery::{Found, HandlerRegistration, Wanted};
+pub use handlers::discovery::{DiscoveredHandler, HandlerBuilder, HandlerRegistration};
 pub use report::RunReport;
-pub use run::attempt::within;
+pub use run::attempt::run_with_timeout;
 pub use stats::{Counts, Stats};
 
 /// Consumes the queues of a set and runs its jobs. Built by [`Worker::builder`], ended by its [`WorkerHandle`].

@@ -77,7 +77,7 @@ impl Control {
         });
         WorkerReport {
             id: self.log.worker_id.clone(),
-            host: host(),
+            host: hostname(),
             pid: std::process::id(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             slots: self.settings.concurrency,
@@ -90,6 +90,6 @@ impl Control {
 }
 
 /// The name of this machine.
-pub fn host() -> String {
+pub fn hostname() -> String {
     hostname::get().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -24,7 +24,7 @@ use crate::{
 #[derive(Debug)]
 pub struct HandlerRegistration {
     origin: Origin,
-    make: fn(&mut Wanted<'_>) -> Found,
+    make: fn(&mut HandlerBuilder<'_>) -> DiscoveredHandler,
 }
 
 impl HandlerRegistration {
@@ -36,7 +36,7 @@ impl HandlerRegistration {
         function: &'static str,
         file: &'static str,
         line: u32,
-        make: fn(&mut Wanted<'_>) -> Found,
+        make: fn(&mut HandlerBuilder<'_>) -> DiscoveredHandler,
     ) -> Self {
         HandlerRegistration { origin: Origin { function: Some(function), place: Place { file, line } }, make }
     }
@@ -45,7 +45,7 @@ impl HandlerRegistration {
 inventory::collect!(HandlerRegistration);
 
 /// What a function takes, as far as it is there.
-pub struct Wanted<'a> {
+pub struct HandlerBuilder<'a> {
     /// The queue set of the worker.
     set: TypeId,
     states: &'a States,
@@ -56,7 +56,7 @@ pub struct Wanted<'a> {
     concurrency: Option<usize>,
 }
 
-impl Wanted<'_> {
+impl HandlerBuilder<'_> {
     /// Where an argument comes from.
     pub fn arg<A: HandlerArg>(&mut self) -> Source<A> {
         A::source(self.states).unwrap_or_else(|state| {
@@ -78,24 +78,24 @@ impl Wanted<'_> {
     }
 
     /// Hands over the function.
-    pub fn handler<J, F>(&mut self, run: F) -> Found
+    pub fn handler<J, F>(&mut self, run: F) -> DiscoveredHandler
     where
         J: Job,
         F: Fn(J, JobContext) -> BoxFuture<'static, JobResult> + Send + Sync + 'static,
     {
         // A foreign set is not asked for its configuration, which may come from anywhere.
         if TypeId::of::<J::Queue>() != self.set {
-            return Found(None);
+            return DiscoveredHandler(None);
         }
         let mut handler = FnHandler::<J, F>::new(run);
         handler.timeout = self.timeout;
         handler.concurrency = self.concurrency;
-        Found(Some(RegisteredHandler::new(handler, self.origin)))
+        DiscoveredHandler(Some(RegisteredHandler::new(handler, self.origin)))
     }
 }
 
 /// A function as a handler, if its job is of the worker's set.
-pub struct Found(Option<RegisteredHandler>);
+pub struct DiscoveredHandler(Option<RegisteredHandler>);
 
 /// A handler, which may run if nothing is missing.
 struct Candidate {
@@ -118,11 +118,11 @@ impl Candidate {
 
     fn new(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
         let origin = registration.origin;
-        let mut wanted =
-            Wanted { set, states, origin, missing: Vec::new(), timeout: None, concurrency: None };
-        let Found(handler) = (registration.make)(&mut wanted);
+        let mut builder =
+            HandlerBuilder { set, states, origin, missing: Vec::new(), timeout: None, concurrency: None };
+        let DiscoveredHandler(handler) = (registration.make)(&mut builder);
         let handler = handler?;
-        let missing = wanted.missing.into_iter().map(|state| BuildError::MissingState {
+        let missing = builder.missing.into_iter().map(|state| BuildError::MissingState {
             state,
             job: handler.job,
             handler: origin,
@@ -182,14 +182,14 @@ fn one_handler_per_job(
     handlers
 }
 
-impl fmt::Debug for Wanted<'_> {
+impl fmt::Debug for HandlerBuilder<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Wanted").field("origin", &self.origin).finish_non_exhaustive()
+        f.debug_struct("HandlerBuilder").field("origin", &self.origin).finish_non_exhaustive()
     }
 }
 
-impl fmt::Debug for Found {
+impl fmt::Debug for DiscoveredHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Found").field(&self.0.as_ref().map(|handler| handler.job)).finish()
+        f.debug_tuple("DiscoveredHandler").field(&self.0.as_ref().map(|handler| handler.job)).finish()
     }
 }

@@ -146,7 +146,7 @@ fn run_handler(
         let run = AssertUnwindSafe(async move {
             match timeout {
                 None => job.run(ctx).await,
-                Some(limit) => within(limit, ctx, |ctx| job.run(ctx)).await,
+                Some(limit) => run_with_timeout(limit, ctx, |ctx| job.run(ctx)).await,
             }
         });
         run.catch_unwind().await.unwrap_or_else(|panic| Err(JobError::panicked(panic_message(panic))))
@@ -154,7 +154,11 @@ fn run_handler(
 }
 
 /// A run within its time limit.
-pub async fn within<F>(limit: Duration, ctx: JobContext, run: impl FnOnce(JobContext) -> F) -> JobResult
+pub async fn run_with_timeout<F>(
+    limit: Duration,
+    ctx: JobContext,
+    run: impl FnOnce(JobContext) -> F,
+) -> JobResult
 where
     F: Future<Output = JobResult>,
 {
