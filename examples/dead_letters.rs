@@ -1,4 +1,4 @@
-//! Jobs that are given up on are kept with their reason, and a hook hears of each.
+//! Dead letters: jobs that fail permanently are stored with a reason, and a hook is called for each.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn charge(job: Charge, _ctx: JobContext) -> JobResult {
     }
 }
 
-/// Tells whoever should know. A real one would write a row or call a pager.
+/// Hook that prints each dead letter. A real hook would write to a database or send an alert.
 struct Alarm;
 
 impl DeadLetterHook for Alarm {
@@ -42,7 +42,7 @@ impl DeadLetterHook for Alarm {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    // A panic is caught; without this its message would also be printed where it happens.
+    // The worker catches panics. This stops the default hook from printing them too.
     std::panic::set_hook(Box::new(|_| {}));
     let url = std::env::var("AMQP_URL").unwrap_or_else(|_| "memory://dead_letters".to_owned());
     let backend = queuey::connect(&url).await?;

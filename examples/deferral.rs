@@ -1,4 +1,4 @@
-//! "Not yet" is no failure: a job that meets a rate limit defers itself, spends no attempt, and comes back ahead of the
+//! Deferrals: a rate-limited job postpones itself without using an attempt, and then runs ahead of the
 //! backlog.
 
 use std::time::Duration;
@@ -8,7 +8,7 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "deferral")]
 enum Api {
-    /// One at a time, so that the order can be seen.
+    /// A prefetch of 1 makes the order visible.
     #[queue(prefetch = 1)]
     Calls,
 }
@@ -19,7 +19,7 @@ struct Call {
     path: String,
 }
 
-/// `/busy` answers 429 with `Retry-After: 1` once; `/closed` does for ever.
+/// Simulates an API that responds with 429 once for `/busy` and always for `/closed`.
 async fn call(job: Call, ctx: JobContext) -> JobResult {
     let too_many = job.path == "/closed" || (job.path == "/busy" && ctx.deferrals == 0);
     println!("{}: attempt {}, deferred {} times", job.path, ctx.attempt, ctx.deferrals);

@@ -1,4 +1,4 @@
-//! Jobs that run later: after a delay, at a time, and ahead of the backlog.
+//! Delayed jobs: run after a delay or at a given time.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Handlers as functions: they register themselves, take the state they need, and answer as suits them.
+//! `#[handler]` functions: automatic registration, shared state and different return types.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering::SeqCst},
@@ -27,21 +27,21 @@ struct Ship {
     order: u32,
 }
 
-/// Shared by all handlers that ask for it. Cloned for each run, so it is cheap to clone.
+/// Total amount charged. State is cloned for each run, so it should be cheap to clone.
 #[derive(Clone)]
 struct Till(Arc<AtomicU32>);
 
-/// With state and context, and any error by `?`: it is retried, and its whole chain becomes the reason.
+/// Takes state and context. Errors are retried unless marked `Fatal`; the error chain becomes the reason.
 #[handler]
 async fn charge(job: Charge, State(till): State<Till>, ctx: JobContext) -> anyhow::Result<()> {
     println!("charge {}, attempt {} of {}", job.amount, ctx.attempt, ctx.max_attempts);
-    // An amount that can't be read will not be readable the next time either.
+    // Retrying can't fix an invalid amount.
     let amount: u32 = job.amount.parse().map_err(Fatal::new).context("reading the amount")?;
     till.0.fetch_add(amount, SeqCst);
     Ok(())
 }
 
-/// With nothing but the job, within a limit, one at a time. It can't fail.
+/// Takes only the job and returns nothing. Runs one job at a time, with a timeout.
 #[handler(concurrency = 1, timeout = "30s")]
 async fn ship(job: Ship) {
     println!("ship order {}", job.order);

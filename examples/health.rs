@@ -1,4 +1,4 @@
-//! What a platform learns of a worker: probes over HTTP, from before it works until its drain is over.
+//! Liveness and readiness probes over HTTP, from start-up until the end of the shutdown.
 //!
 //! Run it with `cargo run --example health --features http`.
 
@@ -21,7 +21,7 @@ enum Work {
 #[job(queue = Work::Reports, name = "report")]
 struct Report;
 
-/// What `curl http://address/path` shows, with the code before it.
+/// Sends a GET request and returns the status code followed by the body.
 async fn get(address: SocketAddr, path: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
@@ -43,7 +43,7 @@ async fn main() -> anyhow::Result<()> {
     let backend = queuey::connect(&url).await?;
     Producer::<Work>::new(backend.clone()).await?.enqueue(&Report).await?;
 
-    // The report is written once somebody lets it.
+    // The handler waits until `gate` gets a permit.
     let gate = Arc::new(Semaphore::new(0));
     let write = FnHandler::<Report, _>::with(gate.clone(), async |gate: Arc<Semaphore>, _, _| {
         gate.acquire().await.map_err(JobError::retryable)?.forget();
@@ -52,12 +52,12 @@ async fn main() -> anyhow::Result<()> {
     let worker = Worker::<Work>::builder(backend).handler(write).build().await?;
     let handle = worker.handle();
 
-    // A service has a port that its platform knows, such as 0.0.0.0:9000.
+    // In production, use a fixed address such as 0.0.0.0:9000.
     let probes = queuey::ops::serve("127.0.0.1:0", &handle).await?;
     let address = probes.address();
     show("before", address).await?;
 
-    // A program that serves awaits `worker.run_until_signal()` here, and that is all.
+    // In production, just await `worker.run_until_signal()` here.
     let running = tokio::spawn(worker.run());
     while handle.stats().in_flight == 0 {
         tokio::time::sleep(Duration::from_millis(10)).await;

@@ -1,4 +1,4 @@
-//! Many jobs at once: they go out together, and each has a result of its own.
+//! Bulk enqueue: the jobs are published together, and each gets its own result.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn main() -> anyhow::Result<()> {
 
     let jobs: Vec<_> = (0..2_500).map(|photo| Shrink { photo }).collect();
     let results = producer.enqueue_many(&jobs).await;
-    // Those that failed are certainly not there, or say that they may be: only they are to be enqueued again.
+    // Retry only the failed jobs. After `Error::Unconfirmed`, a retry may create a duplicate.
     let again: Vec<_> = jobs.iter().zip(&results).filter(|(_, result)| result.is_err()).collect();
     println!("{} enqueued, {} to be tried again", results.len() - again.len(), again.len());
 

@@ -1,4 +1,4 @@
-//! A layer of one's own: counts and times every job, whatever becomes of it, by its name.
+//! A custom layer that counts and times runs by job name and result.
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +29,7 @@ async fn perform(job: Task, _ctx: JobContext) -> JobResult {
     }
 }
 
-/// Runs of each result, and the time they took.
+/// Number of runs and their total duration, by job name and result.
 type Table = Arc<Mutex<BTreeMap<(&'static str, &'static str), (u32, Duration)>>>;
 
 struct Metrics(Table);

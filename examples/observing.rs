@@ -1,4 +1,4 @@
-//! What becomes of every job, told to a type of yours: for metrics, an audit, or a test.
+//! A custom observer that receives the events of every job, for metrics, auditing or tests.
 
 use std::{
     collections::BTreeMap,
@@ -24,12 +24,12 @@ struct Transfer {
     cents: i64,
 }
 
-/// How often each thing has happened.
+/// Event counts by name.
 #[derive(Default)]
 struct Tally(Mutex<BTreeMap<&'static str, u32>>);
 
 impl Observer for Tally {
-    /// It is called where the thing happens, so it should be quick.
+    /// Runs inline in the producer or worker, so it must return quickly.
     fn observe(&self, observation: &Observation<'_>) {
         let what = match observation {
             Observation::Published { operation: Operation::Enqueue, .. } => "enqueued",

@@ -1,4 +1,4 @@
-//! A queue that is paused for all workers: jobs wait, also for a worker that begins meanwhile, and none is lost.
+//! Pausing a queue for all workers, including workers that start later. Jobs wait until it is resumed.
 //!
 //! Run it with `cargo run --example pausing --features ops`.
 

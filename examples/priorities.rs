@@ -1,4 +1,4 @@
-//! Jobs that go first: a priority for a single one, and a worker that takes one at a time.
+//! Priorities: jobs with a higher priority run first.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "priorities")]
 enum Desk {
-    /// What a worker has in hand can't be overtaken, so it takes one.
+    /// The broker can't reorder jobs that it has already delivered, so the prefetch is 1.
     #[queue(prefetch = 1, max_priority = 5)]
     Letters,
 }

@@ -1,7 +1,7 @@
-//! The main job, start to end: mails, images and a rate-limited API, with everything that can happen to a job.
+//! A complete application with retries, deferrals, delays, discarded jobs and dead letters.
 //!
-//! Runs on the memory backend, or on RabbitMQ when `AMQP_URL` is set. The log goes to standard error; the last line on
-//! standard output says what became of the jobs.
+//! Runs on the memory backend, or on RabbitMQ when `AMQP_URL` is set. Logs to standard error and prints a
+//! summary to standard output.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ struct Publish {
     image: u32,
 }
 
-/// The mail server is down for the first two attempts to reach Bob, and nobody has Eve's address any more.
+/// Simulates sending: Bob's mail fails twice, and Eve has unsubscribed.
 #[handler]
 async fn send_mail(job: SendMail, ctx: JobContext) -> JobResult {
     match job.to.as_str() {
@@ -51,7 +51,7 @@ async fn send_mail(job: SendMail, ctx: JobContext) -> JobResult {
     }
 }
 
-/// A width of zero never works, however often it is tried.
+/// Resizes an image. A width of zero is fatal, because retrying can't fix it.
 #[handler]
 async fn resize(job: Resize) -> JobResult {
     if job.width == 0 {

@@ -1,4 +1,4 @@
-//! A job that comes round by itself: one worker of all fires it, and another goes on when that one stops.
+//! Recurring jobs: one worker enqueues the scheduled runs, and another takes over when it stops.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ enum Reports {
     Hourly,
 }
 
-/// What comes round is the default. Once a second here; a report would say `cron = "0 * * * *"`.
+/// `Report::default()` is enqueued every second. An hourly report would use `cron = "0 * * * *"`.
 #[derive(Serialize, Deserialize, Default, Job)]
 #[job(queue = Reports::Hourly, name = "report", every = "1s", missed = "all")]
 struct Report {
     in_detail: bool,
 }
 
-/// Says who fires.
+/// Observer that prints when its worker gains or loses leadership of the schedule.
 struct Named(&'static str);
 
 impl Observer for Named {
@@ -31,7 +31,7 @@ impl Observer for Named {
     }
 }
 
-/// Works until so many reports are written.
+/// Runs a worker until `reports` jobs have succeeded.
 async fn work(backend: Arc<dyn Backend>, name: &'static str, reports: u64) -> queuey::Result<()> {
     let worker = Worker::<Reports>::builder(backend)
         .handler(FnHandler::<Report, _>::new(async |_, _| Ok(())))

@@ -1,10 +1,10 @@
-//! A queue with a new name, or other arguments: jobs on the old one are worked off beside the new one.
+//! Renaming a queue or changing its arguments: the worker consumes both the old and the new queue.
 
 use std::time::Duration;
 
 use queuey::prelude::*;
 
-/// As the last release declares it, and a producer that nobody has told of the new name.
+/// Declarations of the previous release, still used by an old producer.
 mod before {
     use queuey::prelude::*;
 
@@ -21,7 +21,7 @@ mod before {
     }
 }
 
-/// No broker changes a queue that is there, so one without priorities needs another name.
+/// The arguments of an existing queue are fixed, so removing priorities requires a new name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "renaming")]
 enum Mails {

@@ -1,4 +1,4 @@
-//! A mail server was down, and jobs were given up on. Once it is back, exactly those run again.
+//! Replaying only the dead letters that a mail server outage caused.
 //!
 //! Run it with `cargo run --example replay --features ops`.
 

@@ -1,4 +1,4 @@
-//! Failed attempts are tried again: by the queue's policy, by the job's own, and by what a handler says.
+//! Retries, controlled by the queue's policy, the job's policy or the handler's error.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "retries")]
 enum Shop {
-    /// Three runs in all, 100 ms apart, for every job that says nothing else.
+    /// Default for jobs on this queue: three attempts, 100 ms apart.
     #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "100ms"))]
     Orders,
 }
@@ -18,14 +18,14 @@ struct Charge {
     order: u32,
 }
 
-/// Two runs in all: its own policy beats the queue's.
+/// A job with two attempts. Its policy overrides the queue's.
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Orders, name = "orders.ship", retry(max_attempts = 2, backoff = "steps", delays = ["100ms"]))]
 struct Ship {
     order: u32,
 }
 
-/// Any error by `?` is a retryable failure.
+/// Fails until the last attempt. Errors returned with `?` are retryable.
 async fn charge(job: Charge, ctx: JobContext) -> JobResult {
     println!("charge order {}: attempt {} of {}", job.order, ctx.attempt, ctx.max_attempts);
     if ctx.is_last_attempt() {
@@ -35,7 +35,7 @@ async fn charge(job: Charge, ctx: JobContext) -> JobResult {
     Ok(())
 }
 
-/// The carrier says itself when to come back.
+/// Always fails, with a retry delay that overrides the policy's backoff.
 async fn ship(job: Ship, ctx: JobContext) -> JobResult {
     println!("ship order {}: attempt {} of {}", job.order, ctx.attempt, ctx.max_attempts);
     Err(JobError::retry_after(Duration::from_millis(50), "carrier is closed"))

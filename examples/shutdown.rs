@@ -1,5 +1,5 @@
-//! A shutdown loses nothing: jobs that run may finish, those that overrun are cut off and handed back, those that wait
-//! go back at once.
+//! Graceful shutdown: running jobs may finish until the timeout, and are then aborted and requeued. Jobs that
+//! haven't started are requeued at once.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ struct Report {
 async fn write(job: Report, ctx: JobContext) -> JobResult {
     println!("{} begins", job.name);
     match job.name.as_str() {
-        // Takes a hint, and leaves the rest for the next run.
+        // Reacts to cancellation and leaves the remaining work to the next run.
         "polite" => {
             ctx.cancelled().await;
             println!("polite stops early");
@@ -56,7 +56,7 @@ async fn main() -> anyhow::Result<()> {
         .build()
         .await?;
     let handle = worker.handle();
-    // A program that serves calls `run_until_signal()` instead.
+    // In production, call `run_until_signal()` instead.
     let all_begun = async {
         while handle.stats().started < 3 {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,6 +1,6 @@
-//! What the command line asks for.
+//! Command-line parsing.
 
-/// The words that `--help` prints, before the list of scenarios.
+/// Text that `--help` prints before the list of scenarios.
 pub(crate) const USAGE: &str = "\
 Measures queuey beside what it is built on, interleaved in one run, and prints one table of ratios.
 
@@ -17,7 +17,7 @@ usage: queuey-bench [SCENARIO…] [--all] [--rounds N] [--quick] [--json FILE]
 The broker is that of AMQP_URL; without it, a private node that ends with the run.
 ";
 
-/// A scenario as the command line knows it.
+/// A scenario that can be selected on the command line.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Known {
     pub(crate) name: &'static str,
@@ -34,18 +34,18 @@ pub(crate) enum Command {
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct Arguments {
-    /// In the order in which they are known, each once.
+    /// Selected scenarios in table order, without duplicates.
     pub(crate) scenarios: Vec<&'static str>,
     pub(crate) rounds: usize,
     pub(crate) quick: bool,
     pub(crate) json: Option<String>,
 }
 
-/// Reads the arguments.
+/// Parses the arguments.
 ///
 /// # Errors
 ///
-/// What is wrong with them, for the one who wrote them.
+/// Returns a message for the user if an option, a value or a scenario name is invalid.
 pub(crate) fn parse(arguments: impl IntoIterator<Item = String>, known: &[Known]) -> Result<Command, String> {
     let mut parsed = Arguments { scenarios: Vec::new(), rounds: 5, quick: false, json: None };
     let (mut asked, mut all) = (Vec::new(), false);
@@ -74,7 +74,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = String>, known: &[Known]
     Ok(Command::Run(parsed))
 }
 
-/// The scenario of this name, or else all whose names begin with it and a dash.
+/// Returns the scenario called `name`, or otherwise all scenarios that start with `{name}-`.
 fn named(name: &str, known: &[Known]) -> Result<Vec<&'static str>, String> {
     let begins = |one: &&Known| {
         one.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))

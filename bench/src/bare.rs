@@ -1,4 +1,4 @@
-//! What the programs on bare lapin have in common, written as one writes them by hand.
+//! Shared code of the baseline programs, which use lapin directly.
 
 use std::{future::Future, sync::Arc};
 
@@ -21,7 +21,7 @@ use crate::{
     work::PREFETCH,
 };
 
-/// How many confirms are in flight where a queue is only filled.
+/// Maximum number of unconfirmed publishes while filling a queue.
 const FILLING: usize = 1_000;
 
 pub(crate) async fn connect(url: &str) -> Result<Connection> {
@@ -29,19 +29,19 @@ pub(crate) async fn connect(url: &str) -> Result<Connection> {
     Ok(Connection::connect(url, properties).await?)
 }
 
-/// Closes a connection with its channels. A channel that was dropped before is closing by itself, which this does not wait for.
+/// Closes a connection and its channels. Doesn't wait for dropped channels that are already closing.
 pub(crate) async fn close(connection: &Connection) -> Result<()> {
     Ok(connection.close(200, "done".into()).await?)
 }
 
-/// A channel that confirms.
+/// Opens a channel with publisher confirms.
 pub(crate) async fn confirming(connection: &Connection) -> Result<Channel> {
     let channel = connection.create_channel().await?;
     channel.confirm_select(ConfirmSelectOptions::default()).await?;
     Ok(channel)
 }
 
-/// Declares a durable classic queue, with priorities where there are any.
+/// Declares a durable classic queue. Zero `priorities` omits `x-max-priority`.
 pub(crate) async fn declare(channel: &Channel, queue: &str, priorities: u8) -> Result<()> {
     let mut arguments = FieldTable::default();
     arguments.insert("x-queue-type".into(), AMQPValue::LongString("classic".into()));
@@ -61,7 +61,7 @@ pub(crate) async fn publish(channel: &Channel, queue: ShortString, message: Mess
     Ok(())
 }
 
-/// Publishes with a window of confirms, which slides: as soon as one has come, the next message is published.
+/// Publishes `messages` with at most `window` unconfirmed at a time.
 pub(crate) async fn publish_all(
     channel: &Channel,
     queue: &ShortString,
@@ -76,7 +76,7 @@ pub(crate) async fn publish_all(
     Ok(())
 }
 
-/// Declares the queue of a job with this many of them on it.
+/// Declares the queue of `J` and publishes `jobs` messages to it.
 pub(crate) async fn fill<J: Job>(url: &str, kind: Kind, priorities: u8, jobs: u64) -> Result<()> {
     let queue = J::QUEUE.name();
     let connection = connect(url).await?;
@@ -87,7 +87,7 @@ pub(crate) async fn fill<J: Job>(url: &str, kind: Kind, priorities: u8, jobs: u6
     close(&connection).await
 }
 
-/// Consumes until `jobs` deliveries have come to their end.
+/// Consumes until `jobs` deliveries are handled or one fails.
 pub(crate) async fn consume<F>(
     channel: &Channel,
     queue: &str,
@@ -104,7 +104,7 @@ where
     }
 }
 
-/// Receives with a task per delivery, as many at once as the prefetch allows, for as long as it is polled.
+/// Spawns a task per delivery, limited by the prefetch. Runs until dropped or until the consumer fails.
 pub(crate) async fn receive<F>(
     channel: &Channel,
     queue: &str,
@@ -124,7 +124,7 @@ where
     bail!("the consumer has ended")
 }
 
-/// How many messages are ready on a queue.
+/// Returns the number of ready messages in `queue`.
 pub(crate) async fn ready(url: &str, queue: &str) -> Result<u64> {
     let connection = connect(url).await?;
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
@@ -134,7 +134,7 @@ pub(crate) async fn ready(url: &str, queue: &str) -> Result<u64> {
     Ok(ready.into())
 }
 
-/// Deletes queues with all that is on them. Where there is none, nothing happens.
+/// Deletes queues with their messages. Missing queues are ignored.
 pub(crate) async fn delete(url: &str, queues: &[String]) -> Result<()> {
     let connection = connect(url).await?;
     let channel = connection.create_channel().await?;

@@ -1,4 +1,4 @@
-//! The broker that everything is measured on: that of `AMQP_URL`, or a private one that ends with the run.
+//! Broker for the benchmarks: the one at `AMQP_URL`, or a private one started for this run.
 
 use std::{
     env, fs,
@@ -13,29 +13,29 @@ use uuid::Uuid;
 
 use crate::{bare, measure::on_a_runtime, work::every_queue};
 
-/// A broker; with this value it ends, if it is this run's.
+/// Broker handle. Dropping it stops a private broker, or deletes this run's queues from an external one.
 pub(crate) struct Broker {
     url: String,
     kept: Arc<Kept>,
 }
 
-/// What is to be undone in the end.
+/// A broker that needs cleanup when the run ends.
 enum Kept {
-    /// Somebody else's: what this run made there is deleted.
+    /// URL of an external broker. Cleanup only deletes this run's queues.
     Elsewhere(String),
     Node(Node),
-    /// In a container of this name.
+    /// Name of a Docker container.
     Container(String),
 }
 
-/// All that is to be undone, so that a signal can do it.
+/// All brokers in use, so that the signal handler can clean them up.
 static KEPT: Mutex<Vec<Arc<Kept>>> = Mutex::new(Vec::new());
 
-/// Ends every broker of this run; what is being started is waited for. The process is to exit then.
+/// Cleans up all brokers, after waiting for any that is starting. The process must exit afterwards.
 pub(crate) fn end_all() {
     let kept = kept();
     kept.iter().for_each(|one| one.end());
-    // No more is to be started until the process is gone.
+    // Keep the lock, so that no broker starts before the process exits.
     std::mem::forget(kept);
 }
 
@@ -44,7 +44,7 @@ fn kept() -> MutexGuard<'static, Vec<Arc<Kept>>> {
 }
 
 impl Broker {
-    /// The broker that is given, or else a private one; found in the order of `scripts/test`.
+    /// Uses `AMQP_URL` if set, otherwise starts a local node or a container, like `scripts/test`.
     pub(crate) fn set_up() -> Result<Self> {
         if let Some(url) = env::var("AMQP_URL").ok().filter(|url| !url.is_empty()) {
             return Self::keep(Kept::Elsewhere(url.clone()), |_| Ok(url));
@@ -57,7 +57,7 @@ impl Broker {
         Self::on_a_node()
     }
 
-    /// A node that nobody else uses, for what would harm others.
+    /// Starts a private node, for scenarios that would disturb a shared broker.
     pub(crate) fn on_a_node() -> Result<Self> {
         Self::keep(Kept::Node(Node::new()), |kept| match kept {
             Kept::Node(node) => node.start(),
@@ -65,7 +65,7 @@ impl Broker {
         })
     }
 
-    /// Starts what is kept. It is undone if that fails.
+    /// Runs `start` and registers the broker for cleanup. Cleans up at once if `start` fails.
     fn keep(one: Kept, start: impl FnOnce(&Kept) -> Result<String>) -> Result<Self> {
         let mut all = kept();
         let one = Arc::new(one);
@@ -78,7 +78,7 @@ impl Broker {
         &self.url
     }
 
-    /// What it is, for the reader of the table.
+    /// Describes the broker for the heading of the results.
     pub(crate) fn described(&self) -> String {
         match &*self.kept {
             Kept::Elsewhere(_) => "the broker of AMQP_URL".to_owned(),
@@ -90,23 +90,23 @@ impl Broker {
         }
     }
 
-    /// Deletes what a scenario that failed has left behind, so that the next one finds nothing.
+    /// Deletes the queues that a failed scenario left behind.
     pub(crate) fn clear(&self) -> Result<()> {
         let url = self.url.clone();
         on_a_runtime(async move { bare::delete(&url, &every_queue()).await })
     }
 
-    /// Whether it is a node of this run, on which [`suspend`](Self::suspend) is possible and does no harm.
+    /// Returns true for a private node, the only kind of broker that supports [`suspend`](Self::suspend).
     pub(crate) fn is_own_node(&self) -> bool {
         matches!(*self.kept, Kept::Node(_))
     }
 
-    /// Stops the process of a queue on the broker: it takes what comes and answers nothing.
+    /// Suspends the Erlang process of `queue`, so that publishes to it stay unconfirmed.
     pub(crate) fn suspend(&self, queue: &str) -> Result<()> {
         self.tell("suspend", queue)
     }
 
-    /// Lets the process of a queue go on.
+    /// Resumes a suspended queue.
     pub(crate) fn resume(&self, queue: &str) -> Result<()> {
         self.tell("resume", queue)
     }
@@ -120,7 +120,7 @@ impl Broker {
             sys:{what}(amqqueue:get_pid(Q))."#
         );
         let printed = node.run("ctl", &["eval", &term])?;
-        // A failure inside is printed, and is no failure of the command.
+        // `eval` prints errors but still exits successfully.
         ensure!(printed.trim() == "ok", "{what} {queue}: {printed}");
         Ok(())
     }
@@ -152,7 +152,7 @@ impl Kept {
 fn start_container(name: &str) -> Result<String> {
     let docker = |arguments: &[&str]| output(Command::new("docker").args(arguments));
     docker(&["run", "--detach", "--rm", "--name", name, "--publish", "127.0.0.1::5672", "rabbitmq:3"])?;
-    // It knows no command until its runtime is up.
+    // `rabbitmqctl` fails until the Erlang runtime is up.
     let ready = "for try in $(seq 60); do rabbitmqctl -q await_startup && exit; sleep 1; done; exit 1";
     docker(&["exec", name, "sh", "-c", ready])?;
     let port = docker(&["port", name, "5672/tcp"])?;
@@ -162,7 +162,7 @@ fn start_container(name: &str) -> Result<String> {
 
 /// A node of `scripts/broker-node`.
 struct Node {
-    /// All that is written, the records of the script too.
+    /// Temporary folder for the node's data and the script's state.
     folder: PathBuf,
 }
 
@@ -181,14 +181,14 @@ impl Node {
         output(Command::new(SCRIPT).args(["has", &Self::version()])).is_ok()
     }
 
-    /// Starts it and gives its URL.
+    /// Starts the node and returns its URL.
     fn start(&self) -> Result<String> {
         let data = self.folder.join("node");
         let data = data.to_str().context("the folder for temporary files is no text")?;
         let mut script = self.script();
-        // Port 0 is any that is free.
+        // Port 0 picks a free port.
         script.args(["start", &Self::version(), Self::NAME, "0", data]);
-        // However this process ends, the node ends with it.
+        // `OWNER` makes the node stop even if this process is killed.
         let printed = output(script.env("OWNER", process::id().to_string()))?;
         let url = printed.lines().find_map(|line| line.strip_prefix("AMQP_URL="));
         Ok(url.with_context(|| format!("no URL in {printed:?}"))?.to_owned())
@@ -206,13 +206,13 @@ impl Node {
 
     fn remove(&self) -> Result<()> {
         self.run("remove", &[])?;
-        // It may be that nothing was written yet.
+        // The folder may not exist yet.
         let _ = fs::remove_dir_all(&self.folder);
         Ok(())
     }
 }
 
-/// Whether this machine can run a node of its own.
+/// Returns true if this machine can start a private node.
 #[cfg(test)]
 pub(crate) fn has_nodes() -> bool {
     Node::is_at_hand()
@@ -220,7 +220,8 @@ pub(crate) fn has_nodes() -> bool {
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/broker-node");
 
-/// Runs a command and gives what it prints. A Ctrl-C of the terminal ends this process, which then ends what it has begun.
+/// Runs a command and returns its stdout. The command gets its own process group, so that Ctrl-C reaches only
+/// this process, which then cleans up.
 fn output(command: &mut Command) -> Result<String> {
     let output = command.stdin(Stdio::null()).process_group(0).output();
     let output = output.with_context(|| format!("{} can't be run", command.get_program().display()))?;

@@ -1,4 +1,4 @@
-//! Consuming jobs that wait already, with a handler that does nothing.
+//! Consumer throughput on a prefilled queue, with a no-op handler.
 
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ async fn queuey<J: Job<Queue = BenchQueue> + From<u64>>(url: String, jobs: u64) 
     });
     let worker = worker.await?;
     let stopwatch = Stopwatch::start();
-    // It returns when the broker has every acknowledgement.
+    // `run_until` returns once the broker has received every ack.
     worker.run_until(ours::all_of(tally)).await?;
     let measured = stopwatch.stop(jobs);
     backend.close().await?;
@@ -75,7 +75,7 @@ async fn lapin<J: Job<Queue = BenchQueue>>(
     let channel = connection.create_channel().await?;
     let stopwatch = Stopwatch::start();
     bare::consume(&channel, J::QUEUE.name(), jobs, |delivery| read_and_ack(delivery, kind)).await?;
-    // The broker answers when it has every acknowledgement.
+    // The broker confirms the close after it has received every ack.
     channel.close(200, "done".into()).await?;
     let measured = stopwatch.stop(jobs);
     bare::close(&connection).await?;
@@ -83,7 +83,6 @@ async fn lapin<J: Job<Queue = BenchQueue>>(
     Ok(measured)
 }
 
-/// What a task does with its delivery.
 async fn read_and_ack(delivery: Delivery, kind: Kind) -> Result<()> {
     let job = kind.read(&delivery.data)?;
     std::hint::black_box(&job);

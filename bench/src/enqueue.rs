@@ -1,4 +1,4 @@
-//! Enqueuing: from a number of tasks that each await every job, and a thousand jobs a call.
+//! Enqueue throughput: single jobs from concurrent tasks, and batches of 1,000.
 
 use anyhow::Result;
 use lapin::types::ShortString;
@@ -14,10 +14,10 @@ use crate::{
     work::{BenchQueue, Noop},
 };
 
-/// How many jobs a call of `enqueue_many` takes, and how many confirms lapin's program waits for at once.
+/// Jobs per `enqueue_many` call, and the size of the baseline's confirm window.
 const A_CALL: usize = 1_000;
 
-/// The programs on lapin that queuey is measured beside.
+/// Message formats of the two lapin baselines.
 pub(crate) const KINDS: [Kind; 2] = [Kind::Same, Kind::Bare];
 
 pub(crate) fn from_1(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
@@ -109,7 +109,7 @@ async fn queuey_many(url: String, calls: u64) -> Result<Measured> {
     Ok(measured)
 }
 
-/// One task with a window of confirms, which slides.
+/// Publishes from one task with a sliding window of confirms.
 async fn lapin_many(url: String, kind: Kind, calls: u64) -> Result<Measured> {
     let connection = bare::connect(&url).await?;
     let channel = bare::confirming(&connection).await?;
@@ -125,8 +125,8 @@ async fn lapin_many(url: String, kind: Kind, calls: u64) -> Result<Measured> {
     Ok(measured)
 }
 
-/// Beside lapin's program with the same message, the rate and the client's CPU; and the rate beside the one with bare payloads,
-/// which is another message, so that it has no bar.
+/// Builds three rows: throughput and client CPU against the same-message baseline, and throughput against the
+/// bare-payload baseline. The last row has no target, because the messages differ.
 pub(crate) fn beside_both(
     what: &str,
     ours: &[Measured],
@@ -140,13 +140,13 @@ pub(crate) fn beside_both(
     ]
 }
 
-/// The jobs per second of both sides.
+/// Builds the row that compares jobs per second.
 pub(crate) fn rate(what: &str, ours: &[Measured], theirs: &[Measured]) -> Row {
     let rate = |rounds: &[Measured]| each(rounds, |round| round.jobs_per_second);
     Row::new(what, Unit::JobsPerSecond, rate(ours)).beside("lapin", rate(theirs))
 }
 
-/// What the clients worked for each job in the same rounds.
+/// Builds the row that compares client CPU time per job.
 pub(crate) fn cpu(what: &str, ours: &[Measured], theirs: &[Measured]) -> Row {
     let cpu = |rounds: &[Measured]| each(rounds, |round| round.cpu_micros);
     Row::new(format!("{what}: client CPU per job"), Unit::Microseconds, cpu(ours))

@@ -1,4 +1,4 @@
-//! What settings cost: queuey beside itself with the defaults, jobs enqueued by 64 tasks and then consumed.
+//! Cost of single settings compared with the defaults. 64 tasks enqueue, then a worker consumes.
 
 use std::{
     env,
@@ -29,7 +29,7 @@ enum Knob {
     Priorities(u8),
     Quorum,
     Channels(u16),
-    /// Over TLS, where `AMQPS_URL` says how to reach the same broker by that.
+    /// TLS. Requires `AMQPS_URL` to point to the same broker.
     Tls,
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn each_beside_the_defaults(effort: Effort, broker: &Broker) -> Resul
     Ok(rows)
 }
 
-/// What enqueuing and consuming take.
+/// Measures enqueuing and then consuming with `knob` applied.
 async fn queuey(url: String, knob: Knob, jobs: u64) -> Result<[Measured; 2]> {
     *TURNED.write().unwrap_or_else(PoisonError::into_inner) = knob;
     let options = match knob {
@@ -113,7 +113,7 @@ async fn clean_up(url: &str) -> Result<()> {
 #[job(queue = Tuned::Queue, name = "bench.tuned")]
 struct Any(Noop);
 
-/// A queue that is configured as the knob says that is turned.
+/// A queue whose configuration follows the setting in `TURNED`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Tuned {
     Queue,

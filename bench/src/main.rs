@@ -1,6 +1,6 @@
-//! Measures queuey beside what it is built on, interleaved in one run, as ratios.
+//! Benchmarks queuey against plain lapin and tokio in interleaved rounds, and prints the ratios.
 //!
-//! `cargo run --release -p queuey-bench`; the README beside this crate says how to read what it prints.
+//! Run `cargo run --release -p queuey-bench`. This crate's README explains the output.
 
 mod arguments;
 mod statistics;
@@ -69,7 +69,7 @@ fn measure(arguments: &Arguments) -> ExitCode {
     end_on_a_signal();
     let effort =
         Effort { rounds: arguments.rounds, divisor: if arguments.quick { 20 } else { 1 }, queues: u64::MAX };
-    // Set up when a scenario needs it, and ended before the table is printed.
+    // The broker starts on first use and stops before the table is printed.
     let (mut broker, mut on) = (None, None);
     let (mut rows, mut failed) = (Vec::new(), false);
     for scenario in SCENARIOS.iter().filter(|one| arguments.scenarios.contains(&one.known.name)) {
@@ -83,7 +83,7 @@ fn measure(arguments: &Arguments) -> ExitCode {
         };
         match measured {
             Ok(measured) => {
-                // So that a run that is cut short has not been for nothing.
+                // Print rows early, so that an interrupted run still has results.
                 measured.iter().for_each(|row| eprintln!("{}", line(row)));
                 rows.extend(measured);
             }
@@ -114,7 +114,7 @@ fn with_broker(broker: &mut Option<Broker>) -> Result<&Broker> {
     }
 }
 
-/// What the numbers hold for.
+/// Describes the broker, machine and options of this run.
 fn conditions(effort: Effort, broker: Option<&str>) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let broker = broker.map_or(String::new(), |broker| format!("{broker}; "));
@@ -129,7 +129,7 @@ fn write_json(rows: &[Row], file: &str) -> Result<()> {
     std::fs::write(file, json).with_context(|| format!("`{file}` can't be written"))
 }
 
-/// On Ctrl-C and SIGTERM the broker ends, and then the process.
+/// Spawns a thread that cleans up the brokers and exits on Ctrl-C or SIGTERM.
 fn end_on_a_signal() {
     std::thread::spawn(|| {
         if let Err(error) = signalled() {

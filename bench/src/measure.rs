@@ -1,4 +1,4 @@
-//! How everything is measured: both sides in turn, each time on a runtime of its own, the first round not counted.
+//! Measurement harness: interleaved rounds after one warm-up round, each on a fresh runtime.
 
 use std::{
     future::Future,
@@ -14,16 +14,16 @@ use tokio::sync::Notify;
 
 use crate::process::cpu_time;
 
-/// A measurement that takes longer hangs.
+/// Default timeout of one measurement.
 const HANGS: Duration = Duration::from_secs(900);
 
-/// How much is measured.
+/// Size of a benchmark run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Effort {
     pub(crate) rounds: usize,
-    /// What every number of jobs is divided by.
+    /// Divisor applied to every job count.
     pub(crate) divisor: u64,
-    /// How many queues a scenario has at most.
+    /// Maximum number of queues in a scenario.
     pub(crate) queues: u64,
 }
 
@@ -37,7 +37,7 @@ impl Effort {
     }
 }
 
-/// Measures both sides in turn, A B A B, after a round that only warms up.
+/// Measures queuey and a baseline alternately (A B A B), after one warm-up round.
 pub(crate) fn in_turn<T, A, B>(
     rounds: usize,
     queuey: impl Fn() -> A,
@@ -52,7 +52,7 @@ where
     Ok((ours, theirs))
 }
 
-/// Measures queuey and each of the others in turn, A B C A B C, after a round that only warms up.
+/// Measures queuey and several baselines alternately (A B C A B C), after one warm-up round.
 pub(crate) fn in_turn_beside<T, K, A, B, const N: usize>(
     rounds: usize,
     queuey: impl Fn() -> A,
@@ -81,13 +81,13 @@ where
     Ok((ours, theirs))
 }
 
-/// What both sides measured at each point, a value per round.
+/// Results of queuey and its baseline, indexed by point and then by round.
 pub(crate) struct AtEach<T> {
     pub(crate) queuey: Vec<Vec<T>>,
     pub(crate) other: Vec<Vec<T>>,
 }
 
-/// Measures both sides in turn at each point in turn, after a round that only warms up.
+/// Measures queuey and a baseline alternately at each point, after one warm-up round.
 pub(crate) fn in_turn_at_each<T, A, B>(
     rounds: usize,
     points: &[u64],
@@ -114,7 +114,7 @@ where
     Ok(measured)
 }
 
-/// Measures at each point in turn, after a round that only warms up; gives the rounds of each point.
+/// Measures each point after one warm-up round. The result is indexed by point and then by round.
 pub(crate) fn at_each<T, F>(rounds: usize, points: &[u64], measure: impl Fn(u64) -> F) -> Result<Vec<Vec<T>>>
 where
     T: Send + 'static,
@@ -132,14 +132,14 @@ where
     Ok(measured)
 }
 
-/// Runs a measurement on two threads of a runtime of its own, so that nothing is left of the one before.
+/// Runs a measurement on a fresh two-thread runtime, so that earlier tasks can't affect it.
 pub(crate) fn on_a_runtime<T: Send + 'static>(
     measure: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
     on_a_runtime_for(HANGS, measure)
 }
 
-/// The same for one that takes its time.
+/// Runs a measurement like [`on_a_runtime`], with `longest` as the timeout.
 pub(crate) fn on_a_runtime_for<T: Send + 'static>(
     longest: Duration,
     measure: impl Future<Output = Result<T>> + Send + 'static,
@@ -149,27 +149,27 @@ pub(crate) fn on_a_runtime_for<T: Send + 'static>(
     runtime.block_on(task)?.map_err(|_| anyhow!("it hangs: no result after {longest:?}"))?
 }
 
-/// What a measurement came to.
+/// Throughput and CPU cost of one measurement.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Measured {
     pub(crate) jobs_per_second: f64,
-    /// What this process has worked for each job, without the broker. No number where that can't be told.
+    /// CPU time of this process per job, in microseconds. NaN if unavailable.
     pub(crate) cpu_micros: f64,
 }
 
 impl Measured {
-    /// The time that passed for each job.
+    /// Returns the wall-clock time per job, in microseconds.
     pub(crate) fn micros(self) -> f64 {
         1e6 / self.jobs_per_second
     }
 }
 
-/// One number of each round.
+/// Extracts one number from each round.
 pub(crate) fn each<T>(rounds: &[T], number: impl Fn(&T) -> f64) -> Vec<f64> {
     rounds.iter().map(number).collect()
 }
 
-/// Measures from its start on.
+/// Timer for wall-clock and CPU time.
 pub(crate) struct Stopwatch {
     start: Instant,
     cpu: Option<Duration>,
@@ -190,7 +190,7 @@ impl Stopwatch {
     }
 }
 
-/// Counts jobs down in many tasks, and wakes the one who waits for the last.
+/// Countdown of jobs, shared by many tasks. Wakes a single waiter at zero.
 #[derive(Debug)]
 pub(crate) struct Tally {
     left: AtomicU64,
@@ -203,14 +203,14 @@ impl Tally {
         Tally { left: AtomicU64::new(jobs), done: Notify::new(), failure: Mutex::default() }
     }
 
-    /// Counts one job. More than there were to be are counted as well, as none left.
+    /// Counts one job. Calls after the count has reached zero are harmless.
     pub(crate) fn one(&self) {
         if self.left.fetch_sub(1, SeqCst) == 1 {
             self.done.notify_one();
         }
     }
 
-    /// Counts a job that came to this; a failure ends the count.
+    /// Counts a success, or stores the first error and wakes the waiter.
     pub(crate) fn outcome(&self, outcome: Result<()>) {
         match outcome {
             Ok(()) => self.one(),
@@ -221,11 +221,11 @@ impl Tally {
         }
     }
 
-    /// Resolves with the last job, for the one who waits.
+    /// Waits until all jobs are counted.
     ///
     /// # Errors
     ///
-    /// The first failure.
+    /// Returns the first error passed to `outcome`.
     pub(crate) async fn done(&self) -> Result<()> {
         self.done.notified().await;
         match self.failure.lock().unwrap_or_else(PoisonError::into_inner).take() {
@@ -235,11 +235,11 @@ impl Tally {
     }
 }
 
-/// Runs `jobs` in `tasks` tasks, one after the other in each of them.
+/// Spreads `jobs` calls of `run` over `tasks` tasks. Each task makes its calls sequentially.
 ///
 /// # Errors
 ///
-/// The first failure.
+/// Returns the first failure.
 pub(crate) async fn in_tasks<F>(
     tasks: u64,
     jobs: u64,

@@ -1,4 +1,4 @@
-//! The memory backend: enqueue and handle no-op jobs, beside a bare tokio program, over backlogs, and for a long time.
+//! Memory backend benchmarks: throughput against plain tokio, cost of a backlog, and memory growth.
 
 use std::{
     sync::{
@@ -24,7 +24,7 @@ use crate::{
 const JOBS: u64 = 1_000_000;
 const CONCURRENCY: usize = 100;
 
-/// What another framework makes of the same, on a machine of two cores.
+/// Jobs per second of another framework in this scenario, on two cores.
 const ANOTHER_FRAMEWORK: f64 = 521_000.0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -48,7 +48,7 @@ pub(crate) fn beside_bare_tokio(effort: Effort) -> Result<Vec<Row>> {
     Ok(vec![row])
 }
 
-/// The same with a backlog that is there before and stays there: each job that is handled is replaced.
+/// Measures the cost per job with backlogs of different sizes. Each handled job is replaced by a new one.
 pub(crate) fn over_backlogs(effort: Effort) -> Result<Vec<Row>> {
     let points = [1_000, 10_000, 100_000, 1_000_000].map(|point| effort.jobs(point));
     let jobs = effort.jobs(JOBS);
@@ -84,7 +84,7 @@ async fn queuey(backlog: u64, jobs: u64) -> Result<f64> {
     Ok(jobs as f64 / start.elapsed().as_secs_f64())
 }
 
-/// Jobs per second of what one would write by hand: JSON in a queue, a task per job, as many at once.
+/// Returns the jobs per second of the baseline: JSON over a channel, a task per job, equal concurrency.
 async fn bare_tokio(jobs: u64) -> Result<f64> {
     let (sender, mut receiver) = mpsc::unbounded_channel::<Vec<u8>>();
     let slots = Arc::new(Semaphore::new(CONCURRENCY));
@@ -115,10 +115,10 @@ async fn bare_tokio(jobs: u64) -> Result<f64> {
     Ok(jobs as f64 / took.as_secs_f64())
 }
 
-/// The memory of this process while ten million jobs go through a worker, a thousand at a time.
+/// Measures resident memory over ten million jobs, with at most 1,000 waiting at a time.
 pub(crate) fn endurance(effort: Effort) -> Result<Vec<Row>> {
     let jobs = effort.jobs(10_000_000);
-    // No round warms up: what a program's first million takes is what its tenth is compared with.
+    // No warm-up round: the first million jobs are the baseline.
     let rounds = (0..effort.rounds).map(|_| on_a_runtime(residence(jobs))).collect::<Result<Vec<_>>>()?;
     let at = |tenth: usize| each(&rounds, |tenths| tenths.get(tenth).copied().unwrap_or(f64::NAN));
     let row = Row::new("resident memory after 10 million jobs", Unit::Mebibytes, at(9))

@@ -1,5 +1,4 @@
-//! What the programs on bare lapin publish: the message that queuey makes of a job, as one writes it by hand, or the payload
-//! with hardly anything around it.
+//! Messages of the lapin baselines: a hand-written copy of queuey's format, or only the payload.
 
 use std::time::SystemTime;
 
@@ -13,10 +12,10 @@ use uuid::Uuid;
 
 use crate::work::Noop;
 
-/// Which message a program on lapin publishes and reads.
+/// Message format of a lapin baseline.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Kind {
-    /// The same as queuey's.
+    /// The envelope and properties that queuey publishes.
     Same,
     /// The payload alone, with its content type and delivery mode.
     Bare,
@@ -29,7 +28,7 @@ pub(crate) struct Message {
     pub(crate) properties: BasicProperties,
 }
 
-/// The body of the same message as queuey's.
+/// Hand-written equivalent of queuey's envelope.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Envelope<'a> {
     job_id: Uuid,
@@ -43,7 +42,7 @@ pub(crate) struct Envelope<'a> {
 }
 
 impl Kind {
-    /// The job of this number for its first attempt, under the name of `J`.
+    /// Builds the message for the first attempt of job `number`, with the job name of `J`.
     pub(crate) fn message<J: Job>(self, queue: &str, number: u64) -> Result<Message> {
         let payload = Noop::from(number);
         match self {
@@ -52,7 +51,7 @@ impl Kind {
         }
     }
 
-    /// The payload in a body.
+    /// Decodes the payload from a message body.
     pub(crate) fn read(self, body: &[u8]) -> Result<Noop> {
         Ok(match self {
             Kind::Same => serde_json::from_slice::<Envelope<'_>>(body)?.payload,
@@ -91,7 +90,7 @@ impl<'a> Envelope<'a> {
 }
 
 impl Message {
-    /// The same for a hold queue, with the header that says when it is to come back.
+    /// Adds the header that marks the message as due in `millis` milliseconds.
     pub(crate) fn held(mut self, millis: u64) -> Result<Self> {
         let mut headers = self.properties.headers().clone().unwrap_or_default();
         headers.insert("x-available-at-ms".into(), AMQPValue::LongLongInt((now_ms()? + millis) as i64));
@@ -161,7 +160,7 @@ mod tests {
         assert_eq!(alike(ours), alike(theirs));
     }
 
-    /// A message without what is another in each: its properties say it as its body does, and are the same then.
+    /// Checks and removes the id, timestamp and nonce, so that two messages can be compared.
     fn alike(message: queuey_broker_tests::Message) -> (Json, BasicProperties) {
         let mut body: Json = serde_json::from_slice(&message.body).unwrap();
         let (id, properties) = (body.remove("job_id").unwrap(), message.properties);

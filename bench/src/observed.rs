@@ -1,4 +1,4 @@
-//! What it costs to be observed: queuey beside itself with nobody who listens.
+//! Overhead of metrics and tracing, compared with a worker without observers.
 
 use std::sync::{
     Arc, Once,
@@ -24,15 +24,15 @@ use crate::{
 
 const JOBS: u64 = 60_000;
 
-/// The part of all traces that is kept.
+/// Fraction of traces that is sampled.
 const SAMPLED: f64 = 0.01;
 
-/// Who listens.
+/// Instrumentation under test.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Observer {
     Nobody,
     Metrics,
-    /// The application's layer for traces without queuey's propagator: it is given a plain span for each job.
+    /// The OpenTelemetry layer without queuey's propagator. It receives a plain span per job.
     Layer,
     Traces,
 }
@@ -50,7 +50,7 @@ pub(crate) fn consume(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
             None => row,
         })
     };
-    // Handles are made with the recorder that is there, so the one without comes first.
+    // Metric handles bind to the installed recorder, so the case without a recorder must run first.
     let without = compare("metrics that nobody records", Observer::Metrics, Some(0.99))?;
     let _recorder = PrometheusBuilder::new().install_recorder();
     let metrics = compare("metrics for Prometheus", Observer::Metrics, Some(0.97))?;
@@ -86,7 +86,7 @@ async fn queuey(url: String, observer: Observer, jobs: u64) -> Result<Measured> 
     Ok(measured)
 }
 
-/// Whether there are spans. A process can have its subscriber once only.
+/// True while spans are enabled. A flag is needed because the global subscriber can be set only once.
 static IS_TRACED: AtomicBool = AtomicBool::new(false);
 
 fn trace(on: bool) {
@@ -103,8 +103,8 @@ fn trace(on: bool) {
     rebuild_interest_cache();
 }
 
-/// Lets all spans of a program be, or none, at no cost for each: the answer is kept at the place that opens the span. Lines of a log
-/// are no part of traces, though the layer would make events of them, at a price.
+/// Filter that follows `IS_TRACED`. The decision is cached per call site, so it costs nothing per span. Log
+/// events are always disabled, because converting them to span events would add unrelated cost.
 struct Switch;
 
 impl Switch {

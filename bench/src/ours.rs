@@ -1,4 +1,4 @@
-//! What the programs on queuey have in common, written as an application writes them.
+//! Shared code of the benchmark programs that use queuey.
 
 use std::{future::Future, sync::Arc};
 
@@ -11,7 +11,7 @@ use crate::{
     work::{BenchQueue, PREFETCH, made_of},
 };
 
-/// How many tasks fill a queue, where that isn't measured.
+/// Number of tasks that fill a queue before a measurement.
 const FILLING: u64 = 512;
 
 pub(crate) type BenchProducer = Producer<BenchQueue, RabbitMqBackend>;
@@ -20,7 +20,7 @@ pub(crate) async fn connect(url: &str) -> Result<Arc<RabbitMqBackend>> {
     Ok(Arc::new(RabbitMqBackend::connect(url).await?))
 }
 
-/// A producer for one queue, which is declared.
+/// Declares only `queue` and returns a producer.
 pub(crate) async fn producer(backend: &Arc<RabbitMqBackend>, queue: BenchQueue) -> Result<BenchProducer> {
     backend.declare(&[queue.config()]).await?;
     Ok(Producer::new_undeclared(backend.clone()))
@@ -42,7 +42,7 @@ where
     .await
 }
 
-/// Declares the queue of a job with this many of them on it.
+/// Declares the queue of `J` and enqueues `jobs` jobs.
 pub(crate) async fn fill<J>(url: &str, jobs: u64) -> Result<()>
 where
     J: Job<Queue = BenchQueue> + From<u64>,
@@ -50,7 +50,7 @@ where
     fill_by::<J>(url, jobs, |producer| producer).await
 }
 
-/// The same by a producer that is equipped with more.
+/// Fills a queue like [`fill`], with a producer configured by `equip`.
 pub(crate) async fn fill_by<J>(
     url: &str,
     jobs: u64,
@@ -66,7 +66,7 @@ where
     Ok(())
 }
 
-/// A worker that runs jobs of one kind, as many at once as the consumer of lapin's side.
+/// Builds a worker for `J` with the same concurrency as the lapin baseline.
 pub(crate) async fn worker<J, F, Fut>(
     backend: &Arc<RabbitMqBackend>,
     handle: F,
@@ -79,7 +79,7 @@ where
     Ok(builder(backend, handle).build().await?)
 }
 
-/// What [`worker`] is built by.
+/// Returns the builder behind [`worker`], for further configuration.
 pub(crate) fn builder<J, F, Fut>(
     backend: &Arc<RabbitMqBackend>,
     handle: F,
@@ -97,11 +97,11 @@ where
 
 /// Waits for the last job; for [`Worker::run_until`].
 pub(crate) async fn all_of(tally: Arc<Tally>) {
-    // Only handlers count on this side, and they report no failures.
+    // The handlers never report an error to the tally.
     let _ = tally.done().await;
 }
 
-/// Looks whether a queue has what it is to have once a measurement is over, and deletes it.
+/// Checks that `queue` holds exactly `ready` messages, then deletes it and its dead-letter queue.
 pub(crate) async fn leave_with(url: &str, queue: BenchQueue, ready: u64) -> Result<()> {
     let found = bare::ready(url, queue.name()).await?;
     ensure!(found == ready, "{found} jobs are on the queue in the end, not {ready}");

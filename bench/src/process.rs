@@ -1,21 +1,22 @@
-//! What this process takes from the machine, as Linux counts it: the client's share alone, for the broker is another process.
+//! CPU time and memory of this process, read from Linux's `/proc`. The broker is not included.
 
 use std::{fs, time::Duration};
 
-/// What a tick of `/proc/self/stat` lasts: a hundredth of a second on every Linux.
+/// Unit of the times in `/proc/self/stat`.
 const TICK: Duration = Duration::from_millis(10);
 
-/// The time that all threads of this process have spent on a core, ended ones included. `None` where that can't be told.
+/// Returns the CPU time of all threads, including finished ones. `None` if `/proc` is unreadable.
 pub(crate) fn cpu_time() -> Option<Duration> {
     ticks(&fs::read_to_string("/proc/self/stat").ok()?).map(|ticks| TICK * ticks)
 }
 
-/// The memory of this process that is in RAM, in MiB. `None` where that can't be told.
+/// Returns the resident memory in MiB. `None` if `/proc` is unreadable.
 pub(crate) fn resident_mebibytes() -> Option<f64> {
     resident_kibibytes(&fs::read_to_string("/proc/self/status").ok()?).map(|kibibytes| kibibytes / 1024.0)
 }
 
-/// User and system time, the fields 14 and 15. The second field is the program's name in parentheses, which may hold anything.
+/// Sums user and system time (fields 14 and 15). Field 2 is the program name in parentheses, which may
+/// contain any character.
 fn ticks(stat: &str) -> Option<u32> {
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let mut field = || fields.next()?.parse::<u32>().ok();

@@ -1,4 +1,4 @@
-//! A storm of retries: every job fails once and comes back after a second.
+//! Retry throughput: every job fails once and is retried after a second.
 
 use std::{
     sync::{
@@ -38,7 +38,7 @@ pub(crate) fn storm(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     Ok(vec![rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(0.8)), cpu(what, &ours, &theirs)])
 }
 
-/// Every job is counted once: where the broker is so slow that a hold can't be trusted, a job comes back twice.
+/// Measures queuey. Counts each job once, because a very slow broker can cause duplicate retries.
 async fn queuey(url: String, jobs: u64) -> Result<Measured> {
     ours::fill::<Flaky>(&url, jobs).await?;
     let backend = ours::connect(&url).await?;
@@ -69,8 +69,8 @@ async fn queuey(url: String, jobs: u64) -> Result<Measured> {
     Ok(measured)
 }
 
-/// Its hold queue is declared once a second. As many jobs at a time as the prefetch allows are published there, confirmed,
-/// and then acknowledged.
+/// Measures the baseline, which publishes each retry to a delay queue and acks after the confirm. The delay
+/// queue is redeclared every second.
 async fn lapin(url: String, jobs: u64) -> Result<Measured> {
     let queue = BenchQueue::Retried.name();
     bare::fill::<Flaky>(&url, Kind::Same, 0, jobs).await?;
@@ -114,7 +114,7 @@ async fn keep_declared(channel: Channel, queue: &'static str) -> Result<()> {
     }
 }
 
-/// It expires much later than it needs to, so that this program loses nothing on a machine that stalls.
+/// Declares the delay queue with a generous expiry, so that a stalled machine loses no messages.
 async fn declare_hold(channel: &Channel, queue: &str) -> Result<()> {
     let ttl = BACKOFF.as_millis() as i32;
     let mut arguments = FieldTable::default();

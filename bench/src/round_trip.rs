@@ -56,7 +56,7 @@ async fn queuey(url: String, jobs: u64) -> Result<Vec<f64>> {
     Ok(micros)
 }
 
-/// A connection to publish and one to consume, as queuey has them.
+/// Measures the baseline, with separate connections for publishing and consuming like queuey.
 async fn lapin(url: String, jobs: u64) -> Result<Vec<f64>> {
     let (publishing, consuming) = (bare::connect(&url).await?, bare::connect(&url).await?);
     let channel = bare::confirming(&publishing).await?;

@@ -1,4 +1,4 @@
-//! Looking through dead letters, beside a consumer that does no more than receive them.
+//! Speed of a dead-letter scan, compared with a consumer that only receives the messages.
 
 use std::{future::Future, time::Duration};
 
@@ -50,7 +50,7 @@ async fn bury(url: String, dead: String, letters: u64) -> Result<()> {
     bare::close(&connection).await
 }
 
-/// Waits until the broker has all letters back that the last one looked at.
+/// Waits until the broker has requeued all dead letters of the previous scan, then runs `measure`.
 async fn all_there(
     url: String,
     dead: String,

@@ -1,4 +1,4 @@
-//! All that can be measured.
+//! List of benchmark scenarios.
 
 use anyhow::Result;
 
@@ -7,15 +7,15 @@ use crate::{
     round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
 };
 
-/// Something that can be measured.
+/// A named benchmark.
 pub(crate) struct Scenario {
     pub(crate) known: Known,
-    /// For `--list`.
+    /// Description printed by `--list`.
     pub(crate) about: &'static str,
     pub(crate) run: Run,
 }
 
-/// How it is measured.
+/// Entry point of a scenario.
 #[derive(Clone, Copy)]
 pub(crate) enum Run {
     InMemory(fn(Effort) -> Result<Vec<Row>>),
@@ -24,7 +24,7 @@ pub(crate) enum Run {
 
 use Run::{InMemory, OnABroker};
 
-/// In the order of the table.
+/// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario; 21] = [
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),

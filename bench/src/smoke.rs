@@ -1,4 +1,4 @@
-//! Runs every scenario with a handful of jobs, so that none rots. What it measures is thrown away.
+//! Smoke tests that run every scenario with a few jobs.
 
 use crate::{
     broker::{Broker, has_nodes},
@@ -22,7 +22,7 @@ fn run_all(run: impl Fn(&Scenario) -> Option<anyhow::Result<Vec<Row>>>) -> Vec<R
     rows
 }
 
-/// Every row has a number of each round for each side, and can be shown.
+/// Asserts that every row has a finite value per round and can be rendered.
 fn check(rows: &[Row]) {
     for row in rows {
         for values in
@@ -49,7 +49,7 @@ fn every_scenario_on_a_broker_runs() {
     let Some(_) = queuey_broker_tests::shared_broker() else { return };
     let broker = Broker::set_up().unwrap();
     check(&run_all(|scenario| match scenario.run {
-        // It stops a queue of a node of its own.
+        // This scenario needs a private node to suspend a queue.
         Run::OnABroker(_) if scenario.known.name == "stalled-queue" && !has_nodes() => {
             assert!(std::env::var_os("QUEUEY_NODE_REQUIRED").is_none(), "there are no nodes");
             eprintln!("SKIPPED: stalled-queue: this machine runs no node of its own");

@@ -1,4 +1,4 @@
-//! Twenty minutes of load on a broker: what a process takes must not grow with its age, nor what it does shrink.
+//! Soak test: memory use and throughput must stay stable over twenty minutes of load.
 
 use std::{
     sync::{
@@ -23,24 +23,24 @@ use crate::{
 
 const TIME: Duration = Duration::from_secs(20 * 60);
 
-/// In how many parts it is looked at.
+/// Number of measured intervals.
 const PARTS: u32 = 10;
 
-/// How many jobs are under way at a time.
+/// Maximum number of jobs in flight.
 const UNDER_WAY: usize = 1_000;
 
 const TASKS: u64 = 64;
 
-/// Every hundredth job fails once, and comes back after a second.
+/// One in this many jobs fails once and is retried after a second.
 const FAILING: u64 = 100;
 
-/// What a part came to.
+/// Result of one interval.
 struct Part {
     jobs_per_second: f64,
     resident: f64,
 }
 
-/// Once, however many rounds the others have.
+/// Runs the soak test once, regardless of `effort.rounds`.
 pub(crate) fn for_twenty_minutes(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let part = TIME / PARTS / u32::try_from(effort.divisor)?;
     let parts = on_a_runtime_for(2 * TIME, load(broker.url().to_owned(), part))?;
@@ -79,7 +79,7 @@ async fn load(url: String, part: Duration) -> Result<Vec<Part>> {
     for _ in 0..TASKS {
         let (producer, enqueued, room) = (producer.clone(), enqueued.clone(), room.clone());
         enqueuing.spawn(async move {
-            // It is closed when the time is over.
+            // The semaphore is closed when the time is up.
             while let Ok(place) = room.acquire().await {
                 place.forget();
                 producer.enqueue(&Flaky::from(enqueued.fetch_add(1, SeqCst))).await?;

@@ -1,4 +1,4 @@
-//! Enqueuing beside a queue whose confirms never come: what it does to the callers of another queue.
+//! Effect of a queue that never confirms on enqueues to a healthy queue.
 
 use std::{
     sync::{
@@ -24,25 +24,26 @@ use crate::{
 
 const HEALTHY: u64 = 64;
 
-/// So few that the broker does not hold back their channel, and with it the whole connection, for the flow of one queue.
+/// Number of tasks that publish to the stalled queue. Kept low, so that the broker's flow control doesn't
+/// block their channel and with it the whole connection.
 const STUCK: u64 = 16;
 
-/// The rate is back to normal with a window of this length in which it is near what it was.
+/// Sampling window. Throughput has recovered once a window reaches `NORMAL` times the earlier rate.
 const WINDOW: Duration = Duration::from_millis(250);
 const NORMAL: f64 = 0.8;
 
-/// What the healthy callers saw in one round.
+/// Results for the healthy queue in one round.
 struct Seen {
-    /// While the other queue was stalled.
+    /// 99th percentile of the enqueue latency during the stall.
     p99_millis: f64,
-    /// From the stall until their rate was normal again.
+    /// Time from the start of the stall until throughput recovered.
     back_millis: f64,
     rate_before: f64,
-    /// From three seconds after the stall on.
+    /// Jobs per second, starting three seconds into the stall.
     rate_after: f64,
 }
 
-/// An enqueue of a healthy caller.
+/// Start and end of one enqueue to the healthy queue.
 #[derive(Clone, Copy)]
 struct Call {
     began: Instant,
@@ -50,10 +51,10 @@ struct Call {
 }
 
 pub(crate) fn beside_a_stalled_queue(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
-    // Stopping a queue is done to a node that nobody else uses.
+    // Only suspend queues on a private node.
     let own = if broker.is_own_node() { None } else { Some(Broker::on_a_node()?) };
     let broker = own.as_ref().unwrap_or(broker);
-    // A round takes its seconds whatever the effort, for it is about times.
+    // Rounds have a fixed length, because this scenario measures recovery time.
     let seen = (0..effort.rounds).map(|_| round(broker)).collect::<Result<Vec<_>>>()?;
     let row = |what: &str, unit, of: fn(&Seen) -> f64| {
         Row::new(format!("enqueue beside a queue that never confirms: {what}"), unit, each(&seen, of))
@@ -80,7 +81,7 @@ fn round(broker: &Broker) -> Result<Seen> {
         std::thread::sleep(Duration::from_secs(8));
         tell.send(Instant::now()).context("the callers have ended")
     })();
-    // Whatever came of it, the callers end only when the queue goes on.
+    // Resume even after an error: the callers can't finish while the queue is suspended.
     drop(tell);
     let resumed = broker.resume(stalled);
     let seen = running.join().map_err(|_| anyhow!("the callers panicked"))?;
@@ -88,7 +89,7 @@ fn round(broker: &Broker) -> Result<Seen> {
     seen
 }
 
-/// Enqueues to both queues until it is told of the stall and of its end.
+/// Enqueues to both queues until `told` has delivered the start and end times of the stall.
 async fn callers(url: String, told: std::sync::mpsc::Receiver<Instant>) -> Result<Seen> {
     let backend = ours::connect(&url).await?;
     backend.declare(&[BenchQueue::Plain.config(), BenchQueue::Stalled.config()]).await?;
@@ -102,7 +103,7 @@ async fn callers(url: String, told: std::sync::mpsc::Receiver<Instant>) -> Resul
         let (producer, stop) = (producer.clone(), stop.clone());
         running.spawn(async move {
             while !stop.load(SeqCst) {
-                // It fails when its time is up, and is repeated as an application would.
+                // Retry after a timeout, as an application would.
                 let _ = producer.enqueue(&Stuck(task.into())).await;
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
@@ -138,7 +139,7 @@ async fn call_in_a_loop(
     Ok(())
 }
 
-/// What the calls say. A call that began before the end of the stall counts with all its time, however late it ended.
+/// Computes the results of a round. A call that overlaps the stall counts with its full latency.
 fn judge(calls: &[Call], began: Instant, stalled: Instant, ended: Instant) -> Seen {
     let rate = |from: Instant, to: Instant| {
         let within = calls.iter().filter(|call| (from..to).contains(&call.ended)).count();
@@ -151,7 +152,7 @@ fn judge(calls: &[Call], began: Instant, stalled: Instant, ended: Instant) -> Se
     let normal = windows.clone().find(|end| rate(*end - WINDOW, *end) >= NORMAL * rate_before);
     Seen {
         p99_millis: percentile(&millis, 0.99),
-        // Where it never was, it was so for longer than was looked.
+        // If throughput never recovered, report a time beyond the measured period.
         back_millis: (normal.unwrap_or(ended + WINDOW) - stalled).as_secs_f64() * 1e3,
         rate_before,
         rate_after: rate(stalled + Duration::from_secs(3), ended),
@@ -167,7 +168,7 @@ mod tests {
         let start = Instant::now();
         let at = |millis: u64| start + Duration::from_millis(millis);
         let call = |began: u64, ended: u64| Call { began: at(began), ended: at(ended) };
-        // A call each 10 ms, but for 700 ms after a stall at 2 s, in which one waits.
+        // One call every 10 ms, except for a single slow call in the 700 ms after the stall at 2 s.
         let begins = (0..1_000).map(|n| n * 10).filter(|n| !(2_000..2_700).contains(n));
         let mut calls: Vec<_> = begins.map(|n| call(n, n + 10)).collect();
         calls.push(call(2_000, 2_690));

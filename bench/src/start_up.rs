@@ -1,4 +1,4 @@
-//! How long a worker on many queues takes until it works on all of them.
+//! Start-up time of a worker with many queues.
 
 use std::{sync::Arc, time::Instant};
 
@@ -15,7 +15,7 @@ use crate::{
     work::{MANY, made_of, many_of, spread},
 };
 
-/// Milliseconds.
+/// Start-up times in milliseconds.
 struct StartUp {
     /// `build()`, which declares the queues and their dead-letter queues, none of which exist.
     declared: f64,

@@ -1,6 +1,6 @@
-//! What is made of the numbers of several rounds. Pure.
+//! Statistics over the results of several rounds.
 
-/// The middle value; of an even number of values, the mean of the two in the middle. No number where there is none.
+/// Returns the median, or NaN if `values` is empty.
 pub(crate) fn median(values: &[f64]) -> f64 {
     let sorted = sorted(values);
     match sorted.len() {
@@ -16,26 +16,26 @@ pub(crate) fn range(values: &[f64]) -> (f64, f64) {
     (sorted.first().copied().unwrap_or(f64::NAN), sorted.last().copied().unwrap_or(f64::NAN))
 }
 
-/// From the lowest to the highest value, as a share of the median.
+/// Returns `(max - min) / median`.
 pub(crate) fn spread(values: &[f64]) -> f64 {
     let (lowest, highest) = range(values);
     (highest - lowest) / median(values)
 }
 
-/// The ratio of each round: what both sides measured one after the other, while the machine was in the same mood.
+/// Returns `ours / theirs` for each round. Pairing by round cancels out changes in machine load.
 pub(crate) fn ratios(ours: &[f64], theirs: &[f64]) -> Vec<f64> {
     ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs).collect()
 }
 
-/// The value that this share of all values does not exceed (nearest rank).
+/// Returns the nearest-rank percentile for `share` in 0..=1, or NaN if `values` is empty.
 pub(crate) fn percentile(values: &[f64], share: f64) -> f64 {
     let sorted = sorted(values);
     let rank = (share * sorted.len() as f64).ceil() as usize;
     sorted.get(rank.max(1) - 1).copied().unwrap_or(f64::NAN)
 }
 
-/// By how much a cost grows with each tenfold of what it is measured over, as a share of the first cost: the straight line
-/// over the logarithm that fits best.
+/// Returns the cost increase per tenfold size, as a fraction of the first cost. Uses a least-squares fit over
+/// the logarithm of the size.
 pub(crate) fn slope_per_tenfold(points: &[(u64, f64)]) -> f64 {
     let Some((_, first)) = points.first() else { return f64::NAN };
     let points: Vec<_> = points.iter().map(|(over, cost)| ((*over as f64).log10(), cost / first)).collect();
@@ -101,7 +101,7 @@ mod tests {
         close(&[(1, 20.0), (10, 22.0), (100, 24.0)], 0.1);
         close(&[(1_000, 5.0), (1_000_000, 5.0)], 0.0);
         close(&[(1, 4.0), (100, 2.0)], -0.25);
-        // The one in the middle is off the line.
+        // The middle point is off the fitted line.
         close(&[(1, 10.0), (10, 13.0), (100, 12.0)], 0.1);
     }
 }

@@ -1,4 +1,4 @@
-//! What was measured, as one table of ratios.
+//! Rendering of results as a Markdown table or JSON.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::statistics::{median, range, ratios, spread};
 
-/// One line of the table: a number per round of queuey, and of what it is compared with.
+/// A table row: one value per round for queuey and for its optional baseline.
 #[derive(Debug, Clone)]
 pub(crate) struct Row {
     pub(crate) scenario: String,
@@ -16,12 +16,12 @@ pub(crate) struct Row {
     pub(crate) bars: Vec<Bar>,
 }
 
-/// What queuey is compared with, measured in the same rounds.
+/// Baseline results, measured in the same rounds.
 #[derive(Debug, Clone)]
 pub(crate) struct Beside {
     pub(crate) what: &'static str,
     pub(crate) values: Vec<f64>,
-    /// Below that it is too weak to compare with.
+    /// Minimum median for a meaningful comparison. `None` disables the check.
     pub(crate) floor: Option<f64>,
 }
 
@@ -31,13 +31,13 @@ pub(crate) enum Unit {
     Microseconds,
     Milliseconds,
     Mebibytes,
-    /// What something is in terms of what it was.
+    /// A growth factor.
     Times,
     /// Growth per tenfold, in percent.
     PercentPerTenfold,
 }
 
-/// What a row is to reach.
+/// Target for the median of a row's values or ratios.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Bar {
     RatioAtLeast(f64),
@@ -56,7 +56,7 @@ impl Row {
         self
     }
 
-    /// Sets below what the other side is too weak to compare with, on a quiet machine of two cores.
+    /// Sets the minimum expected of the baseline on an idle two-core machine. Lower results cause a warning.
     pub(crate) fn floor(mut self, floor: f64) -> Self {
         self.beside = self.beside.map(|beside| Beside { floor: Some(floor), ..beside });
         self
@@ -67,7 +67,7 @@ impl Row {
         self
     }
 
-    /// A slope may be zero, so two of them have no ratio.
+    /// Returns the ratio per round. `None` without a baseline, and for slopes, which may be zero.
     fn ratios(&self) -> Option<Vec<f64>> {
         let beside = self.beside.as_ref().filter(|_| self.unit != Unit::PercentPerTenfold)?;
         Some(ratios(&self.queuey, &beside.values))
@@ -83,7 +83,7 @@ impl Row {
         }
     }
 
-    /// Why this row says less than it seems to.
+    /// Returns a warning if the baseline is below its floor.
     fn doubt(&self) -> Option<String> {
         let beside = self.beside.as_ref()?;
         let (floor, value) = (beside.floor?, median(&beside.values));
@@ -100,7 +100,7 @@ impl Row {
     }
 }
 
-/// The table as Markdown, and after it the doubts there are about its rows.
+/// Renders the table as Markdown, followed by any warnings.
 pub(crate) fn rendered(rows: &[Row]) -> String {
     let mut lines = vec![
         "| scenario | ratio (range) | bar | queuey (spread) | beside | it makes (spread) |".to_owned(),
@@ -115,7 +115,7 @@ pub(crate) fn rendered(rows: &[Row]) -> String {
     lines.join("\n") + "\n"
 }
 
-/// All rows with all rounds, for programs.
+/// Renders the rows as JSON, including every round.
 pub(crate) fn as_json(rows: &[Row]) -> Value {
     let side =
         |values: &[f64]| json!({ "rounds": values, "median": median(values), "spread": spread(values) });
@@ -142,7 +142,7 @@ pub(crate) fn as_json(rows: &[Row]) -> Value {
 /// A row as a line of the table.
 pub(crate) fn line(row: &Row) -> String {
     let number = |values: &[f64]| match row.unit {
-        // A slope is about zero, and so its spread is no share of it.
+        // Slopes are near zero, so show the range instead of a relative spread.
         Unit::PercentPerTenfold => {
             let (lowest, highest) = range(values);
             format!("{:+.1} {} ({lowest:+.1} to {highest:+.1})", median(values), row.unit)
@@ -187,7 +187,7 @@ impl fmt::Display for Unit {
     }
 }
 
-/// A number with three significant digits at least, and its thousands apart.
+/// Formats a number with thousands separators, or with decimals if it is below 100.
 fn grouped(value: f64) -> String {
     if !value.is_finite() {
         return "–".to_owned();
@@ -243,7 +243,7 @@ mod tests {
         ] {
             assert_eq!(enqueue().meets(bar), met, "{bar:?}");
         }
-        // Nothing measured is nothing met.
+        // A row without values misses its target.
         assert!(!Row::new("empty", Unit::Milliseconds, Vec::new()).meets(Bar::AtMost(1.0)));
     }
 

@@ -1,4 +1,4 @@
-//! What both sides carry: a payload of 200 bytes of JSON, and queues whose names no other run has.
+//! Benchmark workload: jobs with 200 bytes of JSON, and queues with names unique to this run.
 
 use std::sync::LazyLock;
 
@@ -6,13 +6,13 @@ use anyhow::Result;
 use queuey::{Envelope, prelude::*, topology};
 use uuid::Uuid;
 
-/// How many queues the sweeps over queues go up to.
+/// Largest number of queues in a scenario.
 pub(crate) const MANY: usize = 200;
 
-/// How many deliveries a consumer of either side has in hand.
+/// Prefetch of both queuey and the baselines.
 pub(crate) const PREFETCH: u16 = 100;
 
-/// What travels on either side.
+/// Payload of both queuey and the baselines.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Plain, name = "bench.noop")]
 pub(crate) struct Noop {
@@ -22,27 +22,27 @@ pub(crate) struct Noop {
     pub(crate) text: String,
 }
 
-/// The same for the queue with priorities.
+/// Job for the priority queue.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Priorities, name = "bench.priorities")]
 pub(crate) struct Ranked(pub(crate) Noop);
 
-/// The same, to be retried a second after it failed.
+/// Job that is retried one second after a failure.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Retried, name = "bench.retried",
     retry(max_attempts = 3, backoff = "fixed", delay = "1s", jitter = false))]
 pub(crate) struct Flaky(pub(crate) Noop);
 
-/// The same for the queue that confirms nothing.
+/// Job for the stalled queue.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Stalled, name = "bench.stalled")]
 pub(crate) struct Stuck(pub(crate) Noop);
 
-/// The same for any of many queues.
+/// Job for any of the numbered queues.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Spread(pub(crate) Noop);
 
-/// By hand, for its queue is no variant.
+/// Implemented manually, because the derive requires an enum variant as the queue.
 impl Job for Spread {
     type Queue = OneOfMany;
     const NAME: &'static str = "bench.many";
@@ -72,7 +72,7 @@ impl From<u64> for Flaky {
     }
 }
 
-/// The queues of the scenarios. They are implemented by hand for their names only; a derive does the same.
+/// Queues of the scenarios. `QueueSet` is implemented manually only to get unique names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum BenchQueue {
     Plain,
@@ -81,7 +81,7 @@ pub(crate) enum BenchQueue {
     Stalled,
 }
 
-/// One of many queues.
+/// A numbered queue, with an index below `MANY`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct OneOfMany(usize);
 
@@ -108,7 +108,7 @@ impl QueueSet for BenchQueue {
     fn config(&self) -> QueueConfig {
         let config = QueueConfig::new(self.name()).prefetch(PREFETCH);
         match self {
-            // A job that comes back after a hold takes its turn behind the others here, as on lapin's side.
+            // Without priorities, a delayed job joins the back of the queue, as in the baseline.
             Self::Plain | Self::Retried | Self::Stalled => config.max_priority(0),
             Self::Priorities => config.max_priority(10),
         }
@@ -137,24 +137,24 @@ impl QueueSet for OneOfMany {
     }
 }
 
-/// The first of the many queues, this many of them.
+/// Returns the first `queues` numbered queues.
 pub(crate) fn many_of(queues: u64) -> &'static [OneOfMany] {
     &OneOfMany::all()[..queues as usize]
 }
 
-/// A job for one of many queues. A job type has one queue, so this is what a producer makes of a job, for another queue.
+/// Builds an envelope for `queue` directly, because a producer sends each job type to one fixed queue.
 pub(crate) fn spread(number: u64, queue: OneOfMany) -> Result<Envelope> {
     let payload = serde_json::value::to_raw_value(&Spread(number.into()))?;
     Ok(Envelope::raw(Spread::NAME, queue.name(), payload))
 }
 
-/// What was made of these queues on the broker, by either side: they and their dead-letter queues.
+/// Returns the names of `queues` and of their dead-letter queues.
 pub(crate) fn made_of<Q: QueueSet>(queues: &[Q]) -> Vec<String> {
     let names = queues.iter().map(QueueSet::name);
     names.flat_map(|name| [name.to_owned(), topology::dead_queue_name(name, ".dead")]).collect()
 }
 
-/// Every queue that a run can have made, but for hold queues, which go by themselves.
+/// Returns the names of all queues in this module. Hold queues are omitted, because they expire.
 pub(crate) fn every_queue() -> Vec<String> {
     [made_of(BenchQueue::all()), made_of(OneOfMany::all())].concat()
 }

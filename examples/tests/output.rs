@@ -1,4 +1,4 @@
-//! Every example runs to its end and says what its comments promise. On the memory backend, for the output is exact.
+//! Checks the output of every example. Uses the memory backend, so that the output is deterministic.
 
 use std::{net::TcpListener, path::PathBuf, process::Command};
 
@@ -22,7 +22,7 @@ fn run(example: &str) -> Vec<String> {
     String::from_utf8(output.stdout).expect("examples print text").lines().map(str::to_owned).collect()
 }
 
-/// Checks the lines without their order, which is not the example's to promise.
+/// Compares the lines, ignoring their order.
 fn assert_lines(mut found: Vec<String>, expected: &[&str]) {
     let mut expected: Vec<&str> = expected.to_vec();
     found.sort_unstable();

@@ -1,4 +1,4 @@
-//! What the macros accept: one program in `ui/<macro>/pass/` for each kind, which is built and run.
+//! Builds and runs the valid programs in `ui/<macro>/pass/`.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use crate::{
     crates::{SERDE, TinyCrate, dependency},
 };
 
-/// What the programs need besides.
+/// Additional dependencies and lint settings of the programs.
 const OTHERS: &str = "
 anyhow = \"1\"
 serde_json = \"1\"
@@ -20,7 +20,6 @@ dead_code = \"allow\"
 
 #[test]
 fn what_is_right_compiles_in_any_company_and_means_what_it_says() {
-    // M01, M02, M03, M06, M08, M09, M11, M12, M16
     let mut manifest = format!("[dependencies]\n{}{SERDE}{OTHERS}", dependency("queuey", "queuey", ""));
     for case in cases("pass") {
         let name = case.file_stem().expect("a file").to_string_lossy();

@@ -1,4 +1,4 @@
-//! The macros as the compiler shows them to a user: what they refuse and how, and what they accept in any company.
+//! Compile tests of the macros: accepted programs and error messages.
 
 mod crates;
 

@@ -1,16 +1,15 @@
-//! What is refused at compile time: one file in `ui/<macro>/fail/` for each mistake, named after it. Files whose names
-//! begin with `pair_` hold two mistakes that touch.
+//! Compile errors, with one file per mistake in `ui/<macro>/fail/`. Files named `pair_*` contain two related
+//! mistakes.
 
 use std::{fs, path::Path, process::Command};
 
 use crate::cases;
 
-/// The compiler whose words the snapshots hold; others word their part of an error in their own way.
+/// Compiler version of the snapshots. Other versions word their errors differently.
 const PINNED: &str = "rustc 1.95.";
 
 #[test]
 fn every_refusal_reads_as_it_is_pinned() {
-    // M08, M09, M11, M12, M18
     let rustc = Command::new("rustc").arg("--version").output().expect("there is a compiler").stdout;
     let rustc = String::from_utf8_lossy(&rustc);
     if rustc.starts_with(PINNED) {
@@ -22,7 +21,7 @@ fn every_refusal_reads_as_it_is_pinned() {
 
 #[test]
 fn one_mistake_is_one_error() {
-    // M12: a file that has several says so in its first line, as in `// errors: 6`.
+    // A file with several errors declares the count in its first line: `// errors: 6`.
     for case in cases("fail") {
         let wanted = match first_line(&case).strip_prefix("// errors: ") {
             Some(count) => count.trim().parse().expect("a number of errors"),
@@ -37,10 +36,10 @@ fn one_mistake_is_one_error() {
 
 #[test]
 fn every_error_of_ours_stands_at_what_was_written() {
-    // M13: none of them underlines the derive or the attribute as a whole.
+    // Errors must point at the bad token rather than the whole derive or attribute.
     for case in cases("fail") {
         let shown = fs::read_to_string(case.with_extension("stderr")).expect("every case has its snapshot");
-        // What has a code is rustc's own.
+        // Errors with a code come from rustc.
         for error in shown.split("\n\n").filter(|block| block.starts_with("error: ")) {
             let underlined = error.lines().nth(3).unwrap_or_default();
             let is_whole = ["#[derive(", "#[handler]"].iter().any(|whole| underlined.contains(whole));

@@ -6,7 +6,6 @@ fn time() -> Duration {
     Duration::from_secs(if is_long() { 20 } else { 2 })
 }
 
-/// `drain`: "Runs a worker until its queues are idle".
 #[tokio::test(start_paused = true)]
 async fn drain_looks_at_the_queues_of_the_worker_only() {
     queue_set!(Set { Work, Other });
@@ -48,7 +47,7 @@ async fn drain_on_threads_ends_only_when_all_is_done() {
         let q = Set::Work.name();
         let worker = Worker::<Set>::builder(backend.clone())
             .handler(FnHandler::<Task, _>::with(p.clone(), async |p: Producer<Set>, _, ctx: JobContext| {
-                // a chain of 400 jobs, one after the other
+                // Each job enqueues the next, 400 times.
                 let n: u32 = ctx.metadata.get("n").map_or(0, |n| n.parse().unwrap());
                 if n < 400 {
                     p.enqueue_with(&Task, EnqueueOptions::now().metadata("n", (n + 1).to_string())).await?;
@@ -67,7 +66,7 @@ async fn drain_on_threads_ends_only_when_all_is_done() {
     assert_eq!(short, 0, "of {rounds}");
 }
 
-/// A handler enqueues to a queue that `drain` has looked at already.
+/// A handler enqueues to a queue that `drain` has already found empty.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drain_on_threads_over_two_queues() {
     queue_set!(Set { Alpha, Beta });
@@ -108,7 +107,6 @@ async fn drain_on_threads_over_two_queues() {
     assert_eq!(short, 0, "of {rounds}");
 }
 
-/// docs/testing.md: "until nothing is ready, held or in hand"
 #[tokio::test(start_paused = true)]
 async fn drain_waits_for_messages_that_are_no_jobs() {
     queue_set!(Set { Work });

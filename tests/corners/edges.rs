@@ -9,7 +9,7 @@ fn ok() -> impl JobHandler<Job = Task> {
     FnHandler::<Task, _>::new(async |_, _| Ok(()))
 }
 
-/// A drain without a limit is what `Duration::MAX` says.
+/// `Duration::MAX` means no timeout.
 #[tokio::test(start_paused = true)]
 async fn shutdown_timeout_of_duration_max() {
     let backend = Arc::new(MemoryBackend::new());

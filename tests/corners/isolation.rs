@@ -1,6 +1,6 @@
 use super::*;
 
-/// Gives a delivery to nobody `times` times, so that the job on `queue` has that many redeliveries in the envelope.
+/// Builds an envelope with the given redelivery count.
 fn suspect<J: Job>(job: &J, redeliveries: u32) -> Envelope {
     let mut envelope = Envelope::new(job).unwrap();
     envelope.redeliveries = redeliveries;
@@ -16,7 +16,7 @@ async fn hand_out_and_drop(backend: &MemoryBackend, config: &QueueConfig, count:
     drop(hands);
 }
 
-/// As on a broker: the copy is confirmed and handed out while the original is still being acknowledged.
+/// As on a real broker, the copy is delivered while the original is still being acked.
 #[tokio::test(start_paused = true)]
 async fn the_copy_that_comes_before_its_redelivery_is_acked_does_not_stop_the_worker_for_five_seconds() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
@@ -62,7 +62,7 @@ async fn the_copy_that_comes_before_its_redelivery_is_acked_does_not_stop_the_wo
     assert!(log.iter().all(|(_, at)| *at < Duration::from_secs(1)), "{log:?}");
 }
 
-/// The same without help, on threads.
+/// The copy races with the ack of the original, on real threads and without an injected delay.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_same_race_in_memory_on_threads() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
@@ -98,7 +98,6 @@ async fn the_same_race_in_memory_on_threads() {
     assert_eq!(slow, 0);
 }
 
-/// "a handler's own limit is taken before a shared slot"
 #[tokio::test(start_paused = true)]
 async fn a_handlers_own_limit_holds_for_suspects_too() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
@@ -131,7 +130,7 @@ async fn a_handlers_own_limit_holds_for_suspects_too() {
     assert_eq!(noted(&most).into_iter().max(), Some(1));
 }
 
-/// "a wait of more than a minute for it ends in a run without it"
+/// After waiting a minute for isolation, the job runs without it.
 #[tokio::test(start_paused = true)]
 async fn a_suspect_redelivery_waits_a_minute_and_not_two() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
@@ -162,9 +161,9 @@ async fn a_suspect_redelivery_waits_a_minute_and_not_two() {
         .await;
     until("runs", || worker.stats().in_flight == 1).await;
     let start = Instant::now();
-    drop(held); // the suspect comes
+    drop(held); // redelivers the suspected poison job
     tokio::time::sleep(Duration::from_secs(1)).await;
-    producer.enqueue(&Task { n: 2 }).await.unwrap(); // an innocent one behind it
+    producer.enqueue(&Task { n: 2 }).await.unwrap(); // an ordinary job behind it
     until("both", || noted(&log).len() == 3).await;
     let waits: Vec<_> = noted(&log).iter().map(|(n, at)| (*n, at.duration_since(start))).collect();
     println!("{waits:?}");
@@ -172,7 +171,7 @@ async fn a_suspect_redelivery_waits_a_minute_and_not_two() {
     worker.cut_off().await;
 }
 
-/// Ordinary jobs beside suspects and a long job.
+/// A long job blocks the isolation of eight suspected poison jobs. Ordinary jobs must still start.
 #[tokio::test(start_paused = true)]
 async fn suspects_do_not_starve_the_ordinary_jobs() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4), Other });
@@ -222,7 +221,7 @@ async fn suspects_do_not_starve_the_ordinary_jobs() {
     assert!(waited < Duration::from_secs(130), "an ordinary job of another queue waited {waited:?}");
 }
 
-/// docs/dead-letters.md: the hook "takes no slot of the worker's concurrency while it runs".
+/// The dead-letter hook doesn't occupy a concurrency slot.
 #[tokio::test(start_paused = true)]
 async fn the_hook_of_a_redelivered_dead_letter_does_not_stop_the_worker() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(2) });
@@ -259,7 +258,7 @@ async fn the_hook_of_a_redelivered_dead_letter_does_not_stop_the_worker() {
     assert!(log.iter().all(|at| *at < Duration::from_secs(1)), "{log:?}");
 }
 
-/// "A delivery that has waited unstarted for half the acknowledgement limit is handed back"
+/// A delivery is requeued after waiting unstarted for half the ack timeout.
 #[tokio::test(start_paused = true)]
 async fn one_that_waits_behind_a_copy_is_handed_back_in_time() {
     queue_set!(Set { Work: |queue| queue.prefetch(4) });
@@ -276,7 +275,8 @@ async fn one_that_waits_behind_a_copy_is_handed_back_in_time() {
     for n in 2..4 {
         producer.enqueue(&Task { n }).await.unwrap();
     }
-    // All four arrive at 0 min. 0 runs 14 min; 1 is copied then; 2 runs long; 3 waits behind the copy of 1.
+    // All four arrive at once. Job 0 runs for 14 min, then job 1 is republished and job 2 starts its long
+    // run. Job 3 waits behind the copy of job 1.
     let handler = FnHandler::<Task, _>::new(async |job: Task, _ctx: JobContext| {
         let minutes = if job.n == 0 { 14 } else { 28 };
         tokio::time::sleep(Duration::from_secs(minutes * 60)).await;
@@ -292,7 +292,6 @@ async fn one_that_waits_behind_a_copy_is_handed_back_in_time() {
     assert!(at < Duration::from_secs(15 * 60 + 10), "first hand-back after {at:?}");
 }
 
-/// `ctx.redeliveries`: "How often the job was handed out and never settled."
 #[tokio::test(start_paused = true)]
 async fn a_handler_sees_the_redeliveries_that_a_quorum_queue_counted() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum) });
@@ -319,7 +318,7 @@ async fn a_handler_sees_the_redeliveries_that_a_quorum_queue_counted() {
     assert_eq!(noted(&seen), [3]);
 }
 
-/// A job that never ran is no job that kills its worker: waiting in a prefetch must not make it a dead letter.
+/// Waiting in the prefetch buffer must not count towards the redelivery limit.
 #[tokio::test(start_paused = true)]
 async fn a_job_that_only_waited_is_not_dead_lettered_unrun() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).prefetch(4) });
@@ -369,7 +368,8 @@ struct Innocent {
     long: bool,
 }
 
-/// One long job runs; a suspect with `redeliveries` comes, then an innocent job. How long does the innocent one wait?
+/// Returns how long an ordinary job waits behind a long job and a job with `redeliveries`. If `lost` is set,
+/// returns the time until the lost deliveries of `Gone::Work` are dropped instead.
 async fn innocent_waits(redeliveries: u32, lost: bool) -> Duration {
     let token = tokio_util::sync::CancellationToken::new();
     let t = token.clone();
@@ -396,7 +396,7 @@ async fn innocent_waits(redeliveries: u32, lost: bool) -> Duration {
     if lost {
         token.cancel();
         tokio::time::sleep(Duration::from_millis(1)).await;
-        // The next ones are of a new connection... the token is shared, so look at the isolation wait only.
+        // Later deliveries share the cancelled token, so only the wait for isolation can be measured.
         let start = Instant::now();
         until("the lost one is dropped", || {
             backend.inner.unsettled(Gone::Work.name()) == 0 || start.elapsed() > Duration::from_secs(50)
@@ -413,7 +413,7 @@ async fn innocent_waits(redeliveries: u32, lost: bool) -> Duration {
     noted(&log)[0] - start
 }
 
-/// What will only become a dead letter needs no isolation.
+/// A job past its redelivery limit is dead-lettered without isolation.
 #[tokio::test(start_paused = true)]
 async fn a_delivery_past_its_limit_does_not_stop_the_others_for_a_minute() {
     let waited = innocent_waits(9, false).await;

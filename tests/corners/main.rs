@@ -1,5 +1,4 @@
-//! The corners of the contract: odd backends, extreme numbers, suspects in a row, stops at the wrong moment. Each test says
-//! what the contract says, and each failed once.
+//! Regression tests for edge cases: misbehaving backends, extreme values, poison jobs and shutdown races.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -32,7 +31,7 @@ pub(crate) type Settler =
     Arc<dyn Fn(Box<dyn Delivery>, Settlement) -> BoxFuture<'static, Result<(), SettleError>> + Send + Sync>;
 pub(crate) type Loser = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// A memory backend with its manners in the hands of the test.
+/// A memory backend with injectable faults.
 #[derive(Clone)]
 pub(crate) struct Odd {
     pub(crate) inner: MemoryBackend,

@@ -15,7 +15,7 @@ impl Job for Tagged {
 }
 use queuey::Job;
 
-/// "`enqueue` refuses a job whose text its own type can't read back"
+/// `enqueue` must reject a job that can't be deserialized again.
 #[tokio::test(start_paused = true)]
 async fn an_internally_tagged_map_with_number_keys_is_refused_or_read_back() {
     let job = Tagged::Counts { by_id: [(7, 1)].into() };
@@ -44,7 +44,6 @@ impl std::error::Error for Chain {
     }
 }
 
-/// "the whole source chain joined by `: `, each text once"
 #[test]
 fn a_reason_has_each_text_of_the_chain_once() {
     assert_eq!(JobError::retryable(Chain(&["a", "b", "a"])).reason(), "a: b");
@@ -58,7 +57,7 @@ fn a_reason_keeps_a_text_that_ends_like_the_one_before() {
     assert_eq!(JobError::retryable(Chain(&["HTTP 1500", "500"])).reason(), "HTTP 1500: 500");
 }
 
-/// "with the contract of a broker ... the same refusals"
+/// The memory backend enforces a size limit like a broker.
 #[tokio::test(start_paused = true)]
 async fn a_message_too_large_by_its_metadata_is_refused() {
     #[derive(Serialize, Deserialize, Job)]
@@ -77,7 +76,7 @@ fn the_error_for_a_large_message_names_base64() {
     assert!(text.contains("`Vec<u8>`") && text.contains("base64"), "{text}");
 }
 
-/// A shutdown that a handler begins: no job starts after it.
+/// The first handler triggers the shutdown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_job_starts_after_a_shutdown() {
     #[derive(Serialize, Deserialize, Job)]
@@ -115,7 +114,7 @@ async fn no_job_starts_after_a_shutdown() {
     assert_eq!(late, 0, "of 3000");
 }
 
-/// D F D F: numbers.
+/// The job alternates between deferring and failing.
 #[tokio::test(start_paused = true)]
 async fn attempts_and_deferrals_through_mixes() {
     #[derive(Serialize, Deserialize, Job)]
@@ -144,7 +143,7 @@ async fn attempts_and_deferrals_through_mixes() {
     assert_eq!(backend.dead_letters(Set::Work.name()).len(), 1);
 }
 
-/// A handler that panics in its future's destructor at a timeout, a layer that never calls next, and so on.
+/// Covers panics in destructors, in `Display`, after a yield and with non-string payloads.
 #[tokio::test(start_paused = true)]
 async fn nasty_handlers_do_not_stop_the_worker() {
     #[derive(Serialize, Deserialize, Job)]
@@ -216,7 +215,6 @@ async fn nasty_handlers_do_not_stop_the_worker() {
     assert_eq!((stats.succeeded, stats.dead_total()), (1, 7));
 }
 
-/// "its own type can't read back"
 #[tokio::test]
 async fn floats_come_back_as_they_were_sent() {
     #[derive(Serialize, Deserialize, Job, PartialEq, Debug)]
@@ -239,7 +237,6 @@ async fn floats_come_back_as_they_were_sent() {
     assert_eq!(wrong, 0, "of 100000 random floats");
 }
 
-/// A consume that hangs; a shutdown ends it. And a second one from the hook.
 #[tokio::test(start_paused = true)]
 async fn shutdown_from_the_hook_does_not_hang() {
     #[derive(Serialize, Deserialize, Job)]
@@ -264,7 +261,6 @@ async fn shutdown_from_the_hook_does_not_hang() {
     assert_eq!((report.finished, backend.dead_letters(Set::Work.name()).len()), (1, 1));
 }
 
-/// `queue_config.check`: policies and limits by hand. An empty job type is no handler.
 #[tokio::test(start_paused = true)]
 async fn empty_job_type_is_a_dead_letter() {
     #[derive(Serialize, Deserialize, Job)]
@@ -285,7 +281,7 @@ async fn empty_job_type_is_a_dead_letter() {
     worker.stop().await;
 }
 
-/// docs/jobs-and-queues.md: "keep what is dropped as a dead letter; a quorum queue always does"
+/// A quorum queue always dead-letters expired jobs.
 #[tokio::test(start_paused = true)]
 async fn no_false_warning_of_destroyed_jobs_on_a_quorum_queue() {
     queue_set!(Q { Work: |queue| queue.kind(QueueKind::Quorum).message_ttl(Duration::from_secs(5)) });

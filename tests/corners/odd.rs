@@ -12,7 +12,6 @@ async fn enqueue(backend: &Odd, n: usize) {
     }
 }
 
-/// A job that hands itself back is not given up on because its copy is refused just now.
 #[tokio::test(start_paused = true)]
 async fn a_requeue_whose_copy_is_refused_is_no_dead_letter() {
     let backend = Odd::new(|inner, settlement| match settlement {
@@ -36,7 +35,6 @@ async fn a_requeue_whose_copy_is_refused_is_no_dead_letter() {
     assert!(dead.is_empty() && backend.inner.pending(Set::Work.name()).len() == 1, "{dead:?}");
 }
 
-/// A retryable failure in a shutdown: the same.
 #[tokio::test(start_paused = true)]
 async fn a_failure_in_a_shutdown_whose_copy_is_refused_is_no_dead_letter() {
     let backend = Odd::new(|inner, settlement| match settlement {
@@ -61,7 +59,7 @@ async fn a_failure_in_a_shutdown_whose_copy_is_refused_is_no_dead_letter() {
     assert!(dead.is_empty(), "attempt {} of 5: {dead:?}", dead[0].0.attempt);
 }
 
-/// `lost()` at once: the worker leaves the thread to others.
+/// The worker must yield even if `lost()` is always ready.
 #[test]
 fn lost_at_once_does_not_hog_the_thread() {
     let (done, finished) = std::sync::mpsc::channel();
@@ -87,7 +85,7 @@ fn lost_at_once_does_not_hog_the_thread() {
     );
 }
 
-/// A job whose enqueue returned Ok is there.
+/// `Ok` must mean that the job was enqueued.
 #[tokio::test(start_paused = true)]
 async fn a_backend_that_gives_too_few_results_makes_no_success_of_them() {
     let backend = Odd { short_results: true, ..Odd::plain() };
@@ -97,7 +95,7 @@ async fn a_backend_that_gives_too_few_results_makes_no_success_of_them() {
     assert_eq!(results.iter().filter(|r| r.is_ok()).count(), there);
 }
 
-/// S03: within the limit + 1 s.
+/// The shutdown takes at most its timeout plus one second.
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_answers_nothing_holds_a_shutdown_up_for_a_second_at_most() {
     let backend = Odd { hangs: true, ..Odd::new(|_, _| Box::pin(std::future::pending())) };
@@ -116,10 +114,9 @@ async fn a_broker_that_answers_nothing_holds_a_shutdown_up_for_a_second_at_most(
     assert!(took <= Duration::from_millis(4000), "{took:?}");
 }
 
-/// A copy that is never confirmed: the slot is held, but nothing else stops.
+/// An ordinary job still runs behind thousands of malformed messages.
 #[tokio::test(start_paused = true)]
 async fn malformed_for_ever_does_not_hog() {
-    // memory: thousands of foreign messages and a slow hook; ordinary jobs still run and a shutdown ends it
     let backend = MemoryBackend::new();
     let p = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
     for _ in 0..2000 {
@@ -137,8 +134,8 @@ async fn malformed_for_ever_does_not_hog() {
     worker.stop().await;
 }
 
-/// `docs/shutdown.md` promises that another signal a second later stops the worker at once. Here the signal arrives
-/// while the broker does not answer the flush of an idle worker.
+/// `docs/shutdown.md` promises that another signal a second later stops the worker at once. Here the signal
+/// arrives while the broker does not answer the flush of an idle worker.
 #[tokio::test]
 async fn a_second_signal_stops_at_once_in_the_flush_too() {
     fn terminate_self() {
@@ -169,7 +166,6 @@ async fn a_second_signal_stops_at_once_in_the_flush_too() {
     );
 }
 
-/// A closed settle that never resolves holds its own place and nothing else.
 #[tokio::test(start_paused = true)]
 async fn a_settle_that_never_resolves_holds_one_place() {
     let first = Arc::new(std::sync::atomic::AtomicBool::new(true));
@@ -195,7 +191,6 @@ async fn a_settle_that_never_resolves_holds_one_place() {
     assert_eq!(backend.inner.pending(Set::Work.name()).len(), 1);
 }
 
-/// A lost delivery that waits behind a job of its own limited handler.
 #[tokio::test(start_paused = true)]
 async fn a_redelivery_that_is_copied_when_the_stop_comes_is_not_reported_as_finished() {
     let begun: Log<()> = Log::default();
@@ -224,7 +219,6 @@ async fn a_redelivery_that_is_copied_when_the_stop_comes_is_not_reported_as_fini
     assert_eq!(report.finished, 0, "nothing came to its end: {report:?}");
 }
 
-/// "(2) deliveries not yet started go back at once"
 #[tokio::test(start_paused = true)]
 async fn a_job_whose_copy_fails_during_a_shutdown_is_not_started() {
     let begun: Log<()> = Log::default();
@@ -253,7 +247,6 @@ async fn a_job_whose_copy_fails_during_a_shutdown_is_not_started() {
     assert_eq!(handle.stats().started, 0, "started half a second after the shutdown");
 }
 
-/// docs/shutdown.md: "a consumer that ends for good: the drain is the same, then `run` gives its error".
 #[tokio::test(start_paused = true)]
 async fn a_consumer_that_ends_while_the_prefetch_is_full_ends_the_worker() {
     queue_set!(One { Work: |queue| queue.prefetch(1) });

@@ -5,7 +5,7 @@ queue_set!(Set { Work });
 #[job(queue = Set::Work)]
 struct Task;
 
-/// `aborted`: "they will run again".
+/// `aborted` may list only jobs that will run again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_that_blocks_a_little_past_the_deadline_is_not_both_acked_and_aborted() {
     let backend = MemoryBackend::new();
@@ -26,7 +26,6 @@ async fn a_job_that_blocks_a_little_past_the_deadline_is_not_both_acked_and_abor
     assert_eq!(acked + report.aborted.len(), 1, "acked {acked}, {report:?}, {:?}", handle.stats().total);
 }
 
-/// A job that ended with the stop is not reported as aborted, with no time to drain.
 #[tokio::test(start_paused = true)]
 async fn with_no_time_to_drain_a_finished_job_is_not_reported_as_aborted() {
     for round in 0..40 {
@@ -50,7 +49,6 @@ async fn with_no_time_to_drain_a_finished_job_is_not_reported_as_aborted() {
     }
 }
 
-/// docs/worker.md: `requeued` counts what a shutdown cut off.
 #[tokio::test(start_paused = true)]
 async fn a_job_cut_off_in_its_dead_letter_hook_is_counted_as_requeued() {
     let backend = MemoryBackend::new();
@@ -75,7 +73,6 @@ async fn a_job_cut_off_in_its_dead_letter_hook_is_counted_as_requeued() {
     assert_eq!(handle.stats().requeued, 1, "{:?}", handle.stats().total);
 }
 
-/// Dropping the run gives everything back.
 #[tokio::test(start_paused = true)]
 async fn dropping_the_run_at_many_moments_loses_nothing() {
     for step in 0..60_u64 {

@@ -41,7 +41,7 @@ async fn run(book: Arc<Book>, ctx: JobContext, limited: bool) -> JobResult {
         let mut attempts = book.attempts.lock().unwrap();
         let list = attempts.entry(ctx.job_id).or_default();
         if let Some((attempt, deferrals)) = list.last() {
-            // One after the other: nothing runs twice at once, and counters go up by one.
+            // Between two runs of a job, each counter grows by at most one.
             let ok = ctx.attempt == *attempt || ctx.attempt == attempt + 1;
             if !ok || ctx.deferrals < *deferrals || ctx.deferrals > deferrals + 1 {
                 book.wrong.lock().unwrap().push(format!("{list:?} then {} {}", ctx.attempt, ctx.deferrals));
@@ -70,7 +70,6 @@ async fn run(book: Arc<Book>, ctx: JobContext, limited: bool) -> JobResult {
     }
 }
 
-/// Graceful stops only, and deliveries that are handed out and dropped unstarted: every job ends exactly once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn graceful_stops_and_dropped_deliveries_end_every_job_exactly_once() {
     std::panic::set_hook(Box::new(|info| {

@@ -1,4 +1,4 @@
-//! Functions with `#[handler]` at run time: found, given what they take, replaced, and refused.
+//! `#[handler]` functions at run time: discovery, arguments, overrides and build errors.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -8,7 +8,7 @@ use std::{
 use queuey::{BuildError, Error, prelude::*};
 use queuey_tests::Running;
 
-/// Why a worker could not be built.
+/// Asserts that the build fails, and returns its errors.
 async fn mistakes<Q: QueueSet>(builder: WorkerBuilder<Q, MemoryBackend>) -> Vec<BuildError> {
     match builder.build().await.expect_err("it was built") {
         Error::Build(mistakes) => mistakes,
@@ -20,7 +20,7 @@ fn builder<Q: QueueSet>(backend: &MemoryBackend) -> WorkerBuilder<Q, MemoryBacke
     Worker::<Q, _>::builder(Arc::new(backend.clone()))
 }
 
-/// Asserts that a text has all of these in it.
+/// Asserts that `text` contains all `parts`.
 fn assert_says(text: &str, parts: &[&str]) {
     let missing: Vec<_> = parts.iter().filter(|part| !text.contains(**part)).collect();
     assert!(missing.is_empty(), "{missing:?} is not in: {text}");
@@ -157,7 +157,6 @@ mod confused {
 
 #[tokio::test]
 async fn a_missing_state_is_no_missing_handler_and_the_concrete_one_beside_it_is_named() {
-    // F07
     let backend = MemoryBackend::new();
     let log = crate::log::Log::listen();
     let receive = FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
@@ -176,7 +175,6 @@ async fn a_missing_state_is_no_missing_handler_and_the_concrete_one_beside_it_is
 
 #[tokio::test]
 async fn a_function_that_was_not_to_be_discovered_is_named_where_its_job_has_no_handler() {
-    // N03
     let backend = MemoryBackend::new();
     let receive = || FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
     let log = crate::log::Log::listen();
@@ -238,7 +236,6 @@ mod doubled {
 
 #[tokio::test]
 async fn two_discovered_handlers_for_a_job_are_an_error_that_names_both() {
-    // P11
     let backend = MemoryBackend::new();
     let mistakes = mistakes(builder::<doubled::Set>(&backend).discover_handlers()).await;
     let texts: Vec<_> = mistakes.iter().map(ToString::to_string).collect();
@@ -252,7 +249,6 @@ async fn two_discovered_handlers_for_a_job_are_an_error_that_names_both() {
 
 #[tokio::test]
 async fn two_explicit_handlers_for_a_job_are_an_error_with_both_places() {
-    // P11
     let backend = MemoryBackend::new();
     let send = || FnHandler::<doubled::Send, _>::new(async |_, _| Ok(()));
     let mistakes =

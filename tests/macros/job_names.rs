@@ -1,4 +1,4 @@
-//! One job name, one type: what else is refused when a worker is built, and what is legal.
+//! Detection of job types that share a name.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -50,7 +50,6 @@ set_with_two_types_of_a_name!(on_two_queues: Mails, Images);
 
 #[tokio::test]
 async fn two_types_of_one_name_are_an_error_on_one_queue_and_on_two() {
-    // P11
     let _ = (on_one_queue::jobs(), on_two_queues::jobs());
     let on_one = FnHandler::<on_one_queue::First, _>::new(async |_, _| Ok(()));
     let on_two = FnHandler::<on_two_queues::First, _>::new(async |_, _| Ok(()));
@@ -70,7 +69,7 @@ async fn two_types_of_one_name_are_an_error_on_one_queue_and_on_two() {
     }
 }
 
-/// A job by hand, which nothing registers, under a name that a derived one has.
+/// An unregistered, manually implemented job with the name of a derived job.
 #[derive(Serialize, Deserialize)]
 struct ByHand(String);
 
@@ -82,7 +81,6 @@ impl Job for ByHand {
 
 #[tokio::test]
 async fn a_handler_is_not_given_payloads_of_another_type_under_its_name() {
-    // P11
     let first = FnHandler::<on_one_queue::First, _>::new(async |_, _| Ok(()));
     let by_hand = FnHandler::<ByHand, _>::new(async |_, _| Ok(()));
     let refused = refusal(builder().handler(first).handler(by_hand)).await;
@@ -125,7 +123,6 @@ set_of_a_service!(more_images, "images", u16);
 
 #[tokio::test(start_paused = true)]
 async fn one_name_in_two_sets_of_a_prefix_is_legal_and_each_worker_reads_its_own() {
-    // P11
     let backend = MemoryBackend::new();
     let shared: Arc<dyn Backend> = Arc::new(backend);
     Producer::<mails::Set>::new(shared.clone())
@@ -150,7 +147,6 @@ async fn one_name_in_two_sets_of_a_prefix_is_legal_and_each_worker_reads_its_own
 
 #[tokio::test]
 async fn one_name_on_a_queue_that_two_sets_share_is_a_warning_with_both_types() {
-    // P11
     let log = Log::listen();
     let worker = builder::<images::Set>().discover_handlers().state(Arc::<Mutex<Vec<u8>>>::default());
     drop(worker.build().await.unwrap());

@@ -1,4 +1,4 @@
-//! What a test hears of the log.
+//! Log capture.
 
 use std::{
     io::{self, Write},
@@ -7,7 +7,7 @@ use std::{
 
 use tracing::subscriber::DefaultGuard;
 
-/// The log of this thread for as long as it lives.
+/// Guard that captures this thread's log until it is dropped.
 pub(crate) struct Log {
     lines: Lines,
     _listening: DefaultGuard,

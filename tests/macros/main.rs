@@ -1,4 +1,4 @@
-//! What comes of the macros at run time.
+//! Run-time behaviour of the generated code.
 
 mod log;
 

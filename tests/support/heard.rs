@@ -1,4 +1,4 @@
-//! What an observer has heard, counted.
+//! A recording observer.
 
 use std::{
     collections::BTreeMap,
@@ -8,7 +8,7 @@ use std::{
 
 use queuey::observe::{ConnectionState, Observation, Observer};
 
-/// Counts what it hears, by a line for each kind of thing.
+/// Observer that counts events by label, such as `settled succeeded run`.
 #[derive(Debug, Clone, Default)]
 pub struct Heard(Arc<Mutex<Notes>>);
 
@@ -19,19 +19,19 @@ struct Notes {
 }
 
 impl Heard {
-    /// How often each thing was told.
+    /// Returns the count for each label.
     pub fn counts(&self) -> BTreeMap<String, u64> {
         self.lock(|notes| notes.counts.clone())
     }
 
-    /// How often this was told, or all that begins with it.
+    /// Returns the total count of the labels that start with `what`.
     pub fn count(&self, what: &str) -> u64 {
         self.lock(|notes| {
             notes.counts.iter().filter(|(told, _)| told.starts_with(what)).map(|(_, n)| n).sum()
         })
     }
 
-    /// How long jobs waited and were late, in the order it was told.
+    /// Returns the observed queue waits (`waited {attempt}`) and lateness (`late {operation}`), in order.
     pub fn waits(&self) -> Vec<(String, Duration)> {
         self.lock(|notes| notes.waits.clone())
     }

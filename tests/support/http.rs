@@ -7,15 +7,15 @@ use tokio::{
     net::TcpStream,
 };
 
-/// Gets a path: its code and its body.
+/// Sends a GET request and returns the status code and body.
 ///
 /// # Errors
 ///
-/// Where nobody listens.
+/// Returns any I/O error, such as a refused connection.
 ///
 /// # Panics
 ///
-/// When the answer is no HTTP.
+/// Panics if the response is not HTTP.
 pub async fn get(address: SocketAddr, path: &str) -> io::Result<(u16, String)> {
     let mut stream = TcpStream::connect(address).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

@@ -1,4 +1,4 @@
-//! What became of every job, so that a test can say that none was lost, and none began before its time.
+//! Job accounting that detects lost, unexpected and early jobs.
 
 use std::{
     collections::HashMap,
@@ -9,23 +9,23 @@ use std::{
 use queuey::{Error, JobContext};
 use uuid::Uuid;
 
-/// Keeps book of jobs by their id.
+/// Record of enqueues, runs and outcomes by job id.
 #[derive(Debug, Default)]
 pub struct Ledger(Mutex<HashMap<Uuid, Entry>>);
 
 #[derive(Debug, Clone, Default)]
 struct Entry {
     enqueued: u32,
-    /// Enqueues that may have succeeded all the same.
+    /// Enqueues with an unknown outcome.
     unconfirmed: u32,
     /// Enqueues that certainly did not succeed.
     refused: u32,
     started: u32,
     finished: u32,
     dead: u32,
-    /// From when on the job may start, by the number of waits it has behind it.
+    /// Earliest allowed start, keyed by the number of previous retries and deferrals.
     due: HashMap<u32, Instant>,
-    /// How much too early it started, at the worst.
+    /// Largest margin by which a run started early. `None` if no run was early.
     early: Option<Duration>,
 }
 
@@ -34,24 +34,23 @@ impl Entry {
         self.finished + self.dead
     }
 
-    /// Whether it is certain that no such job was ever taken.
+    /// Returns true if no enqueue of this job can have succeeded.
     fn is_foreign(&self) -> bool {
         self.enqueued + self.unconfirmed == 0
     }
 }
 
 impl Ledger {
-    /// An enqueue returned Ok.
+    /// Records a successful enqueue.
     pub fn enqueued(&self, job: Uuid) {
         self.entries().entry(job).or_default().enqueued += 1;
     }
 
-    /// An enqueue returned an error: after [`Error::Unconfirmed`] the job may be there, after any other that has to do with
-    /// the broker it must not be.
+    /// Records a failed enqueue. The job may still appear only after [`Error::Unconfirmed`].
     ///
     /// # Panics
     ///
-    /// When the error is none of these.
+    /// Panics if `error` is unrelated to the broker.
     pub fn not_enqueued(&self, job: Uuid, error: &Error) {
         let mut entries = self.entries();
         let entry = entries.entry(job).or_default();
@@ -68,17 +67,17 @@ impl Ledger {
         }
     }
 
-    /// An enqueue is about to ask for this delay.
+    /// Records the delay of an enqueue. Call it before enqueuing.
     pub fn delayed(&self, job: Uuid, delay: Duration) {
         self.due(job, 0, delay);
     }
 
-    /// A run is about to end with a retry or a deferral after this delay.
+    /// Records the delay of the retry or deferral that `run` is about to return.
     pub fn waits(&self, run: &JobContext, delay: Duration) {
         self.due(run.job_id, waits(run) + 1, delay);
     }
 
-    /// A run began. It may be too early for the wait before it.
+    /// Records the start of a run, and whether it was early.
     pub fn began(&self, run: &JobContext) {
         let now = Instant::now();
         let mut entries = self.entries();
@@ -89,57 +88,57 @@ impl Ledger {
         }
     }
 
-    /// A run began.
+    /// Records the start of a run without checking its due time.
     pub fn started(&self, job: Uuid) {
         self.entries().entry(job).or_default().started += 1;
     }
 
-    /// A run came to its end with success, or the job was discarded.
+    /// Records that the job succeeded or was discarded.
     pub fn finished(&self, job: Uuid) {
         self.entries().entry(job).or_default().finished += 1;
     }
 
-    /// The job was given up on.
+    /// Records that the job was dead-lettered.
     pub fn dead(&self, job: Uuid) {
         self.entries().entry(job).or_default().dead += 1;
     }
 
-    /// Whether an enqueue of a job returned Ok.
+    /// Returns true if an enqueue of `job` succeeded.
     pub fn is_enqueued(&self, job: Uuid) -> bool {
         self.entries().get(&job).is_some_and(|entry| entry.enqueued > 0)
     }
 
-    /// Whether a job has come to an end.
+    /// Returns true if `job` finished or was dead-lettered.
     pub fn has_ended(&self, job: Uuid) -> bool {
         self.entries().get(&job).is_some_and(|entry| entry.ended() > 0)
     }
 
-    /// How many jobs were enqueued.
+    /// Returns the number of successfully enqueued jobs.
     pub fn len(&self) -> usize {
         self.count(|entry| entry.enqueued > 0)
     }
 
-    /// Whether none was.
+    /// Returns true if no enqueue succeeded.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How many jobs have come to an end.
+    /// Returns the number of finished or dead-lettered jobs.
     pub fn ended(&self) -> usize {
         self.count(|entry| entry.ended() > 0)
     }
 
-    /// How many of the jobs that were enqueued have not come to an end yet.
+    /// Returns the number of enqueued jobs that haven't ended yet.
     pub fn open(&self) -> usize {
         self.count(|entry| entry.enqueued > 0 && entry.ended() == 0)
     }
 
-    /// How many runs began.
+    /// Returns the number of started runs.
     pub fn runs(&self) -> usize {
         self.entries().values().map(|entry| entry.started as usize).sum()
     }
 
-    /// How many enqueues ended in [`Error::Unconfirmed`], and how many in an error after which the job is not there.
+    /// Returns the numbers of unconfirmed and of definitely failed enqueues.
     pub fn errors(&self) -> (u32, u32) {
         let entries = self.entries();
         (
@@ -148,13 +147,12 @@ impl Ledger {
         )
     }
 
-    /// Checks that every job that was enqueued has come to an end, or is among those that `remain` somewhere; that none is
-    /// there whose enqueue says it is not; and that none began before its time. Gives the number of jobs that ended more
-    /// than once.
+    /// Asserts that every enqueued job has ended or is listed in `remain`. Returns the number of jobs that
+    /// ended more than once.
     ///
     /// # Panics
     ///
-    /// When one was lost, began too early, or is there though nobody enqueued it.
+    /// Panics if a job was lost, started early, or appeared without a successful or unconfirmed enqueue.
     pub fn assert_balanced(&self, remain: &[Uuid]) -> usize {
         let entries = self.entries();
         let open = |(job, entry): &(&Uuid, &Entry)| {
@@ -170,7 +168,7 @@ impl Ledger {
         entries.values().filter(|entry| entry.ended() > 1).count()
     }
 
-    /// Of a job that is handed out once more after a wait, the first wait counts.
+    /// Records a due time. If a redelivered run records another, the first is kept.
     fn due(&self, job: Uuid, waits: u32, delay: Duration) {
         let due = Instant::now() + delay;
         self.entries().entry(job).or_default().due.entry(waits).or_insert(due);
@@ -185,7 +183,7 @@ impl Ledger {
     }
 }
 
-/// How many waits a run has behind it, beside that of its enqueue.
+/// Returns the number of retries and deferrals before `run`.
 fn waits(run: &JobContext) -> u32 {
     run.attempt - 1 + run.deferrals
 }
@@ -237,7 +235,7 @@ mod tests {
         let (ledger, job, unconfirmed) = (Ledger::default(), Uuid::now_v7(), Uuid::now_v7());
         ledger.delayed(job, Duration::ZERO);
         ledger.enqueued(job);
-        // Handed out once more, it fails once more: the first wait counts.
+        // The first attempt is redelivered and fails again. Only the first delay counts.
         for delay in [Duration::ZERO, HOUR] {
             ledger.began(&run(job, 1));
             ledger.waits(&run(job, 1), delay);

@@ -1,5 +1,4 @@
-//! Support for tests on the memory backend: queue sets with names of their own, running workers, captured logs, waiting
-//! for events, and the ledger that shows whether a job was lost or ran early.
+//! Shared test support: unique queue sets, background workers, log capture, polling and job accounting.
 
 #![allow(clippy::missing_panics_doc, reason = "a test support library panics where a test fails")]
 
@@ -29,13 +28,14 @@ pub use running::Running;
 pub use scraped::Scraped;
 pub use world::{DeadBody, Operator, World};
 
-/// Whether this run takes its time: `QUEUEY_TEST_LONG` is set.
+/// Returns true if `QUEUEY_TEST_LONG` is set, which selects the long variants of tests.
 pub fn is_long() -> bool {
     env::var_os("QUEUEY_TEST_LONG").is_some()
 }
 
-/// Waits until a condition holds, asking again and again, and more rarely the longer it takes, for to ask costs work too. Never a
-/// bare sleep: the deadline is only for failures, and is in real time, for under a paused clock hours may have to pass.
+/// Polls `condition` until it holds, backing off to limit the load. Use it instead of a fixed sleep.
+///
+/// Panics after two minutes of real time, because hours may have to pass on a paused clock.
 pub async fn eventually<F, Fut>(what: &str, condition: F)
 where
     F: Fn() -> Fut,
@@ -49,7 +49,7 @@ where
     }
 }
 
-/// [`eventually`] for conditions that need no waiting of their own.
+/// Polls a synchronous condition like [`eventually`].
 pub async fn until(what: &str, condition: impl Fn() -> bool) {
     eventually(what, || std::future::ready(condition())).await;
 }

@@ -1,4 +1,4 @@
-//! What is logged, for tests that read it.
+//! Log capture.
 
 use std::{
     io,
@@ -11,21 +11,21 @@ use tracing::{
 };
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter};
 
-/// As long as there is one subscriber, `tracing` asks that of the thread which logs a line first whether anybody wants it, and
-/// remembers the answer for all: what another test has logged would be lost here. So there is always one more.
+/// A permanent second subscriber. With only one, `tracing` caches a call site's interest from the first
+/// thread that reaches it, so a test without a subscriber could disable that line for all tests.
 static ANOTHER: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(NoSubscriber::new()));
 
-/// All that was logged on one thread.
+/// Shared buffer of log output.
 #[derive(Debug, Clone, Default)]
 pub struct Captured(Arc<Mutex<Vec<u8>>>);
 
 impl Captured {
-    /// What was logged so far.
+    /// Returns the output so far.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.0.lock().unwrap_or_else(PoisonError::into_inner)).into_owned()
     }
 
-    /// How many lines hold all of these words.
+    /// Counts the lines that contain all `words`.
     pub fn lines_with(&self, words: &[&str]) -> usize {
         self.text().lines().filter(|line| words.iter().all(|word| line.contains(word))).count()
     }
@@ -50,7 +50,7 @@ impl MakeWriter<'_> for Captured {
     }
 }
 
-/// The first line that shows a secret: as text, or as its bytes, which `Debug` prints as numbers and others in hexadecimal.
+/// Returns the first line that contains `secret` as text, decimal bytes or hexadecimal, ignoring case.
 pub fn line_that_shows<'a>(text: &'a str, secret: &str) -> Option<&'a str> {
     let bytes = |print: fn(&u8) -> String, between| {
         secret.as_bytes().iter().map(print).collect::<Vec<_>>().join(between)
@@ -59,13 +59,13 @@ pub fn line_that_shows<'a>(text: &'a str, secret: &str) -> Option<&'a str> {
     text.lines().find(|line| shapes.iter().any(|shape| line.to_lowercase().contains(&shape.to_lowercase())))
 }
 
-/// Captures the log of this thread at INFO and above until the guard is dropped. A test has all of its tasks on its thread
-/// only in a runtime of one.
+/// Captures this thread's log at INFO and above until the guard is dropped. Spawned tasks are included only
+/// on a current-thread runtime.
 pub fn captured() -> (Captured, DefaultGuard) {
     captured_at("info")
 }
 
-/// [`captured`], of these targets and levels: `trace,lapin=off`.
+/// Captures like [`captured`], with a filter such as `trace,lapin=off`.
 pub fn captured_at(filter: &str) -> (Captured, DefaultGuard) {
     LazyLock::force(&ANOTHER);
     let log = Captured::default();

@@ -1,19 +1,19 @@
-//! Queue sets whose names nobody else has, so that tests can share a broker.
+//! Queue sets with unique names, so that tests can share a broker.
 
 use std::sync::LazyLock;
 
 use queuey::QueueConfig;
 use uuid::Uuid;
 
-/// This run of the tests.
+/// Unique id of this test process.
 static RUN: LazyLock<String> = LazyLock::new(|| Uuid::now_v7().simple().to_string());
 
-/// A queue name that no other run has.
+/// Returns a queue name unique to this process, `place` and `queue`.
 pub fn unique(place: &str, queue: &str) -> String {
     format!("test.{}.{}.{queue}", *RUN, place.replace("::", "."))
 }
 
-/// Applies a closure to the configuration of a queue; it is here so that closures need no types.
+/// Applies `with` to `config`. Lets closures in `queue_set!` omit type annotations.
 pub fn configure(config: QueueConfig, with: impl FnOnce(QueueConfig) -> QueueConfig) -> QueueConfig {
     with(config)
 }
@@ -35,7 +35,7 @@ macro_rules! queue_set {
                 match self {
                     $(Self::$queue => {
                         static NAME: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
-                            // The path of the set holds that of the test it is declared in.
+                            // The type name includes the path of the enclosing test.
                             let place = std::any::type_name::<$set>().split("::");
                             let place: Vec<_> = place.filter(|part| !part.starts_with('{')).collect();
                             $crate::unique(&place.join("."), stringify!($queue))

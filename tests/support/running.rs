@@ -1,4 +1,4 @@
-//! A worker under way.
+//! Background workers for tests.
 
 use queuey::{Backend, QueueSet, Result, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};
 use tokio::task::JoinHandle;
@@ -6,7 +6,7 @@ use tokio::task::JoinHandle;
 /// A worker that runs in a task of its own.
 #[derive(Debug)]
 pub struct Running {
-    /// Its handle.
+    /// The worker's handle.
     pub handle: WorkerHandle,
     run: JoinHandle<Result<RunReport>>,
 }
@@ -23,18 +23,18 @@ impl Running {
         Running { run: tokio::spawn(worker.run()), handle }
     }
 
-    /// What it has done so far.
+    /// Returns the worker's statistics.
     pub fn stats(&self) -> Stats {
         self.handle.stats()
     }
 
-    /// How many jobs have come to their end.
+    /// Returns the number of succeeded, discarded and dead-lettered jobs.
     pub fn ended(&self) -> u64 {
         let stats = self.stats();
         stats.succeeded + stats.discarded + stats.dead_total()
     }
 
-    /// Waits until this many jobs have come to their end.
+    /// Waits until [`ended`](Self::ended) reaches `jobs`.
     pub async fn until_ended(&self, jobs: u64) {
         crate::until(&format!("{jobs} jobs ended"), || self.ended() >= jobs).await;
     }
@@ -45,12 +45,12 @@ impl Running {
         self.join().await.expect("the worker ran to its end")
     }
 
-    /// Waits for what `run` gives.
+    /// Waits for the result of `run`, without requesting a shutdown.
     pub async fn join(self) -> Result<RunReport> {
         self.run.await.expect("the worker does not panic")
     }
 
-    /// Drops the future of `run`, as a program does that is careless or in a hurry.
+    /// Drops the `run` future without a graceful shutdown.
     pub async fn cut_off(self) {
         self.run.abort();
         let _ = self.run.await;

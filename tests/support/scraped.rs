@@ -8,17 +8,17 @@ static RECORDER: LazyLock<PrometheusHandle> = LazyLock::new(|| {
     PrometheusBuilder::new().install_recorder().expect("no test brings a recorder of its own")
 });
 
-/// What a scrape of this process gives.
+/// Snapshot of this process's metrics in the Prometheus text format.
 #[derive(Debug)]
 pub struct Scraped(String);
 
 impl Scraped {
-    /// Begins to record; before anything that is to be read is made.
+    /// Installs the recorder. Call it before building producers or workers.
     pub fn begin() {
         LazyLock::force(&RECORDER);
     }
 
-    /// Scrapes.
+    /// Takes a snapshot.
     pub fn now() -> Self {
         Scraped(RECORDER.render())
     }
@@ -36,7 +36,7 @@ impl Scraped {
         of_metric.sum()
     }
 
-    /// All that was written.
+    /// Returns the raw text.
     pub fn text(&self) -> &str {
         &self.0
     }

@@ -1,20 +1,20 @@
-//! A backend to test, and an operator who looks at it from the side.
+//! Backend-independent test fixture.
 
 use std::{sync::Arc, time::Duration};
 
 use queuey::{Backend, BoxFuture, MemoryBackend, operate::Operate};
 
-/// A backend with its operator.
+/// A backend under test, with handles to inspect it.
 #[derive(Clone)]
 pub struct World {
-    /// What is tested.
+    /// The backend under test.
     pub backend: Arc<dyn Backend>,
-    /// The same for the tools of operators.
+    /// The backend's interface for operator tools.
     pub operable: Arc<dyn Operate>,
-    /// Who looks at it.
+    /// Direct access to the queues.
     pub operator: Arc<dyn Operator>,
-    /// How late things may be beyond what the contract says: nothing where the clock is paused, much where it is real, for
-    /// a busy machine is no broken promise. Early is never forgiven.
+    /// Extra lateness that timing assertions tolerate: zero on a paused clock, and generous on a real clock
+    /// because the machine may be busy. Early events are never tolerated.
     pub slack: Duration,
 }
 
@@ -25,7 +25,7 @@ impl std::fmt::Debug for World {
 }
 
 impl World {
-    /// A backend within the process.
+    /// Creates a fixture on the memory backend.
     pub fn memory() -> Self {
         let backend = MemoryBackend::new();
         let (of_tests, of_tools) = (Arc::new(backend.clone()), Arc::new(backend.clone()));
@@ -36,27 +36,27 @@ impl World {
 /// A message in a dead-letter queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadBody {
-    /// The message as it is there.
+    /// The raw body.
     pub body: Vec<u8>,
-    /// The reason beside it.
+    /// The dead-letter reason.
     pub reason: String,
 }
 
-/// Looks at a backend as a foreign client or an operator would.
+/// Direct access to a backend's queues, as an external client has it.
 pub trait Operator: Send + Sync {
-    /// Puts any bytes on a queue.
+    /// Publishes a raw body to `queue`.
     fn publish_bytes<'a>(&'a self, queue: &'a str, body: &'a [u8]) -> BoxFuture<'a, ()>;
 
-    /// How many messages are ready on a queue.
+    /// Returns the number of ready messages in `queue`.
     fn ready<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, usize>;
 
-    /// How many messages are held for a queue.
+    /// Returns the number of delayed messages for `queue`.
     fn held<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, usize>;
 
-    /// What is in the dead-letter queue of a queue, in no particular order.
+    /// Returns the dead letters of `queue`, in any order.
     fn dead<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Vec<DeadBody>>;
 
-    /// The queues that were made, where they must be deleted after a test.
+    /// Returns the queues to delete after the test.
     fn made(&self) -> Vec<String> {
         Vec::new()
     }

@@ -1,5 +1,4 @@
-//! Bodies that nobody meant: those in `corpus/`, and what comes of them when they are cut, doubled and mixed. What broke something
-//! once belongs there.
+//! Fuzzes envelope parsing with mutations of the bodies in `corpus/`. Add regression inputs there.
 
 use std::{fs, path::Path, sync::LazyLock};
 
@@ -12,7 +11,7 @@ static CORPUS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     files.collect()
 });
 
-/// What may happen to a part of a body.
+/// Mutation of a byte range.
 #[derive(Debug, Clone, Copy)]
 enum Change {
     Cut,
@@ -21,7 +20,7 @@ enum Change {
     Set(u8),
 }
 
-/// A change of the bytes from a place on, both as parts of the whole.
+/// Generates `(offset, length, mutation)`. Offset and length are fractions of the body's length.
 fn change() -> impl Strategy<Value = (f64, f64, Change)> {
     let what = prop_oneof![
         Just(Change::Cut),
@@ -50,7 +49,7 @@ fn changed(mut body: Vec<u8>, changes: &[(f64, f64, Change)]) -> Vec<u8> {
     body
 }
 
-/// Whatever is read comes back as it was read, and all that follows it does, too.
+/// Asserts that the envelope and its successors round-trip, if `body` parses.
 fn check(body: &[u8]) {
     let Ok(envelope) = Envelope::from_bytes(body) else { return };
     let successors = [envelope.next_attempt(), envelope.deferred(u8::MAX), envelope.redelivered()];

@@ -1,4 +1,4 @@
-//! The wire format, byte for byte. What is pinned here may be added to, and never changed.
+//! Byte-exact tests of the wire format. The format may be extended but never changed.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 

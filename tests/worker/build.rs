@@ -1,4 +1,4 @@
-//! Everything that is wrong with a worker is said when it is built, at once.
+//! Errors and warnings of `WorkerBuilder::build`.
 
 use std::time::Duration;
 
@@ -45,7 +45,6 @@ async fn a_worker_without_handlers_is_refused() {
 
 #[tokio::test]
 async fn p11_two_handlers_for_one_job_are_refused_with_both_places() {
-    // P11: two handlers for one job.
     let mistakes =
         mistakes(builder().queues(&[Set::Work]).handler(ok::<Handled>()).handler(ok::<Handled>())).await;
     assert_eq!(mistakes.len(), 1);
@@ -55,7 +54,6 @@ async fn p11_two_handlers_for_one_job_are_refused_with_both_places() {
 
 #[tokio::test]
 async fn p11_two_job_types_with_one_name_are_refused() {
-    // P11: one explicit name on two queues.
     queue_set!(Own { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Work, name = "same")]
@@ -180,7 +178,6 @@ async fn what_will_hurt_is_warned_of() {
 
 #[tokio::test]
 async fn a_queue_without_any_retry_policy_is_warned_of_once() {
-    // N08
     queue_set!(Own {
         Bare,
         BareToo,
@@ -204,14 +201,12 @@ async fn a_queue_without_any_retry_policy_is_warned_of_once() {
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("a first failure is final")).collect();
     assert_eq!(warnings.len(), 1, "{log}");
     assert!(warnings[0].contains(&format!("{:?}", [Own::Bare.name(), Own::BareToo.name()])), "{log}");
-    // U06
     assert_eq!(worker.retry_policy_for::<C>(), Some(&RetryPolicy::exponential(3)));
     assert_eq!(worker.retry_policy_for::<A>(), Some(&RetryPolicy::none()));
 }
 
 #[tokio::test]
 async fn a_limited_handler_that_can_fill_the_prefetch_of_others_is_warned_of() {
-    // W09
     queue_set!(Own { Shared, Alone });
     macro_rules! own {
         ($($job:ident on $queue:ident),+) => { $(

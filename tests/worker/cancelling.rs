@@ -1,4 +1,4 @@
-//! What tells a job to come to an end, why, and what becomes of what it answers then; and limits of any size.
+//! Cancellation reasons, results returned after cancellation, and extreme timeouts.
 
 use std::time::Duration;
 
@@ -25,7 +25,6 @@ async fn enqueued(jobs: usize) -> Arc<MemoryBackend> {
 
 #[tokio::test(start_paused = true)]
 async fn no_limit_is_too_long_and_none_fails_a_job() {
-    // W01
     let all_seconds = Duration::from_secs(u64::MAX);
     let nearly_an_instant = Duration::from_secs(i64::MAX as u64) - Duration::from_secs(3_000);
     for limit in
@@ -51,7 +50,6 @@ async fn no_limit_is_too_long_and_none_fails_a_job() {
 
 #[tokio::test(start_paused = true)]
 async fn a_delay_that_cannot_be_kept_is_no_panic_but_a_dead_letter() {
-    // W01: whatever a handler asks for.
     for error in [JobError::deferred(Duration::MAX), JobError::retry_after(Duration::MAX, "later")] {
         let backend = enqueued(1).await;
         let error = Mutex::new(Some(error));
@@ -67,7 +65,7 @@ async fn a_delay_that_cannot_be_kept_is_no_panic_but_a_dead_letter() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_is_always_too_slow_and_hands_itself_back_is_dead_after_its_attempts() {
-    // W02: a job of 20 s under a limit of 10 s.
+    // The job needs 20 s and has a timeout of 10 s.
     let backend = enqueued(1).await;
     let told = Log::<Cancelled>::default();
     let handler = FnHandler::<Task, _>::with(told.clone(), async |told, _, ctx: JobContext| {
@@ -92,7 +90,6 @@ async fn a_job_that_is_always_too_slow_and_hands_itself_back_is_dead_after_its_a
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_hands_itself_back_in_a_shutdown_spends_no_attempt_near_its_limit_either() {
-    // W02
     let backend = enqueued(1).await;
     let told = Log::<Cancelled>::default();
     let handler = FnHandler::<Task, _>::with(told.clone(), async |told, _, ctx: JobContext| {
@@ -111,7 +108,6 @@ async fn a_job_that_hands_itself_back_in_a_shutdown_spends_no_attempt_near_its_l
 
 #[tokio::test(start_paused = true)]
 async fn a_context_that_was_cancelled_for_a_test_is_the_only_one() {
-    // W04
     let backend = enqueued(2).await;
     let told = Log::<Cancelled>::default();
     let layer_told = told.clone();
@@ -135,7 +131,6 @@ async fn a_context_that_was_cancelled_for_a_test_is_the_only_one() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_job_has_left_behind_is_told_that_it_is_over() {
-    // W06
     let backend = enqueued(100).await;
     let told = Log::<(Cancelled, Instant)>::default();
     let handler = FnHandler::<Task, _>::with(told.clone(), async |told, _, ctx: JobContext| {
@@ -156,7 +151,6 @@ async fn what_a_job_has_left_behind_is_told_that_it_is_over() {
 
 #[tokio::test(start_paused = true)]
 async fn a_task_that_asks_only_after_the_end_is_told_at_once() {
-    // W06
     let backend = enqueued(1).await;
     let kept = Log::<JobContext>::default();
     let handler = FnHandler::<Task, _>::with(kept.clone(), async |kept, _, ctx| {

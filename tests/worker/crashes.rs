@@ -1,4 +1,4 @@
-//! Jobs that take their process down, as far as one process can show it; and handlers that block their thread.
+//! Simulated process crashes, and handlers that block their thread.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ async fn a_job_that_aborts_is_dead_lettered_at_its_limit_and_its_slow_neighbours
             worker.stop().await;
             break;
         }
-        // The process is gone: every delivery in its hands comes back unsettled.
+        // Simulate the crash: all unsettled deliveries are requeued.
         worker.cut_off().await;
     }
     assert_eq!(noted(&crash).len(), 7, "its first run, and one for each redelivery within the limit");
@@ -55,7 +55,7 @@ async fn a_job_that_aborts_is_dead_lettered_at_its_limit_and_its_slow_neighbours
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handler_that_blocks_its_thread_is_handed_back_all_the_same() {
-    // S03 (c): handler blocked in a thread sleep. A blocked thread can't be aborted; its job can be handed back.
+    // A blocked thread can't be aborted, but its job can be requeued.
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -74,7 +74,7 @@ async fn a_handler_that_blocks_its_thread_is_handed_back_all_the_same() {
     let worker = Running::start(builder.handler(handler)).await;
     until("it blocks", || !noted(&begun).is_empty()).await;
     let report = worker.stop().await;
-    // The thread is blocked still.
+    // The thread is still blocked.
     assert_eq!(report.aborted.len(), 1);
     let pending = backend.pending(Set::Work.name());
     assert_eq!(pending.iter().map(|envelope| envelope.job_id).collect::<Vec<_>>(), report.aborted);

@@ -1,4 +1,4 @@
-//! What a run leaves behind: every delivery that was in hand at the stop is in one place of its report.
+//! The run report counts each delivery that was in flight at shutdown exactly once.
 
 use std::time::Duration;
 
@@ -27,7 +27,6 @@ async fn enqueue(backend: &MemoryBackend, jobs: u32) {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_was_spawned_when_the_stop_came_does_not_begin() {
-    // W12
     let backend = MemoryBackend::new();
     enqueue(&backend, 3).await;
     let (begun, slot) = (Log::<u32>::default(), Arc::new(Mutex::new(None::<WorkerHandle>)));
@@ -48,7 +47,7 @@ async fn a_job_that_was_spawned_when_the_stop_came_does_not_begin() {
     assert_eq!(backend.pending(Set::Work.name()).len(), 2);
 }
 
-/// A hook that takes longer than any shutdown for a message that is no job, and a little longer for a dead letter.
+/// A hook that overruns the 1 s shutdown timeout: slightly for dead letters, by far for malformed messages.
 struct SlowHook;
 
 impl DeadLetterHook for SlowHook {
@@ -83,7 +82,6 @@ async fn a_job_that_is_settled_past_the_deadline_is_not_said_to_be_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn a_redelivery_whose_copy_fails_in_a_shutdown_is_returned() {
-    // W12
     let gate = Arc::new(tokio::sync::Notify::new());
     let (begun, opened) = (Log::<()>::default(), gate.clone());
     let noting = begun.clone();
@@ -116,7 +114,6 @@ async fn a_redelivery_whose_copy_fails_in_a_shutdown_is_returned() {
 
 #[tokio::test(start_paused = true)]
 async fn the_report_of_a_worker_that_lost_a_consumer_is_there_all_the_same() {
-    // W12
     let backend = MemoryBackend::new();
     enqueue(&backend, 4).await;
     let broken = Faulty::passing(backend.clone());
@@ -140,7 +137,7 @@ async fn the_report_of_a_worker_that_lost_a_consumer_is_there_all_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn whatever_is_in_hand_at_the_stop_is_in_one_place_of_the_report() {
-    // W12: stopped at every step of a busy worker.
+    // Stop a busy worker at many different moments.
     for step in 0..120_u64 {
         let backend = MemoryBackend::new();
         enqueue(&backend, 12).await;
@@ -153,7 +150,7 @@ async fn whatever_is_in_hand_at_the_stop_is_in_one_place_of_the_report() {
             .retry_override(Set::Work, RetryPolicy::fixed(3, Duration::from_millis(5)))
             .shutdown_timeout(Duration::from_millis(step % 12))
             .handler(handler);
-        // Half of them have been handed out before.
+        // Make half of the jobs redeliveries.
         let mut stream = backend.consume(&Set::Work.config().prefetch(6)).await.unwrap();
         let mut hands = Vec::new();
         for _ in 0..6 {
@@ -179,7 +176,7 @@ async fn whatever_is_in_hand_at_the_stop_is_in_one_place_of_the_report() {
 
 #[tokio::test(start_paused = true)]
 async fn a_drain_is_over_before_a_container_is_killed() {
-    // W14: platforms give 30 s, unless they are told otherwise.
+    // The default grace period of container platforms is 30 s.
     let backend = MemoryBackend::new();
     enqueue(&backend, 1).await;
     let builder = Worker::<Set>::builder(Arc::new(backend.clone()))

@@ -45,7 +45,7 @@ async fn jobs_that_panic_time_out_or_panic_in_their_hook_leave_nothing_behind() 
     );
     assert_eq!(backend.dead_letters(Set::Work.name()).len(), jobs as usize);
 
-    // All ten slots are still there, and no task is.
+    // No task has leaked, and a new worker can run ten jobs at once.
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
     struct Good;

@@ -1,4 +1,4 @@
-//! Who gets the slots.
+//! Sharing of concurrency slots between queues and handlers.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering::SeqCst},

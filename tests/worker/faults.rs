@@ -79,7 +79,7 @@ async fn a_delivery_lost_before_it_is_settled_is_counted() {
     });
     enqueue(&backend, false, 3).await;
     let worker = Running::start(builder(&backend)).await;
-    // The broker hands them out anew: each runs twice, the second time as a copy that counts the first.
+    // Each job runs twice, the second time as a copy with a higher redelivery count.
     worker.until_ended(3).await;
     assert_eq!((worker.stats().started, worker.stats().settle_failures), (6, 3));
     worker.stop().await;
@@ -143,7 +143,7 @@ async fn a_job_whose_delivery_is_lost_is_told_and_one_that_waits_is_dropped() {
     .await;
     backend.lose_all();
     until("it was told", || !noted(&told).is_empty()).await;
-    // The two that waited were dropped unstarted; the broker hands them out anew.
+    // The two waiting jobs were dropped unstarted and are redelivered.
     until("the next one runs", || noted(&begun).len() == 2).await;
     assert_eq!(noted(&told).len(), 1);
     backend.lose_all();
@@ -166,7 +166,7 @@ async fn a_backend_that_ignores_the_prefetch_is_not_let_run_ahead() {
     let builder = Worker::<Set>::builder(Arc::new(backend.clone())).handler(handler).concurrency(2);
     let worker = Running::start(builder).await;
     worker.until_ended(100).await;
-    // The prefetch is 4; one more may have come, for a stream is asked for its end while it is full.
+    // The prefetch is 4. One more may arrive, because the worker keeps polling to detect the stream's end.
     assert!(noted(&most).into_iter().max().unwrap() <= 5, "{:?}", noted(&most));
     worker.stop().await;
 }

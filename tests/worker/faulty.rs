@@ -1,4 +1,4 @@
-//! A backend that fails on purpose: the memory backend with its manners in the hands of the test.
+//! A memory backend with injectable faults.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 
-/// What becomes of a settlement.
+/// Injected outcome of a settlement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It is carried out.
+    /// The settlement succeeds.
     Passes,
-    /// It can never succeed, and the delivery comes back.
+    /// The settlement fails permanently and returns the delivery to the worker.
     ComesBack,
     /// The delivery is lost.
     IsLost,
@@ -26,16 +26,16 @@ type Waits = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 pub(crate) struct Faulty {
     pub(crate) inner: MemoryBackend,
     fate: Arc<dyn Fn(&Settlement) -> Fate + Send + Sync>,
-    /// How long each settlement takes.
+    /// Hook awaited before each settlement.
     settles: Waits,
-    /// What each call of `consume` for a queue waits for, and gives.
+    /// Hook awaited in `consume`. Its error fails the call.
     subscribes: Subscribes,
     health: Health,
-    /// Whether it takes its time to say that.
+    /// True if `health` yields once before returning.
     answers_late: bool,
-    /// Fires when every delivery handed out so far is lost.
+    /// Token that marks all deliveries so far as lost.
     lost: Arc<Mutex<CancellationToken>>,
-    /// Fires when its consumers end.
+    /// Token that ends all consumer streams.
     stopped: CancellationToken,
 }
 
@@ -57,7 +57,7 @@ impl Faulty {
         }
     }
 
-    /// Each settlement waits for `settles` before it comes to its fate.
+    /// Makes each settlement await `settles` first.
     pub(crate) fn settling(
         self,
         settles: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
@@ -65,7 +65,7 @@ impl Faulty {
         Faulty { settles: Arc::new(settles), ..self }
     }
 
-    /// Each subscription waits for `subscribes`, and fails with it; and that is how it stands meanwhile.
+    /// Makes `consume` await `subscribes` and return its error, and sets the reported `health`.
     pub(crate) fn subscribing(
         self,
         health: Health,
@@ -74,7 +74,7 @@ impl Faulty {
         Faulty { health, subscribes: Arc::new(subscribes), ..self }
     }
 
-    /// It does not say at once how it stands.
+    /// Makes `health` yield once before returning.
     pub(crate) fn answering_late(self) -> Self {
         Faulty { answers_late: true, ..self }
     }
@@ -100,7 +100,7 @@ impl Backend for Faulty {
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move {
             (self.subscribes)(&queue.name).await?;
-            // It ignores the prefetch, as a careless backend may.
+            // Ignore the prefetch, as a faulty backend might.
             let stream = self.inner.consume(&queue.clone().prefetch(u16::MAX)).await?;
             let faulty = self.clone();
             let stopped = self.stopped.clone().cancelled_owned();

@@ -1,4 +1,4 @@
-//! What a worker tells of itself: each way in which it can be unwell, forced.
+//! Health checks of a worker in each degraded or failed state.
 
 use std::{
     fs,
@@ -37,7 +37,7 @@ fn builder<B: Backend>(backend: &Arc<B>) -> WorkerBuilder<Set, B> {
     Worker::<Set, B>::builder(backend.clone()).queues(&[Set::Work]).handler(handler)
 }
 
-/// The checks that are not well, and what they say.
+/// Returns the name, state and detail of each check that isn't `Ok`.
 fn unwell(health: &WorkerHealth) -> Vec<String> {
     let unwell = health.checks.iter().filter(|check| check.state != CheckState::Ok);
     unwell.map(|check| format!("{} {}: {}", check.name, check.state, check.detail)).collect()
@@ -48,7 +48,7 @@ fn is(handle: &WorkerHandle, live: bool, ready: bool) -> bool {
     (health.live, health.ready) == (live, ready)
 }
 
-/// How the memory backend would say it, with a change.
+/// Returns the state of a healthy backend with `change` applied.
 fn health(change: impl FnOnce(&mut Health)) -> Health {
     let mut health = Health::default();
     (health.connected, health.consuming) = (true, vec![Set::Work.name().to_owned()]);
@@ -88,7 +88,7 @@ async fn a_dispatcher_that_hangs_is_not_live_and_neither_is_a_drain_that_does() 
     let worker = builder(&backend).layer(endless).build().await.unwrap();
     let handle = worker.handle();
     let mut run = pin!(worker.run());
-    // What is not polled hangs.
+    // The worker is polled only inside `run_until`, so it hangs between calls.
     let mut run_until = async |what, condition: &dyn Fn() -> bool| {
         tokio::select! {
             ended = &mut run => panic!("{what}: {ended:?}"),
@@ -108,7 +108,7 @@ async fn a_dispatcher_that_hangs_is_not_live_and_neither_is_a_drain_that_does() 
     run_until("a job runs", &|| handle.stats().in_flight == 1).await;
     handle.shutdown();
     assert!(is(&handle, true, false));
-    // One look at it begins the drain.
+    // One poll starts the drain.
     assert!(futures_util::poll!(&mut run).is_pending());
     tokio::time::advance(SECOND * 35).await;
     assert!(is(&handle, true, false));
@@ -201,7 +201,7 @@ async fn full_slots_and_jobs_that_fail_are_told_and_keep_nobody_from_being_ready
     let failing = format!("queue {} degraded: 4 of the last 4 runs failed", Set::Work.name());
     assert_eq!(unwell(&worker.handle.health()), [failing]);
     assert!(is(&worker.handle, true, true));
-    // What is long past is told no more.
+    // Old failures stop being reported.
     tokio::time::sleep(SECOND * 130).await;
     assert_eq!(unwell(&worker.handle.health()), [""; 0]);
     worker.stop().await;
@@ -243,7 +243,7 @@ async fn a_backend_that_is_slow_to_answer_is_told_as_that() {
     assert_eq!(unwell(&probe.health()), ["connection failed: the backend is closed"]);
 }
 
-/// A file of this test's own.
+/// Returns a temporary path unique to this process and `name`.
 fn file(name: &str) -> PathBuf {
     std::env::temp_dir().join(format!("{}.{}", Set::Work.name(), name))
 }
@@ -268,7 +268,7 @@ async fn a_heartbeat_file_is_touched_for_as_long_as_the_worker_is_live() {
         ended = &mut run => panic!("{ended:?}"),
         () = until("it is made", was_touched) => {}
     }
-    // The worker hangs, for nobody polls it.
+    // The worker hangs, because `run` isn't polled.
     until("it is not live", || !handle.health().live).await;
     tokio::time::sleep(SECOND * 6).await;
     fs::remove_file(&file).unwrap();

@@ -1,4 +1,4 @@
-//! Middleware: around every job, in order, with the last word.
+//! Layers wrap every job in order and can change its result.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the log says, and what it never says.
+//! Log lines identify their job and omit its payload.
 
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use super::{
 
 #[tokio::test(start_paused = true)]
 async fn every_job_can_be_followed_by_its_id_and_no_payload_is_shown() {
-    // O12: job ids appear in start, end and failure lines; payloads never do.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "task")]
@@ -72,7 +71,7 @@ async fn run(how: &str, job: JobContext, backend: &Faulty) -> JobResult {
             Ok(())
         }
         "goes back" if job.redeliveries == 0 => Err(JobError::requeue()),
-        // For those who look at the clock, that is what blocking a thread comes to.
+        // Advancing the clock simulates a blocked thread.
         "blocks" if job.attempt == 1 => {
             tokio::time::advance(Duration::from_secs(60)).await;
             Ok(())
@@ -83,7 +82,7 @@ async fn run(how: &str, job: JobContext, backend: &Faulty) -> JobResult {
 
 #[tokio::test(start_paused = true)]
 async fn a_log_of_warnings_says_itself_which_job_each_line_is_about() {
-    // F09: the span of a run is of level INFO. W15: a delivery that is lost when it is settled, a handler that blocks.
+    // The job's span has level INFO and is disabled here, so each warning needs its own fields.
     for (how, said) in [
         ("fails", &["fell over", "max attempts (2)", "hook panicked (at once)"][..]),
         ("defers", &["deferred many times"]),

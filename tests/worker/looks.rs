@@ -1,4 +1,4 @@
-//! What a test sees of the memory backend.
+//! Inspection methods of the memory backend.
 
 use std::{panic::AssertUnwindSafe, sync::Mutex};
 
@@ -27,7 +27,6 @@ struct SendMail {
 
 #[tokio::test(start_paused = true)]
 async fn each_queue_shows_its_own_under_its_variant_and_its_name() -> anyhow::Result<()> {
-    // U06: `acked`, `succeeded` and `retried` of a queue.
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Shop>::new(backend.clone()).await?;
     let first = producer.enqueue(&Call { number: 1 }).await?;
@@ -52,7 +51,7 @@ async fn each_queue_shows_its_own_under_its_variant_and_its_name() -> anyhow::Re
 
 #[tokio::test]
 async fn a_wrong_name_is_no_empty_queue() {
-    // N05: looks by a wrong name are silently empty.
+    // An empty result for a misspelt name would let assertions pass by accident.
     let backend = MemoryBackend::new();
     let producer = Producer::<Shop>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&SendMail { to: "ada".into() }).await.unwrap();
@@ -88,7 +87,7 @@ async fn a_wrong_name_is_no_empty_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dead_letter_tells_its_attempts() -> anyhow::Result<()> {
-    // U06: `DeadLetter::attempts()`, and the kind of a `JobError` by the prelude alone.
+    // Also checks that the prelude exports `JobErrorKind`.
     let backend = Arc::new(MemoryBackend::new());
     let options = EnqueueOptions::now().priority(DEFAULT_MAX_PRIORITY);
     Producer::<Shop>::new(backend.clone()).await?.enqueue_with(&Call { number: 1 }, options).await?;

@@ -1,4 +1,4 @@
-//! What observers hear of time, on a clock that tells it exactly, and how they may misbehave.
+//! Observers and metrics: exact timings on a paused clock, scopes and panics.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -39,7 +39,8 @@ async fn what_a_job_waited_is_told_to_the_millisecond() {
     let worker = Running::start(builder.concurrency(1).observer(heard.clone())).await;
     worker.until_ended(2).await;
     worker.stop().await;
-    // Both are due at 10; the second waits for the first. The retries are due at 13 and 14, the deferrals at 17 and 18.
+    // Both are due at 10; the second waits for the first. The retries are due at 13 and 14, the deferrals at
+    // 17 and 18.
     let all = [
         ("late schedule", 0),
         ("late schedule", 0),
@@ -60,7 +61,7 @@ async fn what_a_job_waited_is_told_to_the_millisecond() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_that_nobody_knows_is_not_told() {
-    // It came back from a worker that was lost with it.
+    // The wait is unknown for a job that is redelivered after a crash.
     let (backend, heard) = (Arc::new(MemoryBackend::new()), Heard::default());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     producer.enqueue(&Task).await.unwrap();
@@ -75,7 +76,7 @@ async fn a_wait_that_nobody_knows_is_not_told() {
     assert_eq!((heard.waits(), heard.count("settled redelivered"), heard.count("settled")), (vec![], 1, 2));
 }
 
-/// Hears of one job alone, as metrics do, which make their handles once.
+/// Observer that specializes itself per scope, as metrics do, and panics on every event.
 struct Narrow(Log<String>, Option<String>);
 
 impl Observer for Narrow {
@@ -118,7 +119,7 @@ async fn an_observer_hears_of_each_job_where_it_asked_to_and_its_panics_stop_not
     assert!(expected.iter().all(|expected| heard.contains(expected)), "{heard:?}");
 }
 
-/// The series of a queue.
+/// Returns the names and labels of all metric series of `queue`.
 fn series(queue: &str) -> BTreeSet<String> {
     let scraped = Scraped::now();
     let lines = scraped.text().lines().filter(|line| !line.starts_with('#') && line.contains(queue));
@@ -157,7 +158,7 @@ async fn foreign_jobs_and_odd_delays_make_no_series_of_their_own() {
 #[tokio::test(start_paused = true)]
 async fn what_was_in_hand_or_paused_is_no_more_once_the_worker_has_ended() {
     queue_set!(Set { Old, New });
-    /// It was on `Old` until yesterday.
+    /// A job that an earlier release enqueued to `Old`.
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::New)]
     struct Moved;

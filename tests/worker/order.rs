@@ -1,4 +1,4 @@
-//! In which order the deliveries of one queue start.
+//! Start order of the deliveries of one queue.
 
 use std::time::Duration;
 
@@ -9,7 +9,6 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn the_higher_priority_starts_first_among_those_that_wait_in_the_worker() {
-    // W08
     queue_set!(Set { Work: |queue| queue.prefetch(32) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -40,12 +39,11 @@ async fn the_higher_priority_starts_first_among_those_that_wait_in_the_worker() 
     assert_eq!(noted(&order), expected);
 }
 
-/// 40 jobs of 25 minutes, twelve at a time: what waits for a quarter of an hour goes back, and comes again.
+/// Defines a test with 40 jobs of 25 minutes in twelve slots. Jobs that wait 15 minutes are requeued.
 macro_rules! overdue {
     ($name:ident, $kind:expr) => {
         #[tokio::test(start_paused = true)]
         async fn $name() {
-            // W10, O08
             queue_set!(Set { Work: |queue| queue.kind($kind) });
             #[derive(Serialize, Deserialize, Job)]
             #[job(queue = Set::Work)]

@@ -1,4 +1,4 @@
-//! Queues that are paused, in one process.
+//! Pausing queues within one worker.
 
 use std::{sync::atomic::AtomicBool, time::Duration};
 
@@ -20,7 +20,7 @@ struct Task(u32);
 #[job(queue = Set::Other, name = "other")]
 struct Another;
 
-/// Jobs of `Work` that run one at a time, each until it gets a permit.
+/// Fixture whose `Work` jobs run one at a time, each waiting for a permit from `gate`.
 struct Scene {
     backend: Arc<MemoryBackend>,
     producer: Producer<Set>,
@@ -71,7 +71,7 @@ async fn a_paused_queue_finishes_what_runs_and_returns_the_rest_unchanged() {
     assert!(waiting.iter().all(|job| (job.attempt, job.redeliveries, job.deferrals) == (1, 0, 0)));
     scene.gate.add_permits(10);
     scene.worker.until_ended(1).await;
-    // The others go on, and jobs can be enqueued.
+    // Other queues keep running, and the paused queue still accepts jobs.
     scene.enqueue(6..7).await;
     scene.producer.enqueue(&Another).await.unwrap();
     scene.worker.until_ended(2).await;
@@ -94,11 +94,11 @@ async fn in_a_short_pause_what_has_not_started_stays_in_hand() {
     scene.worker.until_ended(1).await;
     tokio::time::sleep(SECOND * 59).await;
     assert_eq!((noted(&scene.runs), scene.backend.unsettled(Set::Work)), (vec![0], 3));
-    // It goes on by itself.
+    // The queue resumes automatically.
     scene.worker.until_ended(6).await;
     assert!(scene.worker.handle.paused().is_empty() && scene.worker.stats().requeued == 0);
     assert_eq!(noted(&scene.runs), [0, 1, 2, 3, 4, 5]);
-    // Longer and longer, until the broker would want to hear of what is in hand.
+    // Extend the pause until the waiting delivery must be requeued to avoid the ack timeout.
     scene.gate.forget_permits(10);
     scene.enqueue(6..8).await;
     scene.until_in_hand(2).await;

@@ -1,4 +1,4 @@
-//! What probes get over HTTP, and for how long.
+//! Responses and lifetime of the HTTP probes.
 
 use queuey::ops::{self, Probed};
 use queuey_tests::{Running, captured_at, get, queue_set, until};

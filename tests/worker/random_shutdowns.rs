@@ -1,4 +1,4 @@
-//! Shutdowns at random moments under a mixed load: the ledger balances, and every run is back within its limit.
+//! Shutdowns at random moments under mixed load lose no jobs and finish within their timeout.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -57,7 +57,7 @@ struct Other {
     millis: u64,
 }
 
-/// Keeps book, and makes every job end after a few runs.
+/// Handler state that records runs and makes every job succeed from its third run on.
 #[derive(Clone, Default)]
 struct Load {
     ledger: Arc<Ledger>,
@@ -142,7 +142,7 @@ async fn round(seed: u64) {
         let worker = builder(&backend, &load, &mut random).build().await.unwrap();
         let moment = Duration::from_millis(random.u64(0..1200));
         if random.u8(..5) == 0 {
-            // A program that is cut off.
+            // Drop the worker without a graceful shutdown.
             let _ = tokio::time::timeout(moment, worker.run()).await;
             continue;
         }

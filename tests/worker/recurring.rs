@@ -23,7 +23,7 @@ fn hourly(missed: Missed) -> queuey::recurring::JobSchedule<Report> {
     Schedule::cron("0 * * * *").unwrap().missed(missed).job(|tick| Report { due: tick.at_ms() })
 }
 
-/// Resolves at half past some hour of the paused clock, so that none comes round while a worker starts.
+/// Sleeps until half past the next hour, so that no run becomes due while a worker starts.
 async fn half_past() {
     let now = Duration::from_millis(queuey::__private::now_ms() % 3_600_000);
     tokio::time::sleep(HOUR + HOUR / 2 - now).await;

@@ -1,4 +1,4 @@
-//! Jobs that hand themselves back, and those beside them.
+//! Jobs that requeue themselves don't starve other jobs.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum How {
-    /// It hands itself back, so often.
+    /// Requeues itself this many times.
     Back(usize),
     Done,
 }
@@ -17,7 +17,7 @@ macro_rules! requeues {
     ($name:ident, $prefetch:expr) => {
         #[tokio::test(start_paused = true)]
         async fn $name() {
-            // W07: also where the job came at the top priority.
+            // The deferred case covers a job that arrives with the highest priority.
             queue_set!(Set { Work: |queue| queue.prefetch($prefetch) });
             #[derive(Serialize, Deserialize, Job)]
             #[job(queue = Set::Work)]
@@ -53,7 +53,7 @@ macro_rules! requeues {
                 assert_eq!(worker.stats().requeued, 300);
                 let runs = noted(&runs);
                 let last = runs.iter().rposition(|how| *how == How::Done).unwrap();
-                // It is back in the worker only after all that was ready when it left.
+                // The requeued job runs again only after the jobs that were already waiting.
                 assert!(last <= 49 + 2, "the last of the others was number {last} to run");
                 worker.stop().await;
             }

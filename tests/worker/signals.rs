@@ -1,5 +1,5 @@
-//! SIGTERM drains the worker, and another signal a second later stops it at once. This test has a process of its own,
-//! because a signal reaches the whole process.
+//! SIGTERM drains the worker, and another signal a second later stops it at once. This test has a process of
+//! its own, because a signal reaches the whole process.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
@@ -63,7 +63,7 @@ async fn a_stop_drains_even_if_delivered_twice_and_a_later_one_stops_at_once() {
         signal_self("-TERM");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // Its limit is an hour.
+    // The shutdown timeout is an hour, so a later signal must have stopped the worker.
     let report = running.await.unwrap().unwrap();
     assert_eq!((report.finished, report.aborted.len()), (0, 1));
     assert_eq!(backend.pending(Set::Work.name()).len(), 1);

@@ -1,4 +1,4 @@
-//! How a worker begins: its queues are subscribed to, whatever comes in between.
+//! Subscribing to queues at start-up, with slow or failing backends.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering::SeqCst},
@@ -26,7 +26,7 @@ fn reconnecting() -> Health {
     health
 }
 
-/// Fails so often, then not any more.
+/// Returns a backend whose first `times` subscriptions fail.
 fn failing(times: u32, error: fn() -> Error, health: Health) -> Faulty {
     let tried = Arc::new(AtomicU32::new(0));
     Faulty::passing(MemoryBackend::new()).subscribing(health, move |_| {
@@ -37,7 +37,6 @@ fn failing(times: u32, error: fn() -> Error, health: Health) -> Faulty {
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_that_meets_a_cut_is_tried_again() {
-    // W11
     let backend = failing(7, || Error::NotConnected, reconnecting());
     let worker = Running::start(builder(&backend)).await;
     Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap().enqueue(&Task).await.unwrap();
@@ -47,7 +46,7 @@ async fn a_subscription_that_meets_a_cut_is_tried_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_that_can_never_be_had_ends_the_run() {
-    // W11: what is permanent, and a connection that nobody rebuilds.
+    // Covers a permanent error, and a lost connection without a reconnect.
     let unknown = failing(u32::MAX, || Error::UnknownQueue("gone".into()), reconnecting());
     let error = Running::start(builder(&unknown)).await.join().await.unwrap_err();
     assert!(matches!(error, Error::UnknownQueue(_)), "{error:?}");
@@ -58,7 +57,6 @@ async fn a_subscription_that_can_never_be_had_ends_the_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_that_is_stopped_while_it_subscribes_ends_at_once() {
-    // W11
     let backend = failing(u32::MAX, || Error::NotConnected, reconnecting());
     let worker = Running::start(builder(&backend)).await;
     let start = Instant::now();
@@ -71,7 +69,7 @@ async fn a_worker_that_is_stopped_while_it_subscribes_ends_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_queue_that_cannot_be_subscribed_to_yet_holds_up_no_other() {
-    // W11: a broker that refuses one queue, and one that does not answer for it.
+    // Subscribing to one queue fails, either at once or after 30 s.
     queue_set!(Pair { Well, Unwell });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Pair::Well)]
@@ -141,7 +139,6 @@ impl Job for WideTask {
 
 #[tokio::test(start_paused = true)]
 async fn many_queues_are_not_subscribed_to_one_after_another() {
-    // W14
     let backend = Faulty::passing(MemoryBackend::new()).subscribing(Health::default(), |_| {
         Box::pin(async {
             tokio::time::sleep(Duration::from_millis(100)).await;

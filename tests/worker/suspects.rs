@@ -1,4 +1,4 @@
-//! Jobs that were handed out often without being settled, and everyone beside them.
+//! Isolation of suspected poison jobs, and its effect on other jobs.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{
     *,
 };
 
-/// A job that takes its time, in milliseconds.
+/// Declares a job type with a run time in milliseconds.
 macro_rules! timed_job {
     ($job:ident, $queue:expr) => {
         #[derive(Serialize, Deserialize, Job)]
@@ -24,7 +24,7 @@ macro_rules! timed_job {
     };
 }
 
-/// A run: of which number, from when to when.
+/// Job number, start and end of each run.
 type Runs = Log<(u32, Instant, Instant)>;
 
 async fn timed(runs: Runs, number: u32, ms: u64) -> JobResult {
@@ -34,7 +34,7 @@ async fn timed(runs: Runs, number: u32, ms: u64) -> JobResult {
     Ok(())
 }
 
-/// Hands out so many, and takes them back unsettled.
+/// Receives `count` deliveries and drops them unsettled.
 async fn hand_back(backend: &MemoryBackend, config: &QueueConfig, count: usize) {
     let mut stream = backend.consume(config).await.unwrap();
     let mut hands = Vec::new();
@@ -44,12 +44,12 @@ async fn hand_back(backend: &MemoryBackend, config: &QueueConfig, count: usize) 
     drop(hands);
 }
 
-/// The storm: half of 200 jobs of a second were handed back twice; jobs of another queue come beside them.
+/// Defines a test in which 100 of 200 one-second jobs were redelivered twice, while a second queue receives
+/// short jobs.
 macro_rules! storm {
     ($name:ident, $limit:expr, $priorities:expr, $concurrency:expr, $pause_ms:expr) => {
         #[tokio::test(start_paused = true)]
         async fn $name() {
-            // W03
             queue_set!(Set {
                 Work: |queue| queue.prefetch(200).redelivery_limit($limit).max_priority($priorities),
                 Other,
@@ -81,11 +81,11 @@ macro_rules! storm {
                 tokio::time::sleep(Duration::from_millis($pause_ms)).await;
             }
             worker.until_ended(260).await;
-            // A second until a slot is free or what runs has ended, and a second of one suspect.
+            // Allow a second for a free slot or for running jobs to end, and a second for one isolated job.
             let waits: Vec<_> =
                 noted(&calm).iter().map(|(number, start, _)| *start - enqueued[*number as usize]).collect();
             assert!(waits.iter().all(|wait| *wait <= Duration::from_millis(3_020)), "{waits:?}");
-            // What was suspected ran alone.
+            // The suspected poison jobs ran in isolation.
             let all: Vec<_> = noted(&stormy);
             if $limit == 2 {
                 for (number, start, end) in all.iter().filter(|(number, ..)| *number < 100) {
@@ -94,7 +94,7 @@ macro_rules! storm {
                     assert_eq!(beside, 1, "{number} ran beside others");
                 }
             }
-            // The ledger.
+            // Every job is accounted for.
             let dead = if $limit == 1 { 100 } else { 0 };
             let stats = worker.stats();
             assert_eq!((all.len(), noted(&calm).len()), (200 - dead, 60));
@@ -126,7 +126,6 @@ storm!(a_storm_in_few_slots_without_priorities_under_a_limit_of_2, 2, 0, 3, 2500
 
 #[tokio::test(start_paused = true)]
 async fn no_slot_is_kept_for_a_copy_that_goes_to_the_back() {
-    // W03 (a)
     for prefetch in [1, 2, 4, 5, 16] {
         queue_set!(Set { Work: |queue| queue.redelivery_limit(2).max_priority(0) });
         timed_job!(Task, Set::Work);
@@ -158,12 +157,13 @@ async fn no_slot_is_kept_for_a_copy_that_goes_to_the_back() {
     }
 }
 
-/// Three suspects, the first of which hangs, before 17 others. `fate` is that of their copies.
+/// Defines a test with three suspected poison jobs ahead of 17 others. The first job hangs. `$fate` is the
+/// outcome of republishing them.
 macro_rules! hangs {
     ($name:ident, $priorities:expr, $fate:expr) => {
         #[tokio::test(start_paused = true)]
         async fn $name() {
-            // W03: the broker's limit gives it back again and again, until it runs alone.
+            // In production, the ack timeout redelivers a hanging job until it is isolated.
             queue_set!(Set { Work: |queue| queue.redelivery_limit(2).max_priority($priorities) });
             timed_job!(Task, Set::Work);
             let backend = Faulty::new(|settlement| match settlement {
@@ -185,7 +185,8 @@ macro_rules! hangs {
             let begin = Instant::now();
             let worker = Running::start(Worker::<Set>::builder(Arc::new(backend)).handler(handler)).await;
             worker.until_ended(19).await;
-            // Five minutes alone, as long for the others, and a minute in which a suspect waits for it in vain.
+            // Five minutes of isolation, five for ordinary jobs, and one waiting in vain for the next
+            // isolation.
             assert!(begin.elapsed() < Duration::from_secs(700), "{:?}", begin.elapsed());
             worker.cut_off().await;
         }
@@ -199,7 +200,7 @@ hangs!(nor_does_one_that_cannot_be_copied_without_priorities, 0, Fate::ComesBack
 
 #[tokio::test(start_paused = true)]
 async fn one_clean_deploy_makes_no_suspects() {
-    // W03 (b): eight jobs were handed back, and eight aborted.
+    // The deploy requeues eight waiting jobs and aborts eight running jobs.
     for limit in [1, 2, 3, 20] {
         queue_set!(Set { Work, Other });
         timed_job!(Long, Set::Work);

@@ -1,4 +1,4 @@
-//! Deliveries that wait for their turn.
+//! Deliveries that wait in the worker for a slot.
 
 use std::time::Duration;
 
@@ -68,12 +68,12 @@ async fn a_wait_for_isolation_ends_with_the_delivery_that_waited() {
     producer.enqueue(&Task).await.unwrap();
     let worker = Running::start(builder().handler(slow)).await;
     until("the other one runs", || worker.stats().in_flight == 1).await;
-    // It comes back for the second time, so it is to run alone; but the other one does not end.
+    // The second redelivery requires isolation, but the running job never ends.
     drop((suspect, elsewhere));
     until("it waits", || backend.unsettled(Set::Work.name()) == 2).await;
-    // After ten seconds it is handed back, and has expired by then.
+    // After ten seconds the job is requeued, and its TTL has expired.
     until("it was handed back", || worker.stats().requeued == 1).await;
-    // A worker that went on waiting for an isolation nobody asks for would spin, and this clock would stand still.
+    // If the worker still waited for the isolation, it would spin and the paused clock would never advance.
     tokio::time::sleep(Duration::from_secs(100)).await;
     assert_eq!(worker.stop().await.finished, 1);
 }

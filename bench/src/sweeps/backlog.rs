@@ -1,4 +1,4 @@
-//! From a thousand waiting jobs to a million.
+//! Cost per job with a backlog of 1,000 to 1,000,000 jobs.
 
 use anyhow::{Context, Result};
 use queuey::prelude::*;
@@ -16,8 +16,8 @@ use crate::{
 
 const POINTS: [u64; 4] = [1_000, 10_000, 100_000, 1_000_000];
 
-/// A measurement, and the memory of this process before and after it. What filled the queue has left its own there, and more of it the
-/// more was waiting.
+/// A measurement with the resident MiB before and after it. The first value is needed because filling a
+/// larger backlog leaves more memory resident.
 type WithMemory = (Measured, [f64; 2]);
 
 pub(crate) fn sweep(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {

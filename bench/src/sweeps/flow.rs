@@ -1,4 +1,4 @@
-//! A flow of jobs over a number of queues: for each that is enqueued one is handled, so that whatever waits goes on waiting.
+//! Steady load over several queues. One job is handled per enqueued job, so the backlog stays constant.
 
 use std::{future::Future, sync::Arc};
 
@@ -18,17 +18,17 @@ use crate::{
     work::{OneOfMany, PREFETCH, Spread, spread},
 };
 
-/// How many tasks enqueue.
+/// Number of enqueuing tasks.
 const TASKS: u64 = 64;
 
-/// Who counts, and who lets a job be handled.
+/// Limiter that paces handlers to the enqueue rate and counts the handled jobs.
 #[derive(Clone)]
 struct Gate {
     /// A permit for each job that was enqueued.
     enqueued: Arc<Semaphore>,
-    /// The first job of each queue: from then on there is nothing to start up any more.
+    /// Countdown of the warm-up jobs, one per queue.
     first: Arc<Tally>,
-    /// All jobs, the first ones included.
+    /// Countdown of all jobs, including the warm-up jobs.
     all: Arc<Tally>,
 }
 
@@ -38,7 +38,7 @@ impl Gate {
         Gate { enqueued: Arc::new(Semaphore::new(0)), first: tally(queues), all: tally(queues + jobs) }
     }
 
-    /// Lets those through that wait: nothing is measured any more.
+    /// Releases all waiting handlers after the measurement.
     fn open(&self) {
         self.enqueued.close();
     }
@@ -51,7 +51,7 @@ impl Gate {
     }
 }
 
-/// The flow through queuey over queues that exist or not.
+/// Measures queuey. Missing queues are declared.
 pub(crate) async fn queuey(url: String, queues: &'static [OneOfMany], jobs: u64) -> Result<Measured> {
     let backend = ours::connect(&url).await?;
     let gate = Gate::new(queues.len() as u64, jobs);
@@ -90,7 +90,7 @@ pub(crate) async fn queuey(url: String, queues: &'static [OneOfMany], jobs: u64)
     Ok(measured)
 }
 
-/// The flow through bare lapin over queues that exist.
+/// Measures the lapin baseline. The queues must exist.
 pub(crate) async fn lapin(url: String, queues: &'static [OneOfMany], jobs: u64) -> Result<Measured> {
     let (publishing, consuming) = (bare::connect(&url).await?, bare::connect(&url).await?);
     let publisher = bare::confirming(&publishing).await?;
@@ -122,7 +122,7 @@ pub(crate) async fn lapin(url: String, queues: &'static [OneOfMany], jobs: u64) 
     Ok(measured)
 }
 
-/// A channel with a consumer for each queue.
+/// Starts a consumer on its own channel for each queue.
 async fn consume(
     connection: &Connection,
     queues: &'static [OneOfMany],
@@ -166,7 +166,7 @@ where
     Ok(worker.build().await?)
 }
 
-/// A worker that runs beside what is measured.
+/// A worker running in a background task.
 pub(crate) struct Running {
     stop: Arc<Notify>,
     worker: JoinHandle<queuey::Result<queuey::RunReport>>,
@@ -180,7 +180,7 @@ pub(crate) fn start<Q: QueueSet>(worker: Worker<Q, RabbitMqBackend>) -> Running 
 }
 
 impl Running {
-    /// Ends it, with everything acknowledged.
+    /// Stops the worker and waits until its deliveries are settled.
     pub(crate) async fn stop(self) -> Result<()> {
         self.stop.notify_one();
         self.worker.await??;

@@ -1,4 +1,4 @@
-//! From one handler to a thousand, on the memory backend: what a handler costs is the client's, and a broker would hide it.
+//! Cost per job with 1 to 1,000 handlers. Uses the memory backend, because a broker would hide the cost.
 
 use std::{future::Future, marker::PhantomData, sync::Arc, time::Instant};
 
@@ -14,7 +14,7 @@ use crate::{
     work::Noop,
 };
 
-/// A thousand types take minutes to compile, which a build that is not for measuring can do without.
+/// Handler counts. Debug builds stop at 100, because 1,000 job types take minutes to compile.
 #[cfg(debug_assertions)]
 const POINTS: &[u64] = &[1, 10, 100];
 #[cfg(not(debug_assertions))]
@@ -28,8 +28,8 @@ enum HandlerQueues {
     Handled,
 }
 
-/// A job type of its own for each three digits. Its payload is passed over, for a thousand readers of a larger one take
-/// minutes to compile.
+/// A distinct job type for each three-digit number. The payload is skipped, because 1,000 real deserializers
+/// take minutes to compile.
 struct Numbered<const A: u8, const B: u8, const C: u8>;
 
 impl<const A: u8, const B: u8, const C: u8> Numbered<A, B, C> {
@@ -57,13 +57,13 @@ impl<'de, const A: u8, const B: u8, const C: u8> Deserialize<'de> for Numbered<A
     }
 }
 
-/// Once for all job types.
+/// Skips the payload. Not inlined, so that all job types share one copy.
 #[inline(never)]
 fn pass_over<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     IgnoredAny::deserialize(deserializer).map(drop)
 }
 
-/// Counts its jobs.
+/// Handler that only counts jobs.
 struct Counts<J>(Arc<Tally>, PhantomData<fn() -> J>);
 
 impl<J: Job> JobHandler for Counts<J> {
@@ -77,7 +77,7 @@ impl<J: Job> JobHandler for Counts<J> {
 
 type Builder = WorkerBuilder<HandlerQueues, MemoryBackend>;
 
-/// A job's name, and what adds its handler to a worker.
+/// A job name and the function that registers its handler.
 type Known = (&'static str, fn(Builder, Arc<Tally>) -> Builder);
 
 fn known<const A: u8, const B: u8, const C: u8>() -> Known {
@@ -85,14 +85,14 @@ fn known<const A: u8, const B: u8, const C: u8>() -> Known {
     (Numbered::<A, B, C>::NAME, add)
 }
 
-/// A hundred for each of the first digits that are given.
+/// Expands to a hundred `Known` entries for each given leading digit.
 macro_rules! hundreds {
     ($($a:literal)*) => { [$(hundreds!(@hundred $a; 0 1 2 3 4 5 6 7 8 9)),*].concat() };
     (@hundred $a:literal; $($b:literal)*) => { [$(hundreds!(@ten $a $b; 0 1 2 3 4 5 6 7 8 9)),*].concat() };
     (@ten $a:literal $b:literal; $($c:literal)*) => { [$(known::<$a, $b, $c>()),*] };
 }
 
-/// As many as the last point.
+/// Returns enough job types for the largest of `POINTS`.
 fn all() -> Vec<Known> {
     #[cfg(debug_assertions)]
     return hundreds!(0);
@@ -106,7 +106,7 @@ pub(crate) fn sweep(effort: Effort) -> Result<Vec<Row>> {
     Ok(Sweep { over: "handlers", points: POINTS, most: 1.1, queuey, lapin: None }.rows())
 }
 
-/// Microseconds per job, enqueued and handled in turn by each handler.
+/// Returns the microseconds per job, with jobs spread round-robin over the handlers.
 async fn micros(handlers: u64, jobs: u64) -> Result<f64> {
     let mut known = all();
     known.truncate(handlers as usize);

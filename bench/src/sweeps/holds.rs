@@ -1,4 +1,4 @@
-//! From one hold queue to 300: jobs with that many different delays, which go on waiting.
+//! Cost of a delayed enqueue with 1 to 300 distinct delays, each with its own hold queue.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::{
 const POINTS: [u64; 4] = [1, 10, 100, 300];
 const TASKS: u64 = 64;
 
-/// So long that none comes back meanwhile.
+/// Shortest delay in seconds. No job becomes due during the measurement.
 const SHORTEST: u64 = 3_600;
 
 pub(crate) fn sweep(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
@@ -35,7 +35,7 @@ pub(crate) fn sweep(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     Ok(Sweep::beside_lapin("hold queues", &points, 1.1, &measured).rows())
 }
 
-/// The seconds that a job is held for.
+/// Returns the delay of job `number` in seconds.
 fn seconds(number: u64, holds: u64) -> u64 {
     SHORTEST + number % holds
 }
@@ -48,7 +48,7 @@ async fn queuey(url: String, holds: u64, jobs: u64) -> Result<Measured> {
         let enqueued = producer.enqueue_after(&Noop::from(number), delay);
         async move { Ok(enqueued.await.map(drop)?) }
     };
-    // Each is declared by its first job, which is not what is measured.
+    // The first job declares each hold queue; keep that out of the measurement.
     in_tasks(TASKS, holds, enqueue.clone()).await?;
     let stopwatch = Stopwatch::start();
     in_tasks(TASKS, jobs, enqueue).await?;
@@ -69,7 +69,7 @@ async fn lapin(url: String, holds: u64, jobs: u64) -> Result<Measured> {
         let channel = publisher.clone();
         async move {
             let seconds = seconds(number, holds);
-            // All of queuey's message but the time at which a delayed job is due, which its envelope has as well.
+            // Same as queuey's message, except that the envelope lacks the due time.
             let message = Kind::Same.message::<Noop>(BenchQueue::Plain.name(), number)?;
             bare::publish(&channel, hold(seconds).into(), message.held(seconds * 1_000)?).await
         }

@@ -1,4 +1,4 @@
-//! What a job costs when there is more of something: hold queues, handlers, queues, jobs that wait.
+//! Scaling benchmarks: cost per job by number of hold queues, handlers, queues and waiting jobs.
 
 use crate::{
     measure::{AtEach, Measured, each},
@@ -12,22 +12,22 @@ pub(crate) mod handlers;
 pub(crate) mod holds;
 pub(crate) mod queues;
 
-/// What was measured at each point.
+/// Results of one scaling benchmark.
 pub(crate) struct Sweep<'a> {
-    /// What is swept over, in the plural.
+    /// Plural name of the varied quantity, such as "queues".
     pub(crate) over: &'static str,
-    /// Ascending.
+    /// Values of the varied quantity, ascending.
     pub(crate) points: &'a [u64],
-    /// By how much a job may cost more at the last point than at the first.
+    /// Maximum allowed ratio of the last point's cost to the first point's.
     pub(crate) most: f64,
-    /// A row for every point, for each point a cost per round.
+    /// Microseconds per job, indexed by point and then by round.
     pub(crate) queuey: Vec<Vec<f64>>,
-    /// The same of bare lapin, where that is measured: it shows what the broker itself takes.
+    /// Costs of the lapin baseline, which show the broker's share. `None` without a baseline.
     pub(crate) lapin: Option<Vec<Vec<f64>>>,
 }
 
 impl<'a> Sweep<'a> {
-    /// A sweep beside bare lapin.
+    /// Creates a sweep with a lapin baseline.
     pub(crate) fn beside_lapin(
         over: &'static str,
         points: &'a [u64],
@@ -67,7 +67,7 @@ impl<'a> Sweep<'a> {
     }
 }
 
-/// Of each round, what the last point costs in terms of the first.
+/// Returns the last point's cost divided by the first point's, for each round.
 fn growths(costs: &[Vec<f64>]) -> Vec<f64> {
     match (costs.first(), costs.last()) {
         (Some(first), Some(last)) => first.iter().zip(last).map(|(first, last)| last / first).collect(),
@@ -75,7 +75,7 @@ fn growths(costs: &[Vec<f64>]) -> Vec<f64> {
     }
 }
 
-/// Of each round, the growth per tenfold, in percent.
+/// Returns the cost increase per tenfold size in percent, for each round.
 fn slopes(points: &[u64], costs: &[Vec<f64>]) -> Vec<f64> {
     let rounds = costs.first().map_or(0, Vec::len);
     let slope = |round: usize| {

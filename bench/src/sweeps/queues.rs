@@ -1,4 +1,4 @@
-//! From one queue to 200.
+//! Cost per job with 1 to 200 queues.
 
 use anyhow::Result;
 use queuey::prelude::*;

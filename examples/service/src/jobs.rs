@@ -11,7 +11,7 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "service")]
 pub enum Queue {
-    /// Mails that somebody waits for.
+    /// Transactional mails.
     #[queue(prefetch = 32, retry(max_attempts = 5, backoff = "exponential", base = "2s", max = "10m"))]
     Mails,
 }
@@ -22,18 +22,18 @@ pub enum Queue {
 pub struct SendReceipt {
     /// The number of the order.
     pub order: u64,
-    /// To whom.
+    /// The recipient's address.
     pub to: String,
 }
 
-/// Stands for the client of a mail provider.
+/// Stand-in for a mail provider's client.
 #[derive(Debug, Clone, Default)]
 pub struct Mailer {
     sent: Arc<AtomicU64>,
 }
 
 impl Mailer {
-    /// Sends a mail; `key` has the provider send it once, however often the job runs, or is enqueued.
+    /// Sends a mail. A real provider uses the idempotency `key` to ignore duplicates.
     async fn send(&self, key: &str, receipt: &SendReceipt) -> Result<(), JobError> {
         if !receipt.to.contains('@') {
             return Err(JobError::fatal_msg("the address has no @"));

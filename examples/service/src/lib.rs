@@ -1,4 +1,4 @@
-//! What the web service and its worker share: queues and jobs, so that neither can get them wrong, and how both are observed.
+//! Queues, jobs and telemetry shared by the web service and the worker.
 
 mod jobs;
 mod telemetry;
@@ -6,11 +6,11 @@ mod telemetry;
 pub use jobs::{Mailer, Queue, SendReceipt};
 pub use telemetry::Telemetry;
 
-/// A setting from the environment.
+/// Reads an environment variable.
 ///
 /// # Errors
 ///
-/// Where it is not set.
+/// Fails if the variable is unset or is invalid Unicode.
 pub fn setting(name: &str) -> anyhow::Result<String> {
     std::env::var(name).map_err(|_| anyhow::anyhow!("set {name}"))
 }

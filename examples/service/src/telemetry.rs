@@ -9,10 +9,11 @@ use opentelemetry_sdk::{Resource, trace::SdkTracerProvider};
 use queuey::metrics::{ATTEMPTS, SECONDS};
 use tracing_subscriber::{EnvFilter, prelude::*};
 
-/// How often measurements are put together.
+/// Interval between upkeep runs of the Prometheus recorder.
 const UPKEEP: Duration = Duration::from_secs(5);
 
-/// What observes a program. Begin with it: metrics go to the recorder that is there when a worker is built.
+/// Logging, metrics and tracing of a process. Set it up first: a worker uses the metrics recorder that is
+/// installed when the worker is built.
 #[derive(Debug)]
 pub struct Telemetry {
     metrics: PrometheusHandle,
@@ -20,17 +21,17 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Begins to observe. Traces go to `OTEL_EXPORTER_OTLP_ENDPOINT`, and nowhere if that is not set.
+    /// Installs the global recorder and subscriber. Exports traces if `OTEL_EXPORTER_OTLP_ENDPOINT` is set.
     ///
     /// # Errors
     ///
-    /// Where that address can't be used.
+    /// Fails if the endpoint is invalid or a recorder is already installed.
     pub fn begin(service: &'static str) -> anyhow::Result<Self> {
         let metrics = PrometheusBuilder::new()
             .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS)?
             .set_buckets_for_metric(Matcher::Full("queuey_job_attempts".into()), &ATTEMPTS)?
             .install_recorder()?;
-        // What nobody scrapes would pile up.
+        // Without upkeep, histogram samples accumulate until the next scrape.
         let upkeep = metrics.clone();
         tokio::spawn(async move {
             loop {
@@ -45,7 +46,7 @@ impl Telemetry {
         }
         let traces = traces.build();
         tracing_subscriber::registry()
-            // The client library logs what came back with its body.
+            // lapin logs returned messages with their payload.
             .with(EnvFilter::try_from_default_env().unwrap_or_else(|_| "info,lapin=off".into()))
             .with(tracing_subscriber::fmt::layer().json().with_writer(std::io::stderr))
             .with(tracing_opentelemetry::layer().with_tracer(traces.tracer(service)))
@@ -53,13 +54,13 @@ impl Telemetry {
         Ok(Telemetry { metrics, traces })
     }
 
-    /// What `/metrics` answers.
+    /// Returns a function that renders the body of `/metrics`.
     pub fn metrics(&self) -> impl Fn() -> String + Send + Sync + 'static + use<> {
         let metrics = self.metrics.clone();
         move || metrics.render()
     }
 
-    /// Sends what has not been sent yet. Spans that a program ends with are the ones people look for.
+    /// Flushes buffered spans. Call it before exiting, otherwise the last spans are lost.
     pub fn end(self) {
         if let Err(error) = self.traces.shutdown() {
             tracing::warn!(%error, "the last traces may be missing");

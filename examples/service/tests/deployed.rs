@@ -1,4 +1,4 @@
-//! Both programs as they are deployed, on a broker of their own: a request becomes a job, and a deploy loses nothing.
+//! End-to-end test of both binaries on a private broker.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -10,7 +10,7 @@ use std::{
 
 use queuey_broker_tests::{Node, eventually};
 
-/// A program, and where it answers: probes, and requests.
+/// A child process and its addresses: first for probes, then for requests.
 struct Program {
     child: Child,
     addresses: Vec<String>,
@@ -32,7 +32,7 @@ impl Program {
         Program { child, addresses }
     }
 
-    /// The code and the body of an answer.
+    /// Sends an HTTP request and returns the status and body. GET requests go to the probe address.
     fn ask(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let address = if method == "GET" { self.addresses.first() } else { self.addresses.last() };
         let mut stream = TcpStream::connect(address.unwrap()).unwrap();
@@ -46,7 +46,7 @@ impl Program {
         (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
     }
 
-    /// Ends as a platform ends it; gives its log.
+    /// Sends SIGTERM, waits for a successful exit and returns the log.
     fn terminate(mut self) -> String {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());

@@ -29,7 +29,6 @@ fn main() {
 
 #[test]
 fn a_queue_set_has_exactly_the_variants_that_are_switched_on() {
-    // M09
     let features = "[features]\nmails = []\nimages = []\npaired = []\nfast = []\n";
     let dependencies = format!("[dependencies]\n{}{SERDE}", dependency("queuey", "queuey", ""));
     let tiny = TinyCrate::new("features")

@@ -1,4 +1,4 @@
-//! Handlers in a library crate: there where the program names the crate, in every profile.
+//! Handlers in a library crate are discovered if the binary references the crate, in every profile.
 
 use super::{Ran, SERDE, TinyCrate, dependency};
 
@@ -21,7 +21,7 @@ pub struct SendMail(pub u8);
 pub struct Deep(pub u8);
 ";
 
-/// Nothing in it is public, so that only the registrations could be a reason to link it.
+/// A library without public items, so that only its handler registrations need linking.
 const JOBS: &str = r#"
 mod deep {
     #[queuey::handler]
@@ -64,8 +64,8 @@ async fn main() -> queuey::Result<()> {
 }
 "#;
 
-/// What a release differs in, for the crates of the workspace: what they depend on is that of the debug build. The profile itself
-/// has a folder of its own, for which all would be built again.
+/// Release settings for the workspace members only. `--release` would rebuild all dependencies in a separate
+/// folder.
 const RELEASE: [&str; 12] = [
     "--config",
     "profile.dev.opt-level=3",

@@ -1,4 +1,4 @@
-//! A documented crate that denies itself all it can.
+//! Generated code passes the strictest lint settings.
 
 use super::{SERDE, TinyCrate, dependency};
 
@@ -50,7 +50,7 @@ pub enum AppQueues {
 #[derive(Debug, Serialize, Deserialize, Job)]
 #[job(queue = AppQueues::Mails, name = "mails.send", timeout = "30s", max_deferrals = 3, retry(max_attempts = 9))]
 pub struct SendMail {
-    /// To whom.
+    /// The recipient.
     pub to: String,
 }
 
@@ -60,16 +60,16 @@ pub struct SendMail {
 pub enum Image {
     /// To a width.
     Width(u32),
-    /// Never mind.
+    /// No change.
     Nothing,
 }
 
-/// Nothing to see.
+/// A crate-private job.
 #[derive(Debug, Serialize, Deserialize, Job)]
 #[job(queue = AppQueues::Calls)]
 pub(crate) struct Call;
 
-/// Still there.
+/// A job on a deprecated queue.
 #[derive(Debug, Serialize, Deserialize, Job)]
 #[allow(deprecated)]
 #[job(queue = AppQueues::OldMails)]
@@ -145,7 +145,6 @@ fn what_is_deprecated_may_be_forbidden() {
 
 #[test]
 fn no_lint_of_a_strict_crate_is_set_off_by_generated_code() {
-    // M06
     let dependencies = format!("[dependencies]\n{}{SERDE}", dependency("queuey", "queuey", ""));
     let tiny = TinyCrate::new("strict").package("strict", 2024, &dependencies).file("src/lib.rs", LIBRARY);
     tiny.cargo(&["check", "--quiet"]).clean();

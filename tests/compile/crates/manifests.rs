@@ -1,4 +1,4 @@
-//! Where the generated code finds the library.
+//! Generated code finds the library however the dependency is declared.
 
 use super::{Ran, SERDE, TinyCrate, dependency, program};
 
@@ -13,14 +13,12 @@ fn checked(name: &str, edition: u16, dependencies: &str, main: &str) -> Ran {
 
 #[test]
 fn a_renamed_dependency_is_found() {
-    // M04 (a)
     let dependencies = format!("[dependencies]\n{}", with_queuey("jobs-lib"));
     checked("renamed", 2024, &dependencies, &program("jobs_lib", "jobs_lib", "")).clean();
 }
 
 #[test]
 fn a_dependency_renamed_in_the_workspace_table_is_found() {
-    // M04 (b)
     let root = format!(
         "[workspace]\nresolver = \"3\"\nmembers = [\"app\"]\n\n[workspace.dependencies]\n{}",
         with_queuey("jobs")
@@ -35,14 +33,12 @@ fn a_dependency_renamed_in_the_workspace_table_is_found() {
 
 #[test]
 fn a_dependency_of_one_target_is_found() {
-    // M04 (c)
     let dependencies = format!("[target.'cfg(unix)'.dependencies]\n{}", with_queuey("queuey"));
     checked("of-a-target", 2024, &dependencies, &program("queuey", "queuey", "")).clean();
 }
 
 #[test]
 fn a_dev_dependency_is_found_from_tests_and_examples() {
-    // M04 (d)
     let main = program("mq", "mq", "");
     let tiny = TinyCrate::new("for-tests")
         .package("for-tests", 2024, &format!("[dev-dependencies]\n{}", with_queuey("mq")))
@@ -54,7 +50,6 @@ fn a_dev_dependency_is_found_from_tests_and_examples() {
 
 #[test]
 fn the_key_names_a_library_that_no_manifest_does() {
-    // M04 (e)
     let facade = "[package]\nname = \"facade\"\nversion = \"0.0.0\"\nedition = \"2024\"\n\n[dependencies]\n";
     let tiny = |name: &str, main: &str| {
         let dependencies = format!("[dependencies]\nfacade = {{ path = \"facade\" }}\n{SERDE}");
@@ -96,7 +91,6 @@ fn the_runtime_alone_is_enough() {
 
 #[test]
 fn every_edition_with_async_functions_will_do() {
-    // M18
     for edition in [2018, 2021, 2024] {
         let dependencies = format!("[dependencies]\n{}", with_queuey("queuey"));
         checked(&format!("edition-{edition}"), edition, &dependencies, &program("queuey", "queuey", ""))

@@ -1,4 +1,4 @@
-//! Tiny crates, made in the target folder and given to cargo: what depends on a manifest, a lint, a feature or the linker.
+//! Tests that run cargo on small generated crates, to cover manifests, lints, features and linking.
 
 use std::{
     fs,
@@ -12,13 +12,13 @@ mod lints;
 mod manifests;
 mod spans;
 
-/// A crate or a workspace of the test's own, beside the others and with one target folder for all.
+/// A generated crate or workspace. All of them share one target folder.
 pub(crate) struct TinyCrate {
     root: PathBuf,
 }
 
 impl TinyCrate {
-    /// An empty folder with the lock file of this workspace, so that nothing is looked up anew.
+    /// Creates an empty folder with this workspace's lock file, so that cargo resolves the same versions.
     pub(crate) fn new(name: &str) -> Self {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("crates").join(name);
         if root.exists() {
@@ -37,7 +37,7 @@ impl TinyCrate {
         self
     }
 
-    /// Adds the manifest of a package that is a workspace of its own, with what follows its first lines.
+    /// Writes the manifest of a standalone package, with `rest` appended.
     pub(crate) fn package(self, name: &str, edition: u16, rest: &str) -> Self {
         let manifest = format!(
             "[package]\nname = \"{name}\"\nversion = \"0.0.0\"\nedition = \"{edition}\"\n\n[workspace]\n\n{rest}"
@@ -45,10 +45,10 @@ impl TinyCrate {
         self.file("Cargo.toml", &manifest)
     }
 
-    /// Runs cargo here.
+    /// Runs cargo in this crate.
     ///
-    /// Its target folder is that of trybuild, and a target is named as trybuild does: the macros and all that they are
-    /// made of, which take the longest, are then built once for both.
+    /// Uses trybuild's target folder and target triple, so that the macros and their dependencies are built
+    /// only once.
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Ran {
         let target = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("tests").join("trybuild");
         let output = Command::new(env!("CARGO"))
@@ -67,7 +67,7 @@ impl TinyCrate {
     }
 }
 
-/// What cargo came to.
+/// Command line and output of a cargo run.
 pub(crate) struct Ran {
     what: String,
     output: Output,
@@ -82,7 +82,7 @@ impl Ran {
         String::from_utf8_lossy(&self.output.stderr).into_owned()
     }
 
-    /// What was printed by a run that went well and without a warning.
+    /// Asserts that cargo succeeded without warnings, and returns its stdout.
     #[track_caller]
     pub(crate) fn clean(&self) -> String {
         let stderr = self.stderr();
@@ -91,7 +91,7 @@ impl Ran {
         self.stdout()
     }
 
-    /// The first lines of the errors of a build that was refused.
+    /// Asserts that cargo failed, and returns the first line of each error.
     #[track_caller]
     fn errors(&self) -> Vec<String> {
         let stderr = self.stderr();
@@ -105,25 +105,25 @@ fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the tests are a folder of the workspace")
 }
 
-/// The target that is this machine.
+/// Returns the host's target triple.
 fn host() -> String {
     let rustc = Command::new("rustc").args(["--print", "host-tuple"]).output().expect("there is a compiler");
     String::from_utf8(rustc.stdout).expect("a name").trim().to_owned()
 }
 
-/// A dependency on a crate of this workspace, with what else its table says. Without the broker, which no macro needs and
-/// which takes the longest to build.
+/// Returns a manifest line for a workspace crate, with `rest` as extra keys. Default features are off,
+/// because the RabbitMQ backend is slow to build.
 pub(crate) fn dependency(name: &str, package: &str, rest: &str) -> String {
     // The folder of `queuey-jobs-core` is `queuey-core`.
     let path = workspace().join(package.replace("-jobs", ""));
     format!("{name} = {{ package = {package:?}, path = {path:?}, default-features = false{rest} }}\n")
 }
 
-/// The other crates that generated code and its user need.
+/// Manifest line for serde.
 pub(crate) const SERDE: &str = "serde = { version = \"1\", features = [\"derive\"] }\n";
 
-/// A program with one of everything, which finds the runtime at `at` and the macros at `derives`, and tells each of
-/// them `key`.
+/// Returns a program that uses all three macros. It imports the runtime from `at` and the macros from
+/// `derives`, and passes `key` to each macro.
 fn program(at: &str, derives: &str, key: &str) -> String {
     let comma = if key.is_empty() { "" } else { ", " };
     let (queues, handler) = match key {

@@ -1,4 +1,4 @@
-//! Where errors point, as an editor is told.
+//! Source spans of macro errors in the compiler's JSON output.
 
 use std::collections::BTreeMap;
 
@@ -50,10 +50,10 @@ fn cases() -> Vec<(&'static str, String)> {
     ]
 }
 
-/// From line and column to line and column, counted from 1.
+/// Start line, start column, end line and end column, counted from 1.
 type Span = (u64, u64, u64, u64);
 
-/// The program without its marks, and what they mark.
+/// Returns the program without its markers, and the marked spans.
 fn unmarked(program: &str) -> (String, Vec<Span>) {
     let (mut text, mut spans, mut begun) = (String::new(), Vec::new(), (0, 0));
     let program = program.replace('§', SUPERTRAITS);
@@ -91,7 +91,6 @@ fn reported(json: &str) -> BTreeMap<String, Vec<Span>> {
 
 #[test]
 fn every_error_points_at_the_bad_token_and_all_are_reported_in_one_run() {
-    // M12, M13
     let dependencies = format!("[dependencies]\n{}{SERDE}", dependency("queuey", "queuey", ""));
     let mut tiny = TinyCrate::new("spans").package("spans", 2024, &dependencies);
     let mut wanted = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Dead letters in an operator's hands: the same on every backend.
+//! Scanning, replaying, exporting and importing dead letters.
 
 use std::time::SystemTime;
 
@@ -16,7 +16,7 @@ async fn letters(world: &World, config: &QueueConfig) -> DeadLetters {
     DeadLetters::of(world.operable.clone(), &config.name).await.expect("opened")
 }
 
-/// A queue with dead letters: of each label one, with a cause of its own.
+/// Declares a queue, adds a dead letter per `(label, cause)` and returns the job ids.
 async fn with_dead(world: &World, config: &QueueConfig, labels: &[(&str, &str)]) -> Vec<Uuid> {
     declared(world, config).await;
     let dead_queue = world.operable.dead_letter_queue(&config.name);
@@ -37,7 +37,7 @@ async fn with_dead(world: &World, config: &QueueConfig, labels: &[(&str, &str)])
     ids
 }
 
-/// The ids of all that are there, in their order.
+/// Returns the job ids of all dead letters, in queue order.
 async fn ids(letters: &DeadLetters) -> Vec<Uuid> {
     let mut scan = letters.scan(Filter::new(), u64::MAX).await.expect("nobody else looks");
     let mut ids = Vec::new();
@@ -67,7 +67,7 @@ pub(crate) async fn a_look_at_dead_letters_changes_nothing_and_one_looks_at_a_ti
         );
         assert_eq!(scan.next().await.unwrap().unwrap().id, Some(dead[2]));
         assert_eq!(scan.next().await.unwrap(), None);
-        // Dropped as a crash would.
+        // Simulate a crash during the scan.
         drop(scan);
         queuey_tests::eventually("all are back", async || letters.count().await.unwrap() == 3).await;
         assert_eq!(ids(&letters).await, dead);
@@ -162,7 +162,7 @@ pub(crate) async fn a_job_that_died_of_its_age_has_all_of_it_again(world: World)
     for put in world.operable.put(&dead_queue, &[Message::new(old.to_bytes()).with_death(death)]).await {
         put.unwrap();
     }
-    // It fails once more, which would end it if it were three days old.
+    // This failure would dead-letter the job if the replay had kept its age of three days.
     let fails_once = FnHandler::<Old, _>::new(async |_, ctx: JobContext| match ctx.attempt {
         1 => Err(JobError::retryable_msg("not yet")),
         _ if ctx.replays == 1 => Ok(()),
@@ -208,11 +208,11 @@ pub(crate) async fn what_is_exported_and_removed_comes_back_byte_for_byte(world:
     let report = import(&*world.operable, &*file, Import::to_dead()).await;
     assert_eq!((report.imported, report.last_line, report.stopped), (4, 4, None));
     assert_eq!(all().await, before);
-    // Once more as jobs: what is none ends it, and it says where to go on.
+    // Importing as jobs stops at the first malformed message and reports its line.
     let report = import(&*world.operable, &*file, Import::as_jobs().from_line(2)).await;
     assert_eq!((report.imported, report.last_line), (2, 3));
     assert!(report.stopped.is_some_and(|(line, why)| line == 4 && why.contains("no job")));
-    // Nothing behind the line that ends it is there: whoever goes on doubles none.
+    // Lines after the bad line are not imported, so resuming creates no duplicates.
     let lines: Vec<&[u8]> = file.split_inclusive(|byte| *byte == b'\n').collect();
     let elsewhere = String::from_utf8(lines[0].to_vec()).unwrap().replace(&config.name, "nowhere");
     for (wrong, why) in [

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Asserts that a wait that began at `start` kept its promise.
+/// Asserts that at least `delay` has passed since `start`, and at most the tolerance more.
 fn assert_on_time(world: &World, start: Instant, delay: Duration) {
     let waited = start.elapsed();
     assert!(waited >= delay, "early: {waited:?} instead of {delay:?}");
@@ -91,7 +91,7 @@ pub(crate) async fn a_deferral_of_zero_waits_and_a_delay_of_zero_does_not(world:
 }
 
 pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
-    // B17: the ceiling is the same for all, whatever delays are rounded up to.
+    // The maximum is the same on all backends, however they round delays.
     let config = queue("ceiling");
     declared(&world, &config).await;
     world.backend.publish(&job(&config, "longest"), Some(MAX_DELAY)).await.unwrap();
@@ -108,7 +108,7 @@ pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
 }
 
 pub(crate) async fn a_wait_on_an_undeclared_queue_is_refused_first(world: World) {
-    // R05 (c): nothing is parked for a queue that may not be there.
+    // A delayed job must not be stored for a queue that may be missing.
     let config = queue("nobody-declared-it");
     for delay in [SECOND, Duration::MAX] {
         for error in [

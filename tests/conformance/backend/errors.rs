@@ -1,4 +1,4 @@
-//! What is refused, and what that leaves untouched.
+//! Rejected operations, and their isolation from other jobs and queues.
 
 use super::*;
 use queuey::DeadLetterCause;
@@ -36,7 +36,6 @@ pub(crate) async fn bad_queues_are_refused_before_anything_is_made(world: World)
 }
 
 pub(crate) async fn o01_a_queue_with_other_arguments_is_a_mismatch(world: World) {
-    // O01: an existing queue with other arguments.
     let config = queue("mismatch");
     declared(&world, &config).await;
     let others = [
@@ -59,13 +58,13 @@ pub(crate) async fn declaring_again_changes_nothing(world: World) {
     let config = queue("again");
     declared(&world, &config).await;
     publish(&world, &job(&config, "a")).await;
-    // What only workers read may differ.
+    // Settings that only affect workers may differ.
     declared(&world, &config.clone().prefetch(3).max_deferrals(1)).await;
     assert_eq!(drain(&mut consumer(&world, &config).await, 1).await, ["a"]);
 }
 
 pub(crate) async fn p04_a_message_too_large_is_refused_and_its_neighbours_are_not(world: World) {
-    // P04: too large. 129 MiB is past the limit of every version.
+    // 129 MiB exceeds the default limit of every RabbitMQ version.
     let config = queue("large");
     declared(&world, &config).await;
     let mut envelopes = ["a", "too large", "b"].map(|label| job(&config, label));
@@ -93,7 +92,6 @@ pub(crate) async fn a_long_correlation_id_is_refused(world: World) {
 }
 
 pub(crate) async fn an_envelope_that_is_no_job_is_refused_where_it_enters(world: World) {
-    // N01: an attempt of 0, or a name that is empty.
     let config = queue("n01");
     declared(&world, &config).await;
     let changed = |change: fn(&mut Envelope)| {
@@ -127,7 +125,7 @@ pub(crate) async fn an_envelope_that_is_no_job_is_refused_where_it_enters(world:
 }
 
 pub(crate) async fn what_a_foreign_client_published_is_settled_whatever_it_says(world: World) {
-    // N01: what is there already gets to its end.
+    // An invalid envelope that is already queued must still be settled.
     let config = queue("n01-foreign");
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;
@@ -167,7 +165,6 @@ pub(crate) async fn each_of_many_has_its_own_result(world: World) {
 }
 
 pub(crate) async fn p01_bodies_that_are_no_job_are_put_aside(world: World) {
-    // P01: bodies that are not a job.
     let config = queue("p01");
     declared(&world, &config).await;
     let good = String::from_utf8(job(&config, "good").to_bytes()).unwrap();
@@ -243,7 +240,6 @@ pub(crate) async fn a_closed_backend_refuses_everything_and_ends_its_streams(wor
 }
 
 pub(crate) async fn health_tells_what_is_consumed(world: World) {
-    // O12: being able to tell what it is doing.
     let config = queue("health");
     declared(&world, &config).await;
     let health = world.backend.health().await;

@@ -1,4 +1,4 @@
-//! What is owed to those who call a backend directly.
+//! Tests of the `Backend` contract.
 
 pub(crate) mod dead_letters;
 pub(crate) mod delays;
@@ -13,7 +13,7 @@ use queuey::{Delivery, DeliveryStream, Envelope, Error, QueueConfig, Result, Set
 use queuey_tests::{World, unique};
 use serde_json::value::to_raw_value;
 
-/// A queue of this case alone.
+/// Returns a queue configuration with a name unique to `case`.
 fn queue(case: &str) -> QueueConfig {
     QueueConfig::new(unique("backend", case)).prefetch(100)
 }
@@ -22,7 +22,7 @@ async fn declared(world: &World, config: &QueueConfig) {
     world.backend.declare(std::slice::from_ref(config)).await.expect("declared");
 }
 
-/// A job for a queue; its payload tells it from others.
+/// Builds an envelope with `label` as its payload.
 fn job(config: &QueueConfig, label: &str) -> Envelope {
     Envelope::raw("job", &config.name, to_raw_value(label).expect("text is JSON"))
 }
@@ -40,7 +40,7 @@ async fn consumer(world: &World, config: &QueueConfig) -> DeliveryStream {
     world.backend.consume(config).await.expect("consumed")
 }
 
-/// The next item, however long it takes.
+/// Returns the next item, or `None` if the stream ended. Panics after a minute.
 async fn next_item(stream: &mut DeliveryStream) -> Option<Result<Box<dyn Delivery>>> {
     tokio::time::timeout(Duration::from_secs(60), stream.next()).await.expect("nothing came")
 }
@@ -49,7 +49,7 @@ async fn next(stream: &mut DeliveryStream) -> Box<dyn Delivery> {
     next_item(stream).await.expect("the stream ended").expect("an error came")
 }
 
-/// Whether nothing comes for a second.
+/// Returns true if the stream stays pending for a second.
 async fn is_quiet(stream: &mut DeliveryStream) -> bool {
     tokio::time::timeout(Duration::from_secs(1), stream.next()).await.is_err()
 }
@@ -62,7 +62,7 @@ async fn settle(delivery: Box<dyn Delivery>, settlement: Settlement) {
     delivery.settle(settlement).await.expect("settled");
 }
 
-/// Takes and acknowledges the next `count` jobs; gives their labels.
+/// Receives and acks `count` jobs, and returns their labels.
 async fn drain(stream: &mut DeliveryStream, count: usize) -> Vec<String> {
     let mut labels = Vec::new();
     for _ in 0..count {

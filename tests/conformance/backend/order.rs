@@ -1,9 +1,8 @@
-//! In which order jobs come, and how many at once.
+//! Delivery order and prefetch.
 
 use super::*;
 
 pub(crate) async fn deliveries_come_in_the_order_of_publishing(world: World) {
-    // O08: order among equals.
     let config = queue("order");
     declared(&world, &config).await;
     let labels: Vec<String> = (0..200).map(|number| number.to_string()).collect();

@@ -1,4 +1,4 @@
-//! What becomes of a delivery.
+//! Effects of each kind of settlement.
 
 use super::*;
 use queuey::{DeadLetterCause, QueueKind};
@@ -77,7 +77,6 @@ pub(crate) async fn redeliver_comes_next_whatever_its_priority(world: World) {
 }
 
 pub(crate) async fn rejoin_comes_behind_what_is_ready(world: World) {
-    // W07
     let config = queue("rejoin").prefetch(1);
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;
@@ -172,7 +171,7 @@ pub(crate) async fn successors_stay_on_the_queue_they_were_consumed_from(world: 
 }
 
 pub(crate) async fn unknown_fields_and_every_digit_survive_all_hops(world: World) {
-    // P10: the envelope tolerates fields of later versions. The trace goes along, too.
+    // Fields added by later versions and the trace context must be preserved.
     let config = queue("fields");
     declared(&world, &config).await;
     let tail = r#""traceparent":"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01","payload":{"n":340282366920938463463374607431768211455,"f":1.10},"shard":{"n":1.000000000000000000001}}"#;
@@ -206,7 +205,7 @@ pub(crate) async fn a_quorum_queue_counts_its_deliveries(world: World) {
     declared(&world, &config).await;
     publish(&world, &job(&config, "a")).await;
     for count in 0..3 {
-        // A consumer that is gone counts on every version; a requeue does not on the latest.
+        // Every RabbitMQ version counts a lost consumer, but the latest doesn't count a requeue.
         let mut stream = consumer(&world, &config).await;
         let delivery = next(&mut stream).await;
         assert_eq!(delivery.delivery_count(), Some(count));

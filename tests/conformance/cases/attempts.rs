@@ -1,11 +1,10 @@
-//! R07 and R08: how often a job runs, and who says so.
+//! Attempt counting and the precedence of retry policies.
 
 use super::*;
 
 const WAIT: Duration = Duration::from_secs(1);
 
 pub(crate) async fn r07_attempts_are_numbered_without_gaps_up_to_the_maximum(world: World) {
-    // R07: counting attempts.
     queue_set!(Set { Work: |queue| queue.prefetch(50) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -59,7 +58,7 @@ pub(crate) async fn r07_attempts_are_numbered_without_gaps_up_to_the_maximum(wor
 }
 
 pub(crate) async fn r07_deferrals_never_change_the_attempt(world: World) {
-    // R07: mixes of defer and fail, with the worker restarted between attempts.
+    // Mixes deferrals and failures, and restarts the worker between attempts.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, WAIT)) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -67,7 +66,7 @@ pub(crate) async fn r07_deferrals_never_change_the_attempt(world: World) {
     let runs: Log<(u32, u32)> = Log::default();
     let producer = producer::<Set>(&world).await;
     producer.enqueue(&Mixed).await.unwrap();
-    // D F D D F F
+    // The runs defer, fail, defer, defer, fail and fail.
     let expected = [(1, 0), (1, 1), (2, 1), (2, 2), (2, 3), (3, 3)];
     for restart in 1.. {
         let handler =
@@ -93,7 +92,6 @@ pub(crate) async fn r07_deferrals_never_change_the_attempt(world: World) {
 }
 
 pub(crate) async fn r08_the_highest_policy_wins_and_the_handler_sees_it(world: World) {
-    // R08: two places to say how often.
     queue_set!(Set {
         Plain: |queue| queue.retry(RetryPolicy::fixed(2, WAIT)),
         Overridden: |queue| queue.retry(RetryPolicy::fixed(2, WAIT)),
@@ -195,7 +193,7 @@ pub(crate) async fn a_job_past_its_age_is_given_up_on(world: World) {
         Err(JobError::retryable_msg("again"))
     });
     let worker = Running::start(Worker::<Set>::builder(world.backend.clone()).handler(handler)).await;
-    // Age counts from when it was due, so the wait before the first run does not make it old.
+    // Age counts from the due time, so the initial delay is excluded.
     producer::<Set>(&world).await.enqueue_after(&Old, Duration::from_secs(4)).await.unwrap();
     worker.until_ended(1).await;
     let runs = noted(&runs).len();
@@ -230,7 +228,7 @@ pub(crate) async fn a_job_that_defers_itself_too_often_is_given_up_on(world: Wor
     )
     .await;
     let producer = producer::<Set>(&world).await;
-    // What a producer defers is no deferral of the job's own.
+    // A deferral by the producer doesn't count towards `max_deferrals`.
     producer.defer(&QueueSays, WAIT).await.unwrap();
     producer.enqueue(&JobSays).await.unwrap();
     worker.until_ended(2).await;

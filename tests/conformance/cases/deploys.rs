@@ -1,11 +1,10 @@
-//! P02 and P10: old and new releases side by side.
+//! Old and new releases running side by side.
 
 use super::*;
 use queuey::Envelope;
 use serde_json::value::RawValue;
 
 pub(crate) async fn p02_a_job_this_worker_does_not_know_is_kept(world: World) {
-    // P02: job type this worker does not know.
     queue_set!(Set { Work: |queue| queue.prefetch(2).retry(RetryPolicy::fixed(5, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "old")]
@@ -53,7 +52,6 @@ async fn publish_as(world: &World, job: &str, queue: &str, payload: &str) {
 }
 
 pub(crate) async fn p10_a_payload_of_another_release_runs_or_is_kept_undamaged(world: World) {
-    // P10: payload shape changes between deploys.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(5, Duration::from_secs(1))) });
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "order")]
@@ -111,14 +109,14 @@ pub(crate) async fn p10_a_payload_of_another_release_runs_or_is_kept_undamaged(w
     worker.stop().await;
 }
 
-/// A job of either release; each says what it does, once.
+/// Payload shared by the jobs of both releases.
 #[derive(Serialize, Deserialize)]
 struct Step {
     number: u32,
     fails: bool,
 }
 
-/// Old and new release, a producer that was forgotten, and a deploy that is taken back in between.
+/// Covers a queue rename with an outdated producer and a rollback.
 pub(crate) async fn a_new_name_takes_over_and_loses_nothing(world: World) {
     queue_set!(Before { Work: |queue| queue.max_priority(3) });
     queue_set!(After { Work: |queue| queue.max_priority(0).drains(Before::Work.name()) });
@@ -159,13 +157,13 @@ pub(crate) async fn a_new_name_takes_over_and_loses_nothing(world: World) {
     let producer = producer::<After>(&world).await;
     producer.enqueue(&NewStep(Step { number: 21, fails: false })).await.unwrap();
     until("the new release works both off", || noted(&done).len() == 22).await;
-    // Its retry, too, went to the new name, where it was given up on.
+    // The retry went to the new queue, so the job is dead-lettered there.
     until("the failing one is given up on", || new.stats().dead_total() == 1).await;
     assert_eq!(world.operator.dead(After::Work.name()).await.len(), 1);
     assert!(world.operator.dead(Before::Work.name()).await.is_empty());
     new.stop().await;
 
-    // The deploy is taken back: the old release sees its own queue alone.
+    // After a rollback, the old release consumes only the old queue.
     producer.enqueue(&NewStep(Step { number: 22, fails: false })).await.unwrap();
     let rolled_back = Running::start(before()).await;
     forgotten.enqueue(&old(23, false)).await.unwrap();
@@ -181,7 +179,7 @@ pub(crate) async fn a_new_name_takes_over_and_loses_nothing(world: World) {
     again.stop().await;
 }
 
-/// A queue that is not there, or that is made and deleted while a worker runs, stops nobody.
+/// The worker starts without the old queue, and consumes it once it exists.
 pub(crate) async fn an_old_queue_that_comes_late_is_worked_off(world: World) {
     queue_set!(Before { Work });
     queue_set!(After { Work: |queue| queue.drains(Before::Work.name()) });

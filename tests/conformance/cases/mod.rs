@@ -1,4 +1,4 @@
-//! Trouble from the field, through producer and worker. Each test names its case.
+//! Production failure scenarios, tested through producer and worker.
 
 pub(crate) mod attempts;
 pub(crate) mod deploys;
@@ -25,7 +25,7 @@ pub(crate) fn noted<T: Clone>(log: &Log<T>) -> Vec<T> {
     log.lock().expect("nobody panics with the lock held").clone()
 }
 
-/// What the dead letters of a queue give as reasons.
+/// Returns the reasons of a queue's dead letters.
 pub(crate) async fn dead_reasons(world: &World, queue: impl QueueSet) -> Vec<String> {
     world.operator.dead(queue.name()).await.into_iter().map(|dead| dead.reason).collect()
 }

@@ -1,4 +1,4 @@
-//! What observers are told is what became of each job.
+//! Observations match the actual outcome of each job.
 
 use super::*;
 use queuey_tests::Heard;
@@ -16,7 +16,7 @@ enum How {
 
 const EACH: u64 = 3;
 
-/// Long enough for a broker that stands still for some seconds: what waits for a shorter time may come twice then.
+/// Delay of retries and deferrals. Shorter delays can cause duplicates if the broker stalls for seconds.
 const WAIT: Duration = Duration::from_secs(4);
 
 async fn run(how: How, ctx: &JobContext, gone_back: &Mutex<Vec<uuid::Uuid>>) -> JobResult {
@@ -67,7 +67,8 @@ pub(crate) async fn each_delivery_is_told_of_once_and_as_it_ended(world: World) 
     let handle = worker.handle.clone();
     worker.stop().await;
     let (stats, told) = (handle.stats(), |what: &str| heard.count(what));
-    // Of three that panic each is retried once, then dead; one has no handler, one no payload.
+    // Each panicking job is retried once and then dead-lettered. Two jobs never run: one has no handler, and
+    // the other has an invalid payload.
     let expected = [
         ("settled succeeded run", 4 * EACH + 1, stats.succeeded),
         ("settled retried run", 2 * EACH, stats.retried),

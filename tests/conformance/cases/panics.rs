@@ -1,9 +1,8 @@
-//! S01: a panic is a failed attempt, wherever it comes from.
+//! Panics in handlers, decoding, layers and hooks.
 
 use super::*;
 
 pub(crate) async fn s01_a_panic_is_a_failed_attempt(world: World) {
-    // S01: panicking handler.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -1,11 +1,11 @@
-//! Deliveries that come back unsettled: counted on the message, isolated, and ended at their limit.
+//! Redeliveries: counting, isolation, and dead-lettering at the limit.
 
 use super::*;
 use futures_util::StreamExt;
 use queuey::Settlement;
 
-/// Hands the next delivery of a queue out and takes it back unsettled, as a worker does that crashes with it. Gives
-/// `(envelope's redeliveries, flagged by the broker)`.
+/// Receives a delivery and drops it unsettled, like a crashing worker. Returns the envelope's redelivery
+/// count and the broker's redelivered flag.
 async fn crash_with_it(world: &World, queue: &QueueConfig) -> (u32, bool) {
     let mut stream = world.backend.consume(queue).await.unwrap();
     let delivery = stream.next().await.unwrap().unwrap();
@@ -36,7 +36,7 @@ pub(crate) async fn a_job_that_kills_its_workers_is_given_up_on_at_its_limit(wor
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
     struct Killer;
-    // The worker is cut off in the middle of each run: nothing it held was settled.
+    // The worker is aborted during each run, leaving the delivery unsettled.
     let runs: Log<u32> = Log::default();
     let producer = producer::<Set>(&world).await;
     producer.enqueue(&Killer).await.unwrap();
@@ -85,7 +85,7 @@ pub(crate) async fn from_half_its_limit_on_a_job_runs_alone(world: World) {
     struct Task {
         suspect: bool,
     }
-    /// Who runs at this moment, and what was seen of it.
+    /// Number of running jobs, and how many others ran at the same time as the suspected poison job.
     #[derive(Clone, Default)]
     struct Seen {
         running: Arc<std::sync::atomic::AtomicU32>,
@@ -109,7 +109,7 @@ pub(crate) async fn from_half_its_limit_on_a_job_runs_alone(world: World) {
     producer.enqueue(&Task { suspect: true }).await.unwrap();
     let config = Set::Work.config();
     for _ in 0..2 {
-        // Twice counted, as two crashes would have it.
+        // Raise the redelivery count as a crash would.
         let mut stream = world.backend.consume(&config).await.unwrap();
         let delivery = stream.next().await.unwrap().unwrap();
         let next = delivery.envelope().redelivered();
@@ -138,9 +138,9 @@ pub(crate) async fn a_job_that_hands_itself_back_keeps_all_its_counters(world: W
     producer.enqueue_with(&Task, EnqueueOptions::now().priority(4)).await.unwrap();
     let worker = Running::start(Worker::<Set>::builder(world.backend.clone()).handler(handler)).await;
     worker.until_ended(1).await;
-    // W07: it joins the back, as a retry does.
+    // A requeued job loses its priority, like a retry.
     assert_eq!(noted(&runs), [(1, 0, 0, 4), (1, 0, 0, 0), (1, 0, 0, 0)]);
-    // A copy may run to its end before the settlement of its original has.
+    // The copy may finish before the original is settled.
     until("both hand-backs are counted", || worker.stats().requeued == 2).await;
     worker.stop().await;
 }

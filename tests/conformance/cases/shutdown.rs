@@ -1,9 +1,9 @@
-//! S03, S06 and S09: a worker comes to its end in time, and loses nothing.
+//! A worker shuts down in time and loses no jobs.
 
 use super::*;
 use tokio::time::Instant;
 
-/// Declares the queue, the job and the handler of a case: a task sleeps as long as it says, and notes begin and end.
+/// Declares a queue, a job and a handler that sleeps for the job's `seconds` and logs its start and end.
 macro_rules! tasks {
     () => {
         queue_set!(Set { Work: |queue| queue.prefetch(10) });
@@ -39,7 +39,6 @@ macro_rules! tasks {
 }
 
 pub(crate) async fn s03_an_idle_worker_stops_at_once(world: World) {
-    // S03 (a): idle worker.
     tasks!();
     let log = Log::default();
     let worker = Running::start(builder(&world).handler(sleeper(&log))).await;
@@ -52,7 +51,7 @@ pub(crate) async fn s03_an_idle_worker_stops_at_once(world: World) {
 }
 
 pub(crate) async fn s03_a_job_that_never_ends_is_cut_off_at_the_deadline(world: World) {
-    // S03 (b): a job that never ends, and S06: abandoned work must really stop.
+    // The aborted handler must actually stop running.
     tasks!();
     #[derive(Clone, Default)]
     struct Seen {
@@ -104,7 +103,6 @@ pub(crate) async fn s03_a_job_that_never_ends_is_cut_off_at_the_deadline(world: 
 }
 
 pub(crate) async fn running_jobs_finish_and_waiting_ones_go_back(world: World) {
-    // S04: prefetched but not started.
     tasks!();
     let log = Log::default();
     enqueue(&world, &[1; 14]).await;
@@ -150,7 +148,6 @@ pub(crate) async fn a_failure_after_the_stop_is_handed_back_and_spends_no_attemp
 }
 
 pub(crate) async fn s09_a_stop_works_at_any_time_and_from_anywhere(world: World) {
-    // S09: impatient operator.
     tasks!();
     let log = Log::default();
     // Before run().
@@ -200,7 +197,6 @@ pub(crate) async fn s09_a_stop_works_at_any_time_and_from_anywhere(world: World)
 }
 
 pub(crate) async fn s09_a_run_that_is_dropped_gives_everything_back(world: World) {
-    // S09: drop the run future instead of calling shutdown.
     tasks!();
     let log = Log::default();
     enqueue(&world, &[60; 15]).await;

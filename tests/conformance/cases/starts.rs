@@ -1,9 +1,8 @@
-//! O05 and O08: who runs when.
+//! Order in which jobs start.
 
 use super::*;
 
 pub(crate) async fn o05_a_returning_deferral_overtakes_all_but_the_prefetched(world: World) {
-    // O05: priority meets prefetch.
     queue_set!(Set {
         One: |queue| queue.prefetch(1),
         Five: |queue| queue.prefetch(5),
@@ -35,7 +34,7 @@ pub(crate) async fn o05_a_returning_deferral_overtakes_all_but_the_prefetched(wo
             worker.until_ended(30).await;
             let order = noted(&order);
             let back = order.iter().position(|step| *step == (0, 1)).unwrap();
-            // Ten run in the two seconds, or in up to three where a broker rounds up; then the prefetched ones.
+            // Ten jobs run during the 2 s deferral (up to 3 s if rounded up), then the prefetched jobs.
             let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=28 };
             assert!(expected.contains(&back), "prefetch {}: {order:?}", $prefetch);
             let backlog: Vec<usize> = order.iter().map(|step| step.0).filter(|number| *number > 0).collect();
@@ -47,7 +46,7 @@ pub(crate) async fn o05_a_returning_deferral_overtakes_all_but_the_prefetched(wo
 }
 
 pub(crate) async fn o05_the_backlog_drains_beside_jobs_that_defer_for_ever(world: World) {
-    // O05: ten jobs deferring for ever every second beside the backlog; a failure after a deferral does not jump.
+    // Ten jobs defer repeatedly next to a backlog. Their later retries must lose the deferral priority.
     queue_set!(Set { Work: |queue| queue.prefetch(1).retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -83,7 +82,6 @@ pub(crate) async fn o05_the_backlog_drains_beside_jobs_that_defer_for_ever(world
 }
 
 pub(crate) async fn o08_jobs_start_in_the_order_each_producer_enqueued_them(world: World) {
-    // O08: order among equals.
     queue_set!(Set {
         One: |queue| queue.prefetch(1),
         Five: |queue| queue.prefetch(5),

@@ -1,9 +1,8 @@
-//! S07: a run that takes too long is cut off, counted and tried again.
+//! A run that exceeds its timeout is aborted and counts as a failed attempt.
 
 use super::*;
 
 pub(crate) async fn s07_a_run_past_its_limit_is_a_failed_attempt(world: World) {
-    // S07: job timeout.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, timeout = "1s")]
@@ -26,7 +25,7 @@ pub(crate) async fn s07_a_run_past_its_limit_is_a_failed_attempt(world: World) {
                 }
                 "too long" => tokio::time::sleep(Duration::from_secs(10)).await,
                 _ => loop {
-                    // Takes no hint.
+                    // Keeps running after cancellation.
                     ctx.cancelled().await;
                     tokio::time::sleep(Duration::from_millis(10)).await;
                     note(&self.ticks, job.how.clone());

@@ -45,7 +45,8 @@ impl Page {
     }
 }
 
-/// Returns the anchor that code forges give to a heading: lower case, hyphens for spaces, no other punctuation.
+/// Returns the anchor that code forges give to a heading: lower case, hyphens for spaces, no other
+/// punctuation.
 fn anchor(heading: &str) -> String {
     let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
     kept.flat_map(char::to_lowercase).map(|c| if c == ' ' { '-' } else { c }).collect()

@@ -1,4 +1,4 @@
-//! What ships for operators speaks of what there is.
+//! The alerts, dashboard and guide match the metrics that queuey emits.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -11,7 +11,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(root.join(path)).unwrap()
 }
 
-/// The metrics of ours that a text names, without what an exporter appends to histograms.
+/// Returns the queuey metrics named in `text`, without histogram suffixes.
 fn named(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let ours = words.filter(|word| word.starts_with("queuey_") || word.starts_with("messaging_"));
@@ -91,10 +91,10 @@ fn the_dashboard_lists_queues_that_no_measured_process_publishes_to() {
 
 #[test]
 fn the_time_that_an_alert_tells_is_nearly_right_and_the_bound_of_five_minutes_stays() {
-    // A quantile lies anywhere in its bucket.
+    // A quantile is only as precise as its bucket.
     let minutes: Vec<f64> = SECONDS.into_iter().filter(|bound| (60.0..=1800.0).contains(bound)).collect();
     assert!(minutes.windows(2).all(|pair| pair[1] <= 2.5 * pair[0]), "{minutes:?}");
-    // The rules of users name it.
+    // Users' alert rules refer to this bucket.
     assert!(minutes.contains(&300.0), "{minutes:?}");
 }
 

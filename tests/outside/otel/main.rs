@@ -1,4 +1,4 @@
-//! What OpenTelemetry is given, as its own exporters in memory see it.
+//! OpenTelemetry integration, tested with in-memory exporters.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 

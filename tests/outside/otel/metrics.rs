@@ -1,4 +1,4 @@
-//! Instruments say what `stats()` says.
+//! OpenTelemetry metrics agree with `stats()`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, SECOND)).max_deferrals(1) });
 
-/// What a job comes to.
+/// A job whose variant selects its outcome.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "work")]
 enum End {
@@ -39,7 +39,7 @@ async fn run(end: End, _: JobContext) -> JobResult {
     }
 }
 
-/// The last that was exported, with each series by its labels.
+/// The latest export: labels and value of each series, by metric name.
 struct Exported(BTreeMap<String, Vec<(Vec<KeyValue>, f64)>>);
 
 impl Exported {
@@ -50,7 +50,7 @@ impl Exported {
         Exported(metrics.map(|metric| (metric.name().to_owned(), series(metric))).collect())
     }
 
-    /// The sum of what has these labels; of a histogram how many values it has.
+    /// Sums the series that have all `labels`. A histogram contributes its sample count.
     fn sum(&self, metric: &str, labels: &[(&str, &str)]) -> u64 {
         let has = |all: &[KeyValue], (key, value): &(&str, &str)| {
             all.iter().any(|label| label.key.as_str() == *key && label.value.as_str() == *value)
@@ -141,11 +141,11 @@ async fn every_outcome_is_counted_as_the_statistics_count_it() {
     let process =
         [("messaging.system", "memory"), ("messaging.destination.name", queue), ("outcome", "succeeded")];
     assert_eq!(exported.sum("messaging.process.duration", &process), stats.succeeded);
-    // Nothing is left in hand.
+    // The gauges return to zero.
     for level in ["queuey.worker.jobs", "queuey.worker.slots"] {
         assert!(exported.0[level].iter().all(|(_, value)| *value == 0.0), "{level}: {:?}", exported.0[level]);
     }
-    // Each has the name that it has on the facade, but for what exporters add.
+    // Names match those of the `metrics` facade, except for exporter suffixes.
     for name in exported.0.keys() {
         let name = name.replace('.', "_");
         let is_it =

@@ -1,4 +1,4 @@
-//! All spans of this process, as texts that can be compared.
+//! Records the spans of this process and renders them for comparison.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData
 use queuey_tests::Captured;
 use tracing_subscriber::prelude::*;
 
-/// What is recorded and logged: by all tests, which know their spans by their queues.
+/// Spans and logs of all tests. Each test finds its spans by queue name.
 pub(crate) struct Recorded {
     spans: InMemorySpanExporter,
     pub(crate) log: Captured,
@@ -31,7 +31,7 @@ static RECORDED: LazyLock<Recorded> = LazyLock::new(|| {
     Recorded { spans, log, provider }
 });
 
-/// Begins to record; before anything that is to be seen.
+/// Returns the recorder, installing it on first use. Call it before creating spans.
 pub(crate) fn recorded() -> &'static Recorded {
     &RECORDED
 }
@@ -50,7 +50,7 @@ impl Recorded {
     }
 }
 
-/// What `tracing` itself adds, and what is another each time.
+/// Attributes left out of comparisons, because `tracing` adds them or they vary between runs.
 const LEFT_OUT: [&str; 8] = [
     "job_id",
     "job_type",
@@ -62,7 +62,7 @@ const LEFT_OUT: [&str; 8] = [
     "queuey.queue_seconds",
 ];
 
-/// Attributes in the order of their names.
+/// Formats attributes as sorted `key=value` strings, omitting `LEFT_OUT`.
 fn shown(attributes: &[KeyValue]) -> Vec<String> {
     let seen = attributes.iter().filter(|attribute| !LEFT_OUT.contains(&attribute.key.as_str()));
     let mut texts: Vec<_> = seen.map(|attribute| format!("{}={}", attribute.key, attribute.value)).collect();
@@ -70,7 +70,7 @@ fn shown(attributes: &[KeyValue]) -> Vec<String> {
     texts
 }
 
-/// Lines about a span: its name, kind and status, what it is tied to, what it says, and what happened in it but for the log.
+/// Renders a span's name, kind, status, relations, attributes and non-log events. `queue` is shown as `Q`.
 pub(crate) fn lines(span: &SpanData, queue: &str) -> Vec<String> {
     let status = match &span.status {
         Status::Error { description } => format!("error: {description}"),

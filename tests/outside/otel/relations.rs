@@ -1,4 +1,4 @@
-//! Which trace a run belongs to: late ones, those of older workers, and those that run at the same time.
+//! Trace membership of late runs, concurrent runs, and jobs retried by older workers.
 
 use std::{sync::Mutex, time::Duration};
 
@@ -55,7 +55,7 @@ async fn a_worker_that_does_not_know_the_fields_keeps_the_trace_over_a_retry() {
     let (producing, older, newer) = (MemoryBackend::new(), MemoryBackend::new(), MemoryBackend::new());
     let producer = Producer::<Set>::new(Arc::new(producing.clone())).await.unwrap();
     producer.with_propagator(Traces::new()).enqueue(&Older).await.unwrap();
-    // To this version a field of another name is what the trace is to an older one.
+    // Renaming the field simulates an older worker that doesn't know `traceparent`.
     let renamed = |job: &Envelope, from: &str, to: &str| {
         let text = String::from_utf8(job.to_bytes()).unwrap();
         assert!(text.contains(from), "{text}");
@@ -108,7 +108,7 @@ async fn jobs_that_run_at_the_same_time_keep_their_traces_apart() {
         seen.clone(),
         async |seen: Arc<Mutex<Vec<Vec<TraceId>>>>, job: Beside, _| {
             for turn in 0..5 {
-                // So that they take turns, in another order each time.
+                // Interleave the jobs in a different order each time.
                 tokio::time::sleep(Duration::from_millis((7 * job.0 as u64 + turn) % 5 + 1)).await;
                 let within = async { current_trace() }.instrument(info_span!("within")).await;
                 seen.lock().unwrap()[job.0].extend([current_trace(), within]);

@@ -1,4 +1,4 @@
-//! A job is followed from its enqueue to its end.
+//! Spans of a job from enqueue to settlement.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ queue_set!(Set {
     Followed: |queue| queue.retry(RetryPolicy::fixed(2, SECOND)),
 });
 
-/// Fails, puts itself off, and is given up on.
+/// A job that fails, defers and is then dead-lettered.
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "work")]
 struct Task {
@@ -55,7 +55,7 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
     let golden = include_str!("golden/job.txt");
     assert_eq!(shown.join("\n"), golden.trim_end());
 
-    // The first run is in the trace of the request; the others are traces of their own that lead back to it.
+    // The first run joins the request's trace. Later runs start new traces that link to the enqueue.
     let (request, enqueue) = (recorded.named("request"), &spans[0]);
     assert_eq!(enqueue.parent_span_id, request.span_context.span_id());
     assert_eq!(spans[1].parent_span_id, enqueue.span_context.span_id());
@@ -69,10 +69,10 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
         assert!(!format!("{span:?}").contains("hunter2"), "{span:?}");
     }
     assert!(spans[2..].iter().all(|span| attribute(span, "queuey.queue_seconds").as_deref() == Some("0")));
-    // The dead letter leads back as well.
+    // The dead letter keeps the trace context.
     let (dead, _) = backend.dead_letters(Set::Work).remove(0);
     assert_eq!(dead.trace.unwrap().parent_id(), enqueue.span_context.span_id().to_string());
-    // Whoever reads a line of the handler finds its trace.
+    // The handler's log lines carry the trace id.
     for run in &spans[1..] {
         let trace = format!("trace_id={}", run.span_context.trace_id());
         assert_eq!(recorded.log.lines_with(&["a line of a handler", &trace]), 1, "{trace}");

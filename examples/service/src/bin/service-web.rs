@@ -1,4 +1,4 @@
-//! The web service: it answers when the broker has the job, and says so plainly when it has not.
+//! The web service. It responds with 202 once the broker has confirmed the job, and otherwise with an error.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ type Jobs = Producer<Queue, RabbitMqBackend>;
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let telemetry = Telemetry::begin("web")?;
-    // Somebody waits for the answer, so it is not waited for long.
+    // Keep the timeouts short, because an HTTP client is waiting.
     let options = RabbitMqOptions::default()
         .publish_timeout(Duration::from_secs(5))
         .blocked_timeout(Duration::from_secs(1))
@@ -36,7 +36,7 @@ async fn main() -> anyhow::Result<()> {
     let jobs = Jobs::new(backend.clone()).await?.with_observer(Metrics::new()).with_propagator(Traces::new());
 
     let probes = Probed::from(&backend).metrics(telemetry.metrics()).unready_when_blocked();
-    // On a port of their own: what they answer is nobody's business outside.
+    // Probes and metrics use a separate port, so that they can stay private.
     let probes = ops::serve(setting("PROBES")?, probes).await?;
     let app = Router::new().route("/receipts", post(receipt)).with_state(jobs);
     let listener = TcpListener::bind(setting("LISTEN")?).await?;
@@ -55,7 +55,7 @@ async fn main() -> anyhow::Result<()> {
 async fn receipt(State(jobs): State<Jobs>, Json(job): Json<SendReceipt>) -> Response {
     match jobs.enqueue(&job).await {
         Ok(job_id) => (StatusCode::ACCEPTED, format!("{job_id}\n")).into_response(),
-        // It may be there: the caller repeats, and the provider sends one mail for one order.
+        // The job may have been enqueued. Retrying is safe, because the provider deduplicates by order.
         Err(
             error @ (Error::Unconfirmed { .. }
             | Error::Refused { .. }

@@ -1,4 +1,4 @@
-//! The worker: it runs until it is told to stop, and loses nothing then.
+//! The worker. It runs until SIGTERM or Ctrl-C and then shuts down gracefully.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ async fn main() -> anyhow::Result<()> {
         .discover_handlers()
         .state(Mailer::default())
         .concurrency(16)
-        // `queuey queue pause` reaches it.
+        // Enables `queuey queue pause` for this worker.
         .control(true)
         // Below the grace period of the platform, which kills the process after that.
         .shutdown_timeout(Duration::from_secs(25))

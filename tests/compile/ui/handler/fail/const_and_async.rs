@@ -1,4 +1,4 @@
-// rustc says so.
+// The error comes from rustc.
 
 use queuey::prelude::*;
 

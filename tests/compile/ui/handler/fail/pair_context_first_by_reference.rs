@@ -1,4 +1,4 @@
-// It is refused as a reference; that it is out of place shows once it is none.
+// Only the reference is reported. The wrong position is reported once that is fixed.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// Where there is a `self`, the job is not asked for.
+// The error about `self` suppresses the error about the missing job.
 
 use queuey::prelude::*;
 

@@ -1,5 +1,5 @@
 // errors: 3
-// Each of the three once, though the registration depends on all of them.
+// Each unknown type is reported once, although the registration uses it too.
 
 use queuey::prelude::*;
 

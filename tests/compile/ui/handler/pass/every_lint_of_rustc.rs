@@ -1,4 +1,4 @@
-// M06: the lints of rustc that are allowed unless asked for, as far as they could be set off by what is generated.
+// Enables the allow-by-default lints of rustc that generated code could trigger.
 #![deny(
     warnings,
     absolute_paths_not_starting_with_crate,

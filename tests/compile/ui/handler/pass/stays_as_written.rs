@@ -1,6 +1,6 @@
 #![deny(warnings, missing_docs, unreachable_pub)]
 
-//! The function can be called, named and taken apart as if the attribute were not there.
+//! A `#[handler]` function remains usable as an ordinary function.
 
 use queuey::prelude::*;
 
@@ -15,7 +15,7 @@ pub enum Set {
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work)]
 pub struct Work {
-    /// How much.
+    /// The amount of work.
     pub amount: u8,
 }
 

@@ -1,4 +1,4 @@
-// Two queue sets with handlers in one program: each worker takes those of its own.
+// With two queue sets in one program, each worker discovers only the handlers of its own set.
 #![deny(warnings)]
 
 use std::sync::atomic::{AtomicU8, Ordering};

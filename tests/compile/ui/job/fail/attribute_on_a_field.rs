@@ -1,4 +1,4 @@
-// M12
+// `#[job]` belongs on the type.
 
 use queuey::prelude::*;
 

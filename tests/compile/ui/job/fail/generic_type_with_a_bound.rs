@@ -1,4 +1,4 @@
-// M11
+// A job can't be generic.
 
 use queuey::prelude::*;
 

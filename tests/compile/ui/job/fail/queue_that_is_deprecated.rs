@@ -1,4 +1,4 @@
-// M08
+// Using a deprecated queue triggers the lint.
 
 #![deny(deprecated)]
 

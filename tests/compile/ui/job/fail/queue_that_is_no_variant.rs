@@ -1,4 +1,4 @@
-// M13
+// The variant doesn't exist.
 
 use queuey::prelude::*;
 

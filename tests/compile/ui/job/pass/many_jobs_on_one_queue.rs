@@ -1,4 +1,4 @@
-// Jobs of one name in two modules, and handlers of one name, are apart.
+// Jobs and handlers with the same name in different modules don't collide.
 #![deny(warnings)]
 
 use queuey::prelude::*;

@@ -1,4 +1,4 @@
-// M16
+// Deriving `Job` leaves the effect of serde attributes unchanged.
 #![deny(warnings)]
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-// M11: a where-clause without parameters is kept.
+// Jobs of every shape, including a where-clause without generic parameters.
 #![deny(warnings)]
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-// Both traits can be implemented by hand, and a handler takes such a job, also one of several of a generic type.
+// Handlers accept manual implementations of `Job` and `QueueSet`, including instances of a generic type.
 #![deny(warnings)]
 
 use queuey::prelude::*;

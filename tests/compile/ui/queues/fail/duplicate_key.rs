@@ -1,4 +1,4 @@
-// M12
+// A key may appear only once.
 
 use queuey::prelude::*;
 

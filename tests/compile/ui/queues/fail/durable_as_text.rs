@@ -1,4 +1,4 @@
-// M12
+// `durable` takes a boolean.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M09
+// At least one variant must be enabled.
 
 use queuey::prelude::*;
 

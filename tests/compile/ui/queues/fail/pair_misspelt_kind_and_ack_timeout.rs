@@ -1,4 +1,4 @@
-// What is meant can be told, so nothing else is held against it.
+// The misspelt key is recognized as `kind`, so `ack_timeout` causes no second error.
 
 use queuey::prelude::*;
 

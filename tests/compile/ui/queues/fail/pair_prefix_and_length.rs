@@ -1,4 +1,4 @@
-// How long the name becomes is not known while its prefix is not.
+// The length check is skipped while the prefix is invalid.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M12
+// `prefetch` takes a positive integer without a suffix.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M12
+// `#[queue]` belongs on a variant.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M12
+// `#[queues]` belongs on the enum.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M12
+// The key is misspelt.
 
 use queuey::prelude::*;
 

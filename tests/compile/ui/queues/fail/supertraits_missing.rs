@@ -1,5 +1,5 @@
 // errors: 2
-// One for each of the two.
+// One error per missing trait.
 
 use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M12
+// The duration is invalid.
 
 use queuey::prelude::*;
 

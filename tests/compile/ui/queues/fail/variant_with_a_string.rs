@@ -1,5 +1,5 @@
 // errors: 2
-// The second is rustc's own, about a derive that is none of ours.
+// The second error comes from rustc's `Copy` derive.
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]

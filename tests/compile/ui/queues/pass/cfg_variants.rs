@@ -1,4 +1,4 @@
-// M09
+// The macros respect `cfg` and `cfg_attr`.
 #![deny(warnings)]
 
 use queuey::prelude::*;

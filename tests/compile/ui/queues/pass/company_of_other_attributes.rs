@@ -1,4 +1,4 @@
-// M16
+// The macros work together with unrelated attributes.
 #![deny(warnings)]
 #![allow(legacy_derive_helpers)]
 
@@ -22,7 +22,7 @@ pub enum Set {
     Images = 7,
 }
 
-/// The helper attribute above its derive works as well where rustc lets it pass.
+/// A helper attribute also works above its derive, if rustc allows that.
 mod above {
     use queuey::prelude::*;
 

@@ -1,4 +1,4 @@
-// M08
+// Deprecated items cause no warnings in generated code.
 #![deny(warnings)]
 
 use queuey::prelude::*;
@@ -24,7 +24,7 @@ struct OlderSend;
 #[handler]
 async fn send(_: OldSend) {}
 
-/// A handler may be deprecated too, and may take what is.
+/// A deprecated handler for a deprecated job.
 #[handler]
 #[deprecated]
 #[allow(deprecated)]

@@ -1,4 +1,4 @@
-// M03
+// Generated code compiles without the standard prelude.
 #![no_implicit_prelude]
 #![deny(warnings)]
 

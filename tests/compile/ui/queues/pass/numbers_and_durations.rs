@@ -1,4 +1,4 @@
-// M12: oddly written, and read with its true value.
+// Unusual spellings of numbers and durations are parsed correctly.
 use std::time::Duration;
 
 use queuey::prelude::*;

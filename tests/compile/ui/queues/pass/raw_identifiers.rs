@@ -1,4 +1,4 @@
-// M01
+// Raw identifiers lose their `r#` in queue and job names.
 #![allow(non_camel_case_types)]
 
 mod r#match {

@@ -1,7 +1,7 @@
-// M02
+// Generated code is unaffected by shadowed names.
 #![deny(warnings)]
 
-/// Where every name that generated code could lean on is the user's own.
+/// Module that shadows every name that generated code might use.
 #[allow(dead_code, non_camel_case_types, non_upper_case_globals, unused_imports, unused_macros)]
 mod shadows {
     pub type Result<T> = T;

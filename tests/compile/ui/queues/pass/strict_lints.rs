@@ -1,4 +1,4 @@
-//! M06: a crate that forbids itself a great deal.
+//! A crate with strict lint settings.
 #![deny(
     warnings,
     missing_docs,
@@ -31,7 +31,7 @@ enum Set {
 #[derive(Debug, Serialize, Deserialize, Job)]
 #[job(queue = Set::Mails, timeout = "30s", retry(backoff = "fixed", delay = "1s"), max_deferrals = 4)]
 struct SendMail {
-    /// To whom.
+    /// The recipient.
     to: String,
 }
 
