@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn options_are_read_wherever_they_stand() {
+    fn options_are_parsed_in_any_position() {
         let expected = Arguments {
             scenarios: vec!["memory"],
             rounds: 7,
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told() {
+    fn invalid_arguments_are_reported() {
         for (line, expected) in [
             ("--rounds", "--rounds takes a number above zero"),
             ("--rounds 0", "--rounds takes a number above zero"),

@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_weak_other_side_is_doubted_aloud() {
+    fn a_slow_baseline_causes_a_warning() {
         assert_eq!(enqueue().doubt(), None);
         let weak = enqueue().floor(10_001.0);
         let table = rendered(std::slice::from_ref(&weak));

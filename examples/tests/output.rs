@@ -81,7 +81,7 @@ fn many_jobs_have_a_result_each() {
 }
 
 #[test]
-fn renaming_works_off_both_queues() {
+fn renaming_consumes_both_queues() {
     assert_lines(run("renaming"), &["to ada, by the old name", "to grace, by the new one"]);
 }
 
@@ -94,7 +94,7 @@ fn observing_counts_what_has_happened() {
 }
 
 #[test]
-fn replay_runs_those_again_whose_cause_is_gone() {
+fn replay_reruns_only_the_matching_dead_letters() {
     assert_lines(
         run("replay"),
         &[
@@ -158,7 +158,7 @@ fn recurring_goes_on_with_another_worker() {
 }
 
 #[test]
-fn dead_letters_are_told_with_cause_and_reason() {
+fn dead_letters_prints_cause_and_reason() {
     assert_lines(
         run("dead_letters"),
         &[

@@ -19,7 +19,7 @@ dead_code = \"allow\"
 ";
 
 #[test]
-fn what_is_right_compiles_in_any_company_and_means_what_it_says() {
+fn valid_programs_compile_and_run() {
     let mut manifest = format!("[dependencies]\n{}{SERDE}{OTHERS}", dependency("queuey", "queuey", ""));
     for case in cases("pass") {
         let name = case.file_stem().expect("a file").to_string_lossy();

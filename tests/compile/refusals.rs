@@ -9,7 +9,7 @@ use crate::cases;
 const PINNED: &str = "rustc 1.95.";
 
 #[test]
-fn every_refusal_reads_as_it_is_pinned() {
+fn compile_errors_match_their_snapshots() {
     let rustc = Command::new("rustc").arg("--version").output().expect("there is a compiler").stdout;
     let rustc = String::from_utf8_lossy(&rustc);
     if rustc.starts_with(PINNED) {
@@ -35,7 +35,7 @@ fn one_mistake_is_one_error() {
 }
 
 #[test]
-fn every_error_of_ours_stands_at_what_was_written() {
+fn macro_errors_do_not_underline_the_whole_attribute() {
     // Errors must point at the bad token rather than the whole derive or attribute.
     for case in cases("fail") {
         let shown = fs::read_to_string(case.with_extension("stderr")).expect("every case has its snapshot");

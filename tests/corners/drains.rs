@@ -7,7 +7,7 @@ fn time() -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
-async fn drain_looks_at_the_queues_of_the_worker_only() {
+async fn drain_checks_only_the_queues_of_the_worker() {
     queue_set!(Set { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -108,7 +108,7 @@ async fn drain_on_threads_over_two_queues() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn drain_waits_for_messages_that_are_no_jobs() {
+async fn drain_waits_for_malformed_messages() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

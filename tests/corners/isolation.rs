@@ -18,7 +18,7 @@ async fn hand_out_and_drop(backend: &MemoryBackend, config: &QueueConfig, count:
 
 /// As on a real broker, the copy is delivered while the original is still being acked.
 #[tokio::test(start_paused = true)]
-async fn the_copy_that_comes_before_its_redelivery_is_acked_does_not_stop_the_worker_for_five_seconds() {
+async fn a_copy_delivered_before_the_ack_does_not_stall_the_worker() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -64,7 +64,7 @@ async fn the_copy_that_comes_before_its_redelivery_is_acked_does_not_stop_the_wo
 
 /// The copy races with the ack of the original, on real threads and without an injected delay.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_same_race_in_memory_on_threads() {
+async fn an_early_copy_does_not_stall_the_worker_on_threads() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -260,7 +260,7 @@ async fn the_hook_of_a_redelivered_dead_letter_does_not_stop_the_worker() {
 
 /// A delivery is requeued after waiting unstarted for half the ack timeout.
 #[tokio::test(start_paused = true)]
-async fn one_that_waits_behind_a_copy_is_handed_back_in_time() {
+async fn a_delivery_waiting_behind_a_copy_is_requeued_in_time() {
     queue_set!(Set { Work: |queue| queue.prefetch(4) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -87,7 +87,7 @@ fn lost_at_once_does_not_hog_the_thread() {
 
 /// `Ok` must mean that the job was enqueued.
 #[tokio::test(start_paused = true)]
-async fn a_backend_that_gives_too_few_results_makes_no_success_of_them() {
+async fn missing_publish_results_are_not_successes() {
     let backend = Odd { short_results: true, ..Odd::plain() };
     let p = Producer::<Set, Odd>::new(Arc::new(backend.clone())).await.unwrap();
     let results = p.enqueue_many(&[Task, Task]).await;
@@ -97,7 +97,7 @@ async fn a_backend_that_gives_too_few_results_makes_no_success_of_them() {
 
 /// The shutdown takes at most its timeout plus one second.
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_answers_nothing_holds_a_shutdown_up_for_a_second_at_most() {
+async fn an_unresponsive_broker_delays_shutdown_by_at_most_a_second() {
     let backend = Odd { hangs: true, ..Odd::new(|_, _| Box::pin(std::future::pending())) };
     enqueue(&backend, 1).await;
     let worker = Running::start(
@@ -116,7 +116,7 @@ async fn a_broker_that_answers_nothing_holds_a_shutdown_up_for_a_second_at_most(
 
 /// An ordinary job still runs behind thousands of malformed messages.
 #[tokio::test(start_paused = true)]
-async fn malformed_for_ever_does_not_hog() {
+async fn many_malformed_messages_do_not_block_the_worker() {
     let backend = MemoryBackend::new();
     let p = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
     for _ in 0..2000 {
@@ -167,7 +167,7 @@ async fn a_second_signal_stops_at_once_in_the_flush_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_settle_that_never_resolves_holds_one_place() {
+async fn a_hanging_settlement_does_not_block_other_jobs() {
     let first = Arc::new(std::sync::atomic::AtomicBool::new(true));
     let backend =
         Odd::new(move |inner, settlement| match first.swap(false, std::sync::atomic::Ordering::SeqCst) {

@@ -72,7 +72,7 @@ async fn a_discovered_handler_gets_its_job_its_context_and_its_states() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_explicit_handler_takes_the_place_of_a_discovered_one_whose_states_nobody_gave() {
+async fn an_explicit_handler_overrides_a_discovered_one_and_its_states() {
     let (backend, seen) = (MemoryBackend::new(), Seen::default());
     let producer = Producer::<given::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&given::Send { to: "ada".into() }).await.unwrap();
@@ -156,7 +156,7 @@ mod confused {
 }
 
 #[tokio::test]
-async fn a_missing_state_is_no_missing_handler_and_the_concrete_one_beside_it_is_named() {
+async fn a_missing_trait_object_state_names_the_concrete_state() {
     let backend = MemoryBackend::new();
     let log = crate::log::Log::listen();
     let receive = FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
@@ -174,7 +174,7 @@ async fn a_missing_state_is_no_missing_handler_and_the_concrete_one_beside_it_is
 }
 
 #[tokio::test]
-async fn a_function_that_was_not_to_be_discovered_is_named_where_its_job_has_no_handler() {
+async fn a_missing_handler_message_suggests_discover_handlers() {
     let backend = MemoryBackend::new();
     let receive = || FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
     let log = crate::log::Log::listen();
@@ -343,7 +343,7 @@ mod limited {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_of_the_attribute_bound_the_runs() {
+async fn handler_attributes_set_timeout_and_concurrency() {
     let (backend, most) = (MemoryBackend::new(), Arc::new(Mutex::new((0_u8, 0_u8))));
     let producer = Producer::<limited::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&limited::Slow).await.unwrap();
@@ -374,7 +374,7 @@ mod empty {
 }
 
 #[tokio::test]
-async fn to_find_no_handler_at_all_is_a_warning_that_says_what_to_write() {
+async fn discovering_no_handlers_logs_a_warning_with_the_fix() {
     let backend = MemoryBackend::new();
     let log = crate::log::Log::listen();
     drop(builder::<empty::Set>(&backend).discover_handlers().build().await.unwrap());

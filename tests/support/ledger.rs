@@ -197,7 +197,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     #[test]
-    fn what_is_wrong_unbalances_it() {
+    fn lost_unexpected_and_early_jobs_unbalance_the_ledger() {
         type Act = fn(&Ledger, Uuid);
         let lost: Act = |ledger, job| ledger.enqueued(job);
         let there_after_all: Act = |ledger, job| {
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_order_balances_it() {
+    fn duplicates_and_unconfirmed_jobs_keep_the_ledger_balanced() {
         let (ledger, job, unconfirmed) = (Ledger::default(), Uuid::now_v7(), Uuid::now_v7());
         ledger.delayed(job, Duration::ZERO);
         ledger.enqueued(job);

@@ -62,7 +62,7 @@ fn check(body: &[u8]) {
 }
 
 #[test]
-fn what_is_in_the_corpus_is_read_or_refused() {
+fn corpus_bodies_round_trip_or_are_rejected() {
     assert!(CORPUS.len() >= 10, "the corpus is gone");
     CORPUS.iter().for_each(|body| check(body));
     let read = CORPUS.iter().filter(|body| Envelope::from_bytes(body).is_ok()).count();

@@ -58,14 +58,14 @@ fn every_successor_carries_the_trace() {
 }
 
 #[test]
-fn a_trace_is_found_behind_the_payload_where_a_worker_that_does_not_know_it_puts_it() {
+fn a_trace_after_the_payload_is_parsed() {
     let behind = golden(MINIMAL).trim_end_matches('}').to_owned() + "}," + TRACE + "}";
     let envelope = Envelope::from_bytes(behind.as_bytes()).unwrap();
     assert_eq!(envelope.trace.unwrap().parent_id(), "00f067aa0ba902b7");
 }
 
 #[test]
-fn a_bad_trace_is_left_out_and_costs_no_job() {
+fn an_invalid_trace_is_ignored() {
     let fields = [
         r#""traceparent":null"#,
         r#""traceparent":{"a":[1]}"#,
@@ -99,7 +99,7 @@ struct Numbers {
 }
 
 #[tokio::test]
-async fn what_a_producer_writes_is_the_documented_form() {
+async fn a_producer_writes_the_documented_format() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<WireQueues>::new(backend.clone()).await.unwrap();
     let job = Numbers { big: u128::MAX, small: i128::MIN };

@@ -44,7 +44,7 @@ async fn a_worker_without_handlers_is_refused() {
 }
 
 #[tokio::test]
-async fn p11_two_handlers_for_one_job_are_refused_with_both_places() {
+async fn two_handlers_for_one_job_are_refused_with_both_places() {
     let mistakes =
         mistakes(builder().queues(&[Set::Work]).handler(ok::<Handled>()).handler(ok::<Handled>())).await;
     assert_eq!(mistakes.len(), 1);
@@ -53,7 +53,7 @@ async fn p11_two_handlers_for_one_job_are_refused_with_both_places() {
 }
 
 #[tokio::test]
-async fn p11_two_job_types_with_one_name_are_refused() {
+async fn two_job_types_with_one_name_are_refused() {
     queue_set!(Own { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Work, name = "same")]
@@ -67,7 +67,7 @@ async fn p11_two_job_types_with_one_name_are_refused() {
 }
 
 #[tokio::test]
-async fn every_mistake_is_said_at_once() {
+async fn all_build_errors_are_reported_together() {
     let builder = builder()
         .handler(ok::<Handled>())
         .handler(ok::<Handled>())
@@ -97,7 +97,7 @@ async fn a_worker_that_consumes_nothing_is_refused() {
 }
 
 #[tokio::test]
-async fn a_job_timeout_of_zero_is_one_mistake_and_the_workers() {
+async fn a_zero_job_timeout_is_reported_once() {
     let builder =
         builder().queues(&[Set::Work, Set::Other]).handler(ok::<Handled>()).handler(ok::<Elsewhere>());
     let mistakes = mistakes(builder.job_timeout(Duration::ZERO)).await;
@@ -159,7 +159,7 @@ async fn a_refused_declare_is_the_error_of_the_build() {
 }
 
 #[tokio::test]
-async fn what_will_hurt_is_warned_of() {
+async fn risky_settings_log_warnings() {
     let (log, _guard) = captured();
     let worker = builder()
         .queues(&[Set::Work, Set::Expiring])
@@ -233,7 +233,7 @@ async fn a_limited_handler_that_can_fill_the_prefetch_of_others_is_warned_of() {
 }
 
 #[tokio::test]
-async fn a_queue_that_is_called_as_the_control_log_is_refused_where_there_is_to_be_one() {
+async fn a_queue_named_like_the_control_log_is_refused_if_control_is_on() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     #[queues(prefix = "desk")]
     enum Desk {

@@ -24,7 +24,7 @@ async fn enqueued(jobs: usize) -> Arc<MemoryBackend> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_limit_is_too_long_and_none_fails_a_job() {
+async fn huge_timeouts_do_not_fail_a_job() {
     let all_seconds = Duration::from_secs(u64::MAX);
     let nearly_an_instant = Duration::from_secs(i64::MAX as u64) - Duration::from_secs(3_000);
     for limit in
@@ -49,7 +49,7 @@ async fn no_limit_is_too_long_and_none_fails_a_job() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delay_that_cannot_be_kept_is_no_panic_but_a_dead_letter() {
+async fn an_excessive_delay_dead_letters_the_job() {
     for error in [JobError::deferred(Duration::MAX), JobError::retry_after(Duration::MAX, "later")] {
         let backend = enqueued(1).await;
         let error = Mutex::new(Some(error));
@@ -64,7 +64,7 @@ async fn a_delay_that_cannot_be_kept_is_no_panic_but_a_dead_letter() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_is_always_too_slow_and_hands_itself_back_is_dead_after_its_attempts() {
+async fn a_requeue_at_the_timeout_uses_an_attempt() {
     // The job needs 20 s and has a timeout of 10 s.
     let backend = enqueued(1).await;
     let told = Log::<Cancelled>::default();
@@ -89,7 +89,7 @@ async fn a_job_that_is_always_too_slow_and_hands_itself_back_is_dead_after_its_a
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_hands_itself_back_in_a_shutdown_spends_no_attempt_near_its_limit_either() {
+async fn a_requeue_during_shutdown_uses_no_attempt_even_near_the_timeout() {
     let backend = enqueued(1).await;
     let told = Log::<Cancelled>::default();
     let handler = FnHandler::<Task, _>::with(told.clone(), async |told, _, ctx: JobContext| {
@@ -107,7 +107,7 @@ async fn a_job_that_hands_itself_back_in_a_shutdown_spends_no_attempt_near_its_l
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_context_that_was_cancelled_for_a_test_is_the_only_one() {
+async fn with_cancelled_affects_only_its_own_context() {
     let backend = enqueued(2).await;
     let told = Log::<Cancelled>::default();
     let layer_told = told.clone();
@@ -130,7 +130,7 @@ async fn a_context_that_was_cancelled_for_a_test_is_the_only_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_job_has_left_behind_is_told_that_it_is_over() {
+async fn spawned_tasks_see_cancellation_when_the_job_ends() {
     let backend = enqueued(100).await;
     let told = Log::<(Cancelled, Instant)>::default();
     let handler = FnHandler::<Task, _>::with(told.clone(), async |told, _, ctx: JobContext| {
@@ -150,7 +150,7 @@ async fn what_a_job_has_left_behind_is_told_that_it_is_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_that_asks_only_after_the_end_is_told_at_once() {
+async fn cancelled_resolves_at_once_after_the_job_ended() {
     let backend = enqueued(1).await;
     let kept = Log::<JobContext>::default();
     let handler = FnHandler::<Task, _>::with(kept.clone(), async |kept, _, ctx| {
@@ -164,7 +164,7 @@ async fn a_task_that_asks_only_after_the_end_is_told_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_handler_spawned_works_on_beside_the_retry_after_its_time_limit() {
+async fn a_spawned_task_outlives_the_timeout_and_overlaps_the_retry() {
     let backend = enqueued(1).await;
     let log = Log::<(u32, &'static str)>::default();
     let handler = FnHandler::<Task, _>::with(log.clone(), async |log: Log<_>, _, ctx: JobContext| {

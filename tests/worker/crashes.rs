@@ -54,7 +54,7 @@ async fn a_job_that_aborts_is_dead_lettered_at_its_limit_and_its_slow_neighbours
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_handler_that_blocks_its_thread_is_handed_back_all_the_same() {
+async fn shutdown_requeues_a_job_that_blocks_its_thread() {
     // A blocked thread can't be aborted, but its job can be requeued.
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]

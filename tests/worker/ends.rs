@@ -61,7 +61,7 @@ impl DeadLetterHook for SlowHook {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_is_settled_past_the_deadline_is_not_said_to_be_cut_off() {
+async fn a_job_settled_after_the_deadline_is_not_reported_as_aborted() {
     let backend = MemoryBackend::new();
     enqueue(&backend, 1).await;
     backend.publish_bytes(Set::Work.name(), "no job").unwrap();
@@ -113,7 +113,7 @@ async fn a_redelivery_whose_copy_fails_in_a_shutdown_is_returned() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_report_of_a_worker_that_lost_a_consumer_is_there_all_the_same() {
+async fn the_report_is_available_after_a_consumer_is_lost() {
     let backend = MemoryBackend::new();
     enqueue(&backend, 4).await;
     let broken = Faulty::passing(backend.clone());
@@ -136,7 +136,7 @@ async fn the_report_of_a_worker_that_lost_a_consumer_is_there_all_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whatever_is_in_hand_at_the_stop_is_in_one_place_of_the_report() {
+async fn the_report_counts_each_in_flight_delivery_once() {
     // Stop a busy worker at many different moments.
     for step in 0..120_u64 {
         let backend = MemoryBackend::new();

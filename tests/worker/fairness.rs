@@ -44,7 +44,7 @@ async fn queues_take_turns_however_long_their_backlogs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_handlers_own_limit_is_kept_and_holds_up_nobody_else() {
+async fn a_handler_concurrency_limit_does_not_block_other_handlers() {
     queue_set!(Set { Work: |queue| queue.prefetch(40) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

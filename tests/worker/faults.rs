@@ -99,7 +99,7 @@ async fn a_dead_letter_that_cannot_be_published_keeps_the_job() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_settlement_that_comes_back_becomes_a_dead_letter_with_its_reason() {
+async fn a_permanently_failed_settlement_dead_letters_the_job() {
     let backend = Faulty::new(|settlement| match settlement {
         Settlement::Ack => Fate::ComesBack,
         _ => Fate::Passes,
@@ -121,7 +121,7 @@ async fn a_settlement_that_comes_back_becomes_a_dead_letter_with_its_reason() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_whose_delivery_is_lost_is_told_and_one_that_waits_is_dropped() {
+async fn lost_deliveries_cancel_running_jobs_and_drop_waiting_ones() {
     let backend = Faulty::new(|_| Fate::Passes);
     enqueue(&backend, false, 3).await;
     let (begun, told) = (Log::<()>::default(), Log::<()>::default());
@@ -152,7 +152,7 @@ async fn a_job_whose_delivery_is_lost_is_told_and_one_that_waits_is_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backend_that_ignores_the_prefetch_is_not_let_run_ahead() {
+async fn the_worker_enforces_the_prefetch_if_the_backend_ignores_it() {
     let backend = Faulty::new(|_| Fate::Passes);
     enqueue(&backend, false, 100).await;
     let most: Log<usize> = Log::default();

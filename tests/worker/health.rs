@@ -82,7 +82,7 @@ async fn an_idle_worker_is_live_and_ready_for_hours() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dispatcher_that_hangs_is_not_live_and_neither_is_a_drain_that_does() {
+async fn a_hanging_dispatcher_or_drain_fails_liveness() {
     let backend = Arc::new(MemoryBackend::new());
     let endless = async |_: JobContext, _: Next| std::future::pending().await;
     let worker = builder(&backend).layer(endless).build().await.unwrap();
@@ -139,7 +139,7 @@ async fn a_run_that_panics_or_is_dropped_is_not_live() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_that_panics_is_told_and_its_worker_goes_on() {
+async fn a_task_panic_degrades_health_and_the_worker_continues() {
     let panics = AtomicBool::new(true);
     let backend = Faulty::new(move |_| {
         assert!(!panics.swap(false, SeqCst), "on purpose");
@@ -178,7 +178,7 @@ async fn a_queue_without_its_consumer_is_named_after_thirty_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn full_slots_and_jobs_that_fail_are_told_and_keep_nobody_from_being_ready() {
+async fn full_slots_and_failing_jobs_degrade_health_but_keep_readiness() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let gate = Arc::new(Semaphore::new(0));
@@ -208,7 +208,7 @@ async fn full_slots_and_jobs_that_fail_are_told_and_keep_nobody_from_being_ready
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_known_since_when_though_nobody_has_asked() {
+async fn a_check_records_its_start_time_without_being_polled() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let endless = async |_: JobContext, _: Next| std::future::pending().await;
@@ -228,7 +228,7 @@ async fn it_is_known_since_when_though_nobody_has_asked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backend_that_is_slow_to_answer_is_told_as_that() {
+async fn a_slow_backend_health_check_is_reported_as_unknown() {
     let slow = Faulty::passing(MemoryBackend::new()).answering_late();
     let worker = builder(&Arc::new(slow.clone())).build().await.unwrap();
     let worker = Running::start_built(worker);

@@ -81,7 +81,7 @@ async fn run(how: &str, job: JobContext, backend: &Faulty) -> JobResult {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_of_warnings_says_itself_which_job_each_line_is_about() {
+async fn warnings_identify_their_job_without_the_span() {
     // The job's span has level INFO and is disabled here, so each warning needs its own fields.
     for (how, said) in [
         ("fails", &["fell over", "max attempts (2)", "hook panicked (at once)"][..]),

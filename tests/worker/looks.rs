@@ -26,7 +26,7 @@ struct SendMail {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_queue_shows_its_own_under_its_variant_and_its_name() -> anyhow::Result<()> {
+async fn queues_can_be_inspected_by_variant_or_name() -> anyhow::Result<()> {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Shop>::new(backend.clone()).await?;
     let first = producer.enqueue(&Call { number: 1 }).await?;
@@ -50,7 +50,7 @@ async fn each_queue_shows_its_own_under_its_variant_and_its_name() -> anyhow::Re
 }
 
 #[tokio::test]
-async fn a_wrong_name_is_no_empty_queue() {
+async fn inspecting_an_undeclared_queue_panics() {
     // An empty result for a misspelt name would let assertions pass by accident.
     let backend = MemoryBackend::new();
     let producer = Producer::<Shop>::new(Arc::new(backend.clone())).await.unwrap();
@@ -86,7 +86,7 @@ async fn a_wrong_name_is_no_empty_queue() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_letter_tells_its_attempts() -> anyhow::Result<()> {
+async fn a_dead_letter_reports_its_attempts() -> anyhow::Result<()> {
     // Also checks that the prelude exports `JobErrorKind`.
     let backend = Arc::new(MemoryBackend::new());
     let options = EnqueueOptions::now().priority(DEFAULT_MAX_PRIORITY);

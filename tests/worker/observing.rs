@@ -30,7 +30,7 @@ async fn run(_: Task, ctx: JobContext) -> JobResult {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_job_waited_is_told_to_the_millisecond() {
+async fn wait_times_are_observed_to_the_millisecond() {
     let (backend, heard) = (Arc::new(MemoryBackend::new()), Heard::default());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     producer.enqueue_after(&Task, 10 * SECOND).await.unwrap();
@@ -60,7 +60,7 @@ async fn what_a_job_waited_is_told_to_the_millisecond() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_that_nobody_knows_is_not_told() {
+async fn no_wait_time_is_observed_for_a_redelivery() {
     // The wait is unknown for a job that is redelivered after a crash.
     let (backend, heard) = (Arc::new(MemoryBackend::new()), Heard::default());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
@@ -97,7 +97,7 @@ impl Observer for Narrow {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_observer_hears_of_each_job_where_it_asked_to_and_its_panics_stop_nothing() {
+async fn scoped_observers_receive_their_jobs_and_may_panic() {
     let (backend, log) = (Arc::new(MemoryBackend::new()), Log::default());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     producer.enqueue(&Task).await.unwrap();
@@ -156,7 +156,7 @@ async fn foreign_jobs_and_odd_delays_make_no_series_of_their_own() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_in_hand_or_paused_is_no_more_once_the_worker_has_ended() {
+async fn gauges_return_to_zero_when_the_worker_ends() {
     queue_set!(Set { Old, New });
     /// A job that an earlier release enqueued to `Old`.
     #[derive(Serialize, Deserialize, Job)]

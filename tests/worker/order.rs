@@ -75,5 +75,5 @@ macro_rules! overdue {
     };
 }
 
-overdue!(what_waited_too_long_keeps_its_order_and_is_not_counted, QueueKind::Classic);
-overdue!(what_waited_too_long_keeps_its_order_on_a_quorum_queue_too, QueueKind::Quorum);
+overdue!(overdue_deliveries_keep_their_order_and_redelivery_count, QueueKind::Classic);
+overdue!(overdue_deliveries_keep_their_order_on_a_quorum_queue, QueueKind::Quorum);

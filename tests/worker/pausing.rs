@@ -53,7 +53,7 @@ impl Scene {
         }
     }
 
-    async fn until_in_hand(&self, jobs: usize) {
+    async fn until_unsettled(&self, jobs: usize) {
         until("jobs are in hand", || self.backend.unsettled(Set::Work) == jobs).await;
     }
 }
@@ -62,10 +62,10 @@ impl Scene {
 async fn a_paused_queue_finishes_what_runs_and_returns_the_rest_unchanged() {
     let scene = scene().await;
     scene.enqueue(0..6).await;
-    scene.until_in_hand(4).await;
+    scene.until_unsettled(4).await;
     until("one runs", || scene.worker.stats().in_flight == 1).await;
     scene.worker.handle.pause(Set::Work).unwrap();
-    scene.until_in_hand(1).await;
+    scene.until_unsettled(1).await;
     let waiting = scene.backend.pending(Set::Work);
     assert_eq!(waiting.len(), 5);
     assert!(waiting.iter().all(|job| (job.attempt, job.redeliveries, job.deferrals) == (1, 0, 0)));
@@ -84,10 +84,10 @@ async fn a_paused_queue_finishes_what_runs_and_returns_the_rest_unchanged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn in_a_short_pause_what_has_not_started_stays_in_hand() {
+async fn a_short_pause_keeps_prefetched_deliveries() {
     let scene = scene().await;
     scene.enqueue(0..6).await;
-    scene.until_in_hand(4).await;
+    scene.until_unsettled(4).await;
     until("one runs", || scene.worker.stats().in_flight == 1).await;
     scene.worker.handle.pause_for(Set::Work, SECOND * 60).unwrap();
     scene.gate.add_permits(10);
@@ -101,7 +101,7 @@ async fn in_a_short_pause_what_has_not_started_stays_in_hand() {
     // Extend the pause until the waiting delivery must be requeued to avoid the ack timeout.
     scene.gate.forget_permits(10);
     scene.enqueue(6..8).await;
-    scene.until_in_hand(2).await;
+    scene.until_unsettled(2).await;
     for _ in 0..5 {
         scene.worker.handle.pause_for(Set::Work, SECOND * 400).unwrap();
         tokio::time::sleep(SECOND * 200).await;
@@ -113,7 +113,7 @@ async fn in_a_short_pause_what_has_not_started_stays_in_hand() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pause_is_told_by_health_statistics_and_the_log_and_is_not_unhealthy() {
+async fn a_pause_is_healthy_and_shows_in_health_stats_and_log() {
     let (log, _guard) = captured();
     let scene = scene().await;
     let handle = scene.worker.handle.clone();
@@ -185,7 +185,7 @@ async fn a_rate_limited_job_is_deferred_and_pauses_its_queue() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_queue_with_a_rate_starts_no_more_than_that_and_holds_up_no_other() {
+async fn a_rate_limit_throttles_only_its_own_queue() {
     queue_set!(Rated { Slow: |queue| queue.rate("10/s".parse().unwrap()), Fast });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Rated::Slow, name = "slow")]

@@ -69,7 +69,7 @@ async fn a_worker_is_probed_from_its_start_until_its_drain_is_over() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_named_and_one_that_is_given_back_is_free() {
+async fn bind_errors_name_the_address_and_stop_frees_the_port() {
     let backend = Arc::new(MemoryBackend::new());
     let probes = ops::serve(ANY, &backend).await.unwrap();
     let address = probes.address();

@@ -164,14 +164,14 @@ async fn round(seed: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_run_is_back_within_its_limit_and_nothing_is_lost() {
+async fn random_shutdowns_finish_in_time_and_lose_no_jobs() {
     for seed in 0..if is_long() { 500 } else { 60 } {
         round(seed).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nothing_is_lost_on_several_threads_either() {
+async fn random_shutdowns_lose_no_jobs_on_several_threads() {
     let rounds = (0..24).map(|seed| tokio::spawn(round(10_000 + seed)));
     for round in rounds.collect::<Vec<_>>() {
         round.await.unwrap();

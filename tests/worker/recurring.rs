@@ -30,7 +30,7 @@ async fn half_past() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_day_has_24_reports_whoever_fires_them() {
+async fn an_hourly_schedule_survives_worker_restarts() {
     let backend = Arc::new(MemoryBackend::new());
     for round in 1..=8 {
         let worker = Running::start(worker(&backend).schedule(hourly(Missed::All))).await;
@@ -44,7 +44,7 @@ async fn a_day_has_24_reports_whoever_fires_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_missed_over_night_is_made_up_for_as_asked() {
+async fn missed_runs_follow_the_missed_policy() {
     for (missed, expected) in [(Missed::Skip, 0), (Missed::Latest, 1), (Missed::All, 10)] {
         let backend = Arc::new(MemoryBackend::new());
         half_past().await;

@@ -61,6 +61,6 @@ macro_rules! requeues {
     };
 }
 
-requeues!(a_job_that_hands_itself_back_waits_behind_what_is_ready, 16);
-requeues!(a_job_that_hands_itself_back_waits_behind_what_is_ready_with_a_prefetch_of_1, 1);
-requeues!(a_job_that_hands_itself_back_waits_behind_what_is_in_the_worker, 100);
+requeues!(a_requeued_job_waits_behind_ready_jobs, 16);
+requeues!(a_requeued_job_waits_behind_ready_jobs_with_a_prefetch_of_1, 1);
+requeues!(a_requeued_job_waits_behind_prefetched_jobs, 100);

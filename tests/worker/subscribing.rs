@@ -36,7 +36,7 @@ fn failing(times: u32, error: fn() -> Error, health: Health) -> Faulty {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_that_meets_a_cut_is_tried_again() {
+async fn subscribing_is_retried_during_a_reconnect() {
     let backend = failing(7, || Error::NotConnected, reconnecting());
     let worker = Running::start(builder(&backend)).await;
     Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap().enqueue(&Task).await.unwrap();
@@ -45,7 +45,7 @@ async fn a_subscription_that_meets_a_cut_is_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_that_can_never_be_had_ends_the_run() {
+async fn a_permanent_subscription_error_ends_the_run() {
     // Covers a permanent error, and a lost connection without a reconnect.
     let unknown = failing(u32::MAX, || Error::UnknownQueue("gone".into()), reconnecting());
     let error = Running::start(builder(&unknown)).await.join().await.unwrap_err();
@@ -68,7 +68,7 @@ async fn a_worker_that_is_stopped_while_it_subscribes_ends_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_queue_that_cannot_be_subscribed_to_yet_holds_up_no_other() {
+async fn a_failing_subscription_does_not_block_other_queues() {
     // Subscribing to one queue fails, either at once or after 30 s.
     queue_set!(Pair { Well, Unwell });
     #[derive(Serialize, Deserialize, Job)]

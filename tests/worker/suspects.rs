@@ -193,10 +193,10 @@ macro_rules! hangs {
     };
 }
 
-hangs!(a_suspect_that_hangs_does_not_hold_up_the_others_for_ever, 10, Fate::Passes);
-hangs!(without_priorities_neither, 0, Fate::Passes);
-hangs!(nor_does_one_that_cannot_be_copied, 10, Fate::ComesBack);
-hangs!(nor_does_one_that_cannot_be_copied_without_priorities, 0, Fate::ComesBack);
+hangs!(a_hanging_job_loses_its_isolation, 10, Fate::Passes);
+hangs!(a_hanging_job_loses_its_isolation_without_priorities, 0, Fate::Passes);
+hangs!(a_hanging_job_loses_its_isolation_if_copying_fails, 10, Fate::ComesBack);
+hangs!(a_hanging_job_loses_its_isolation_if_copying_fails_without_priorities, 0, Fate::ComesBack);
 
 #[tokio::test(start_paused = true)]
 async fn one_clean_deploy_makes_no_suspects() {
@@ -240,7 +240,7 @@ async fn one_clean_deploy_makes_no_suspects() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_priorities_too_a_job_that_aborts_takes_no_neighbour_with_it() {
+async fn only_the_poison_job_is_dead_lettered_without_priorities() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(6).max_priority(0) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -282,7 +282,7 @@ async fn without_priorities_too_a_job_that_aborts_takes_no_neighbour_with_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_isolation_that_cannot_be_had_ends_in_a_run_without_it() {
+async fn a_job_runs_without_isolation_after_waiting_a_minute() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(2) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

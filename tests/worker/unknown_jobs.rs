@@ -52,7 +52,7 @@ struct Unknown;
 
 /// Without priorities a job rejoins its queue behind all others.
 #[tokio::test(start_paused = true)]
-async fn time_in_a_backlog_is_no_time_without_a_handler() {
+async fn backlog_time_does_not_count_towards_wait_for_handler() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Plain>::new(backend.clone()).await.unwrap();
     producer.enqueue(&Unknown).await.unwrap();

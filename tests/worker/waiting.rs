@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_for_half_the_acknowledgement_limit_is_handed_back() {
+async fn a_delivery_waiting_half_the_ack_timeout_is_requeued() {
     queue_set!(Set {
         Work: |queue| queue.kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(20)).prefetch(3)
     });

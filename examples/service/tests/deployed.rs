@@ -58,7 +58,7 @@ impl Program {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_becomes_a_mail_and_everybody_can_see_it() {
+async fn a_request_sends_a_mail_and_shows_in_metrics_and_logs() {
     let Some(node) = Node::start().await else { return };
     let web = Program::start(env!("CARGO_BIN_EXE_service-web"), node.url(), 2);
     let worker = Program::start(env!("CARGO_BIN_EXE_service-worker"), node.url(), 1);

@@ -137,7 +137,7 @@ async fn send_mail(_: SendMail) {}
 "#;
 
 #[test]
-fn what_is_deprecated_may_be_forbidden() {
+fn generated_code_compiles_with_forbid_deprecated() {
     let dependencies = format!("[dependencies]\n{}{SERDE}", dependency("queuey", "queuey", ""));
     let tiny = TinyCrate::new("forbidding").package("forbidding", 2024, &dependencies);
     tiny.file("src/lib.rs", FORBIDDING).cargo(&["check", "--quiet"]).clean();

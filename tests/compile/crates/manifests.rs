@@ -49,7 +49,7 @@ fn a_dev_dependency_is_found_from_tests_and_examples() {
 }
 
 #[test]
-fn the_key_names_a_library_that_no_manifest_does() {
+fn the_crate_key_locates_a_reexported_library() {
     let facade = "[package]\nname = \"facade\"\nversion = \"0.0.0\"\nedition = \"2024\"\n\n[dependencies]\n";
     let tiny = |name: &str, main: &str| {
         let dependencies = format!("[dependencies]\nfacade = {{ path = \"facade\" }}\n{SERDE}");

@@ -48,7 +48,7 @@ async fn ids(letters: &DeadLetters) -> Vec<Uuid> {
     ids
 }
 
-pub(crate) async fn a_look_at_dead_letters_changes_nothing_and_one_looks_at_a_time(world: World) {
+pub(crate) async fn a_dead_letter_scan_is_read_only_and_exclusive(world: World) {
     for (case, kind) in [("look", QueueKind::Classic), ("look.quorum", QueueKind::Quorum)] {
         let config = queue(case).kind(kind);
         let dead = with_dead(&world, &config, &[("a", "fatal"), ("b", "exhausted"), ("c", "fatal")]).await;
@@ -78,7 +78,7 @@ pub(crate) async fn a_look_at_dead_letters_changes_nothing_and_one_looks_at_a_ti
     }
 }
 
-pub(crate) async fn the_right_dead_letters_are_jobs_again_and_the_others_stay(world: World) {
+pub(crate) async fn replay_moves_only_matching_dead_letters(world: World) {
     let config = queue("replay");
     let dead =
         with_dead(&world, &config, &[("a", "fatal"), ("b", "exhausted"), ("c", "fatal"), ("d", "fatal")])
@@ -118,7 +118,7 @@ pub(crate) async fn the_right_dead_letters_are_jobs_again_and_the_others_stay(wo
     );
 }
 
-pub(crate) async fn what_is_no_job_is_named_and_stays_when_all_are_replayed(world: World) {
+pub(crate) async fn replay_skips_and_reports_malformed_messages(world: World) {
     let config = queue("foreign");
     with_dead(&world, &config, &[("a", "fatal")]).await;
     let mut stream = consumer(&world, &config).await;
@@ -135,7 +135,7 @@ pub(crate) async fn what_is_no_job_is_named_and_stays_when_all_are_replayed(worl
     assert_eq!((letters.remove(malformed).await.unwrap().done, letters.count().await.unwrap()), (1, 0));
 }
 
-pub(crate) async fn a_letter_whose_queue_is_gone_stays(world: World) {
+pub(crate) async fn replay_to_a_missing_queue_keeps_the_dead_letters(world: World) {
     let config = queue("gone");
     let dead = with_dead(&world, &config, &[("a", "fatal"), ("b", "fatal")]).await;
     let letters = letters(&world, &config).await;
@@ -145,7 +145,7 @@ pub(crate) async fn a_letter_whose_queue_is_gone_stays(world: World) {
     assert_eq!(ids(&letters).await, dead);
 }
 
-pub(crate) async fn a_job_that_died_of_its_age_has_all_of_it_again(world: World) {
+pub(crate) async fn replay_resets_the_age_of_a_job(world: World) {
     queue_set!(Set {
         Work: |queue| queue
             .retry(RetryPolicy::fixed(3, Duration::from_secs(1)).give_up_after(Duration::from_secs(3_600)))
@@ -176,7 +176,7 @@ pub(crate) async fn a_job_that_died_of_its_age_has_all_of_it_again(world: World)
     worker.stop().await;
 }
 
-pub(crate) async fn what_is_exported_and_removed_comes_back_byte_for_byte(world: World) {
+pub(crate) async fn export_and_import_preserve_every_byte(world: World) {
     let config = queue("export");
     let dead = with_dead(&world, &config, &[("a", "fatal"), ("b", "exhausted")]).await;
     let dead_queue = world.operable.dead_letter_queue(&config.name);

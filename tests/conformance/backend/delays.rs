@@ -48,7 +48,7 @@ pub(crate) async fn a_deferred_job_comes_back_ahead_of_the_backlog(world: World)
     assert_eq!(drain(&mut stream, 3).await, ["deferred", "second", "third"]);
 }
 
-pub(crate) async fn r01_a_long_delay_holds_up_no_shorter_one(world: World) {
+pub(crate) async fn a_long_delay_does_not_block_shorter_ones(world: World) {
     join_all(["after", "defer", "retry"].map(|kind| delays_end_in_their_order(&world, kind))).await;
 }
 
@@ -107,7 +107,7 @@ pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
     assert_eq!(world.operator.held(&config.name).await, 2);
 }
 
-pub(crate) async fn a_wait_on_an_undeclared_queue_is_refused_first(world: World) {
+pub(crate) async fn a_delay_on_an_undeclared_queue_is_refused(world: World) {
     // A delayed job must not be stored for a queue that may be missing.
     let config = queue("nobody-declared-it");
     for delay in [SECOND, Duration::MAX] {

@@ -35,7 +35,7 @@ pub(crate) async fn bad_queues_are_refused_before_anything_is_made(world: World)
     assert!(matches!(error, Error::Unroutable { .. }), "{error}");
 }
 
-pub(crate) async fn o01_a_queue_with_other_arguments_is_a_mismatch(world: World) {
+pub(crate) async fn a_queue_with_other_arguments_is_a_mismatch(world: World) {
     let config = queue("mismatch");
     declared(&world, &config).await;
     let others = [
@@ -63,7 +63,7 @@ pub(crate) async fn declaring_again_changes_nothing(world: World) {
     assert_eq!(drain(&mut consumer(&world, &config).await, 1).await, ["a"]);
 }
 
-pub(crate) async fn p04_a_message_too_large_is_refused_and_its_neighbours_are_not(world: World) {
+pub(crate) async fn a_message_too_large_is_refused_and_its_neighbours_are_not(world: World) {
     // 129 MiB exceeds the default limit of every RabbitMQ version.
     let config = queue("large");
     declared(&world, &config).await;
@@ -91,7 +91,7 @@ pub(crate) async fn a_long_correlation_id_is_refused(world: World) {
     publish(&world, &job(&config, "a").with_correlation_id("x".repeat(255))).await;
 }
 
-pub(crate) async fn an_envelope_that_is_no_job_is_refused_where_it_enters(world: World) {
+pub(crate) async fn an_invalid_envelope_is_refused_on_publish(world: World) {
     let config = queue("n01");
     declared(&world, &config).await;
     let changed = |change: fn(&mut Envelope)| {
@@ -124,7 +124,7 @@ pub(crate) async fn an_envelope_that_is_no_job_is_refused_where_it_enters(world:
     assert_eq!(drain(&mut consumer(&world, &config).await, bad.len()).await, ["good"; 3]);
 }
 
-pub(crate) async fn what_a_foreign_client_published_is_settled_whatever_it_says(world: World) {
+pub(crate) async fn an_invalid_envelope_from_another_client_can_be_settled(world: World) {
     // An invalid envelope that is already queued must still be settled.
     let config = queue("n01-foreign");
     declared(&world, &config).await;
@@ -144,7 +144,7 @@ pub(crate) async fn what_a_foreign_client_published_is_settled_whatever_it_says(
     assert_eq!(world.operator.dead(&config.name).await.len(), 1);
 }
 
-pub(crate) async fn each_of_many_has_its_own_result(world: World) {
+pub(crate) async fn publish_many_returns_a_result_per_job(world: World) {
     let (config, missing) = (queue("many"), queue("many-missing"));
     declared(&world, &config).await;
     let envelopes: Vec<Envelope> = (0..100)
@@ -164,7 +164,7 @@ pub(crate) async fn each_of_many_has_its_own_result(world: World) {
     assert!(numbers.is_sorted());
 }
 
-pub(crate) async fn p01_bodies_that_are_no_job_are_put_aside(world: World) {
+pub(crate) async fn malformed_bodies_are_dead_lettered(world: World) {
     let config = queue("p01");
     declared(&world, &config).await;
     let good = String::from_utf8(job(&config, "good").to_bytes()).unwrap();
@@ -239,7 +239,7 @@ pub(crate) async fn a_closed_backend_refuses_everything_and_ends_its_streams(wor
     assert!(!health.connected && health.consuming.is_empty());
 }
 
-pub(crate) async fn health_tells_what_is_consumed(world: World) {
+pub(crate) async fn health_lists_the_consumed_queues(world: World) {
     let config = queue("health");
     declared(&world, &config).await;
     let health = world.backend.health().await;

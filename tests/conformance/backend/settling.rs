@@ -76,7 +76,7 @@ pub(crate) async fn redeliver_comes_next_whatever_its_priority(world: World) {
     assert_eq!(drain(&mut stream, 2).await, ["b", "c"]);
 }
 
-pub(crate) async fn rejoin_comes_behind_what_is_ready(world: World) {
+pub(crate) async fn rejoin_queues_behind_ready_jobs(world: World) {
     let config = queue("rejoin").prefetch(1);
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;
@@ -95,7 +95,7 @@ pub(crate) async fn rejoin_comes_behind_what_is_ready(world: World) {
     assert_eq!(order, ["b", "c", "a", "d"]);
 }
 
-pub(crate) async fn requeue_gives_the_job_back_in_its_place_and_flags_it(world: World) {
+pub(crate) async fn requeue_keeps_the_position_and_sets_redelivered(world: World) {
     let config = queue("requeue").prefetch(1);
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;
@@ -112,7 +112,7 @@ pub(crate) async fn requeue_gives_the_job_back_in_its_place_and_flags_it(world: 
     assert_eq!(drain(&mut stream, 1).await, ["b"]);
 }
 
-pub(crate) async fn a_delivery_that_is_dropped_goes_back(world: World) {
+pub(crate) async fn a_dropped_delivery_is_requeued(world: World) {
     let config = queue("dropped").prefetch(1);
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;

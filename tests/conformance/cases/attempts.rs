@@ -4,7 +4,7 @@ use super::*;
 
 const WAIT: Duration = Duration::from_secs(1);
 
-pub(crate) async fn r07_attempts_are_numbered_without_gaps_up_to_the_maximum(world: World) {
+pub(crate) async fn attempts_are_numbered_without_gaps_up_to_the_maximum(world: World) {
     queue_set!(Set { Work: |queue| queue.prefetch(50) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -57,7 +57,7 @@ pub(crate) async fn r07_attempts_are_numbered_without_gaps_up_to_the_maximum(wor
     worker.stop().await;
 }
 
-pub(crate) async fn r07_deferrals_never_change_the_attempt(world: World) {
+pub(crate) async fn deferrals_never_change_the_attempt(world: World) {
     // Mixes deferrals and failures, and restarts the worker between attempts.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, WAIT)) });
     #[derive(Serialize, Deserialize, Job)]
@@ -91,7 +91,7 @@ pub(crate) async fn r07_deferrals_never_change_the_attempt(world: World) {
     assert_eq!(dead_reasons(&world, Set::Work).await, ["max attempts (3) exhausted after attempt 3: again"]);
 }
 
-pub(crate) async fn r08_the_highest_policy_wins_and_the_handler_sees_it(world: World) {
+pub(crate) async fn the_highest_policy_wins_and_the_handler_sees_it(world: World) {
     queue_set!(Set {
         Plain: |queue| queue.retry(RetryPolicy::fixed(2, WAIT)),
         Overridden: |queue| queue.retry(RetryPolicy::fixed(2, WAIT)),
@@ -180,7 +180,7 @@ pub(crate) async fn r08_the_highest_policy_wins_and_the_handler_sees_it(world: W
     worker.stop().await;
 }
 
-pub(crate) async fn a_job_past_its_age_is_given_up_on(world: World) {
+pub(crate) async fn a_job_past_its_maximum_age_is_dead_lettered(world: World) {
     queue_set!(Set {
         Work: |queue| queue.retry(RetryPolicy::fixed(9, WAIT).give_up_after(Duration::from_secs(3)))
     });
@@ -204,7 +204,7 @@ pub(crate) async fn a_job_past_its_age_is_given_up_on(world: World) {
     worker.stop().await;
 }
 
-pub(crate) async fn a_job_that_defers_itself_too_often_is_given_up_on(world: World) {
+pub(crate) async fn a_job_that_defers_too_often_is_dead_lettered(world: World) {
     queue_set!(Set { Work: |queue| queue.max_deferrals(2) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -4,7 +4,7 @@ use super::*;
 use queuey::Envelope;
 use serde_json::value::RawValue;
 
-pub(crate) async fn p02_a_job_this_worker_does_not_know_is_kept(world: World) {
+pub(crate) async fn a_job_this_worker_does_not_know_is_kept(world: World) {
     queue_set!(Set { Work: |queue| queue.prefetch(2).retry(RetryPolicy::fixed(5, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "old")]
@@ -51,7 +51,7 @@ async fn publish_as(world: &World, job: &str, queue: &str, payload: &str) {
     world.backend.publish(&Envelope::raw(job, queue, payload), None).await.unwrap();
 }
 
-pub(crate) async fn p10_a_payload_of_another_release_runs_or_is_kept_undamaged(world: World) {
+pub(crate) async fn a_payload_of_another_release_runs_or_is_kept_undamaged(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(5, Duration::from_secs(1))) });
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "order")]
@@ -117,7 +117,7 @@ struct Step {
 }
 
 /// Covers a queue rename with an outdated producer and a rollback.
-pub(crate) async fn a_new_name_takes_over_and_loses_nothing(world: World) {
+pub(crate) async fn renaming_a_queue_loses_no_jobs(world: World) {
     queue_set!(Before { Work: |queue| queue.max_priority(3) });
     queue_set!(After { Work: |queue| queue.max_priority(0).drains(Before::Work.name()) });
     #[derive(Serialize, Deserialize, Job)]
@@ -180,7 +180,7 @@ pub(crate) async fn a_new_name_takes_over_and_loses_nothing(world: World) {
 }
 
 /// The worker starts without the old queue, and consumes it once it exists.
-pub(crate) async fn an_old_queue_that_comes_late_is_worked_off(world: World) {
+pub(crate) async fn an_old_queue_declared_later_is_drained(world: World) {
     queue_set!(Before { Work });
     queue_set!(After { Work: |queue| queue.drains(Before::Work.name()) });
     #[derive(Serialize, Deserialize, Job)]

@@ -38,7 +38,7 @@ async fn run(how: How, ctx: &JobContext, gone_back: &Mutex<Vec<uuid::Uuid>>) -> 
     }
 }
 
-pub(crate) async fn each_delivery_is_told_of_once_and_as_it_ended(world: World) {
+pub(crate) async fn each_delivery_is_observed_once_with_its_outcome(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, WAIT)) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -93,7 +93,7 @@ pub(crate) async fn each_delivery_is_told_of_once_and_as_it_ended(world: World) 
     assert_eq!(published.map(|(what, _)| producing.count(what)), published.map(|(_, count)| count));
 }
 
-pub(crate) async fn a_delivery_that_is_lost_or_cut_off_is_told_of_as_that(world: World) {
+pub(crate) async fn aborted_and_requeued_deliveries_are_observed(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(crate) async fn s01_a_panic_is_a_failed_attempt(world: World) {
+pub(crate) async fn a_panic_is_a_failed_attempt(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -31,7 +31,7 @@ pub(crate) async fn a_redelivery_is_counted_on_the_message_before_it_runs(world:
     worker.stop().await;
 }
 
-pub(crate) async fn a_job_that_kills_its_workers_is_given_up_on_at_its_limit(world: World) {
+pub(crate) async fn a_poison_job_is_dead_lettered_at_its_redelivery_limit(world: World) {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -78,7 +78,7 @@ pub(crate) async fn a_limit_of_zero_makes_no_copies(world: World) {
     worker.stop().await;
 }
 
-pub(crate) async fn from_half_its_limit_on_a_job_runs_alone(world: World) {
+pub(crate) async fn a_job_is_isolated_from_half_its_redelivery_limit(world: World) {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -124,7 +124,7 @@ pub(crate) async fn from_half_its_limit_on_a_job_runs_alone(world: World) {
     worker.stop().await;
 }
 
-pub(crate) async fn a_job_that_hands_itself_back_keeps_all_its_counters(world: World) {
+pub(crate) async fn a_requeued_job_keeps_its_counters(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -145,7 +145,7 @@ pub(crate) async fn a_job_that_hands_itself_back_keeps_all_its_counters(world: W
     worker.stop().await;
 }
 
-pub(crate) async fn what_can_never_be_published_becomes_a_dead_letter(world: World) {
+pub(crate) async fn an_impossible_deferral_becomes_a_dead_letter(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -38,7 +38,7 @@ macro_rules! tasks {
     };
 }
 
-pub(crate) async fn s03_an_idle_worker_stops_at_once(world: World) {
+pub(crate) async fn an_idle_worker_stops_at_once(world: World) {
     tasks!();
     let log = Log::default();
     let worker = Running::start(builder(&world).handler(sleeper(&log))).await;
@@ -50,7 +50,7 @@ pub(crate) async fn s03_an_idle_worker_stops_at_once(world: World) {
     assert_eq!((report.returned, report.aborted.len()), (0, 0));
 }
 
-pub(crate) async fn s03_a_job_that_never_ends_is_cut_off_at_the_deadline(world: World) {
+pub(crate) async fn an_endless_job_is_aborted_at_the_shutdown_timeout(world: World) {
     // The aborted handler must actually stop running.
     tasks!();
     #[derive(Clone, Default)]
@@ -102,7 +102,7 @@ pub(crate) async fn s03_a_job_that_never_ends_is_cut_off_at_the_deadline(world: 
     second.stop().await;
 }
 
-pub(crate) async fn running_jobs_finish_and_waiting_ones_go_back(world: World) {
+pub(crate) async fn shutdown_finishes_running_jobs_and_requeues_the_rest(world: World) {
     tasks!();
     let log = Log::default();
     enqueue(&world, &[1; 14]).await;
@@ -122,7 +122,7 @@ pub(crate) async fn running_jobs_finish_and_waiting_ones_go_back(world: World) {
     second.stop().await;
 }
 
-pub(crate) async fn a_failure_after_the_stop_is_handed_back_and_spends_no_attempt(world: World) {
+pub(crate) async fn a_failure_during_shutdown_is_requeued_without_using_an_attempt(world: World) {
     tasks!();
     let log: Log<u32> = Log::default();
     let handler = || {
@@ -147,7 +147,7 @@ pub(crate) async fn a_failure_after_the_stop_is_handed_back_and_spends_no_attemp
     worker.stop().await;
 }
 
-pub(crate) async fn s09_a_stop_works_at_any_time_and_from_anywhere(world: World) {
+pub(crate) async fn a_stop_works_at_any_time_and_from_anywhere(world: World) {
     tasks!();
     let log = Log::default();
     // Before run().
@@ -196,7 +196,7 @@ pub(crate) async fn s09_a_stop_works_at_any_time_and_from_anywhere(world: World)
     }
 }
 
-pub(crate) async fn s09_a_run_that_is_dropped_gives_everything_back(world: World) {
+pub(crate) async fn dropping_the_run_future_requeues_all_deliveries(world: World) {
     tasks!();
     let log = Log::default();
     enqueue(&world, &[60; 15]).await;
@@ -245,7 +245,7 @@ pub(crate) async fn a_worker_that_stops_before_it_runs_closes_its_backend_too(wo
     assert!(!world.backend.health().await.connected);
 }
 
-pub(crate) async fn what_a_handler_spawned_is_told_when_the_run_is_dropped(world: World) {
+pub(crate) async fn dropping_the_run_future_signals_cancellation_to_spawned_tasks(world: World) {
     tasks!();
     let told = Log::default();
     let handler = FnHandler::<Task, _>::with(told.clone(), async |told: Log<()>, _job, ctx: JobContext| {

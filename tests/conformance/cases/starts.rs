@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(crate) async fn o05_a_returning_deferral_overtakes_all_but_the_prefetched(world: World) {
+pub(crate) async fn a_returning_deferral_overtakes_all_but_the_prefetched(world: World) {
     queue_set!(Set {
         One: |queue| queue.prefetch(1),
         Five: |queue| queue.prefetch(5),
@@ -45,7 +45,7 @@ pub(crate) async fn o05_a_returning_deferral_overtakes_all_but_the_prefetched(wo
     tokio::join!(run!(One, "one", 1), run!(Five, "five", 5), run!(Ten, "ten", 10));
 }
 
-pub(crate) async fn o05_the_backlog_drains_beside_jobs_that_defer_for_ever(world: World) {
+pub(crate) async fn the_backlog_drains_beside_jobs_that_defer_for_ever(world: World) {
     // Ten jobs defer repeatedly next to a backlog. Their later retries must lose the deferral priority.
     queue_set!(Set { Work: |queue| queue.prefetch(1).retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
@@ -81,7 +81,7 @@ pub(crate) async fn o05_the_backlog_drains_beside_jobs_that_defer_for_ever(world
     worker.stop().await;
 }
 
-pub(crate) async fn o08_jobs_start_in_the_order_each_producer_enqueued_them(world: World) {
+pub(crate) async fn jobs_start_in_the_order_each_producer_enqueued_them(world: World) {
     queue_set!(Set {
         One: |queue| queue.prefetch(1),
         Five: |queue| queue.prefetch(5),

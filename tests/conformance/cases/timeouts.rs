@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(crate) async fn s07_a_run_past_its_limit_is_a_failed_attempt(world: World) {
+pub(crate) async fn a_timeout_is_a_failed_attempt(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, timeout = "1s")]
@@ -55,7 +55,7 @@ pub(crate) async fn s07_a_run_past_its_limit_is_a_failed_attempt(world: World) {
     worker.stop().await;
 }
 
-pub(crate) async fn the_handlers_limit_beats_the_jobs_and_that_the_workers(world: World) {
+pub(crate) async fn timeout_precedence_is_handler_then_job_then_worker(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -62,7 +62,7 @@ fn every_alert_leads_to_a_section_that_says_what_to_do() {
 }
 
 #[test]
-fn nobody_is_woken_for_queues_that_no_worker_consumes() {
+fn alerts_exclude_auxiliary_queues() {
     let alerts = read("ops/alerts.yml");
     let (_, left_out) = alerts.split_once("queue!~").unwrap();
     let left_out = left_out.split_once('}').unwrap().0;
@@ -72,7 +72,7 @@ fn nobody_is_woken_for_queues_that_no_worker_consumes() {
 }
 
 #[test]
-fn a_single_dead_letter_is_told_of() {
+fn a_single_dead_letter_triggers_an_alert() {
     let alerts = read("ops/alerts.yml");
     let (_, alert) = alerts.split_once("alert: QueueyJobDied").unwrap();
     assert!(alert.lines().nth(1).unwrap().ends_with("> 0"), "{alert}");
@@ -90,7 +90,7 @@ fn the_dashboard_lists_queues_that_no_measured_process_publishes_to() {
 }
 
 #[test]
-fn the_time_that_an_alert_tells_is_nearly_right_and_the_bound_of_five_minutes_stays() {
+fn latency_buckets_are_narrow_and_include_five_minutes() {
     // A quantile is only as precise as its bucket.
     let minutes: Vec<f64> = SECONDS.into_iter().filter(|bound| (60.0..=1800.0).contains(bound)).collect();
     assert!(minutes.windows(2).all(|pair| pair[1] <= 2.5 * pair[0]), "{minutes:?}");
@@ -99,7 +99,7 @@ fn the_time_that_an_alert_tells_is_nearly_right_and_the_bound_of_five_minutes_st
 }
 
 #[test]
-fn names_say_what_is_measured() {
+fn exactly_the_counters_end_in_total() {
     for metric in ALL {
         assert_eq!(metric.name.ends_with("_total"), metric.kind == Kind::Counter, "{metric:?}");
     }

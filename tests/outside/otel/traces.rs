@@ -84,7 +84,7 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
 struct Hangs;
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_is_cut_off_says_so_and_is_no_part_of_what_the_worker_runs_in() {
+async fn an_aborted_run_has_a_root_span_with_its_outcome() {
     let recorded = recorded();
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Hangs).await.unwrap();
@@ -134,7 +134,7 @@ async fn several_jobs_are_enqueued_in_one_span_which_says_what_went_wrong() {
 struct Fails;
 
 #[tokio::test(start_paused = true)]
-async fn what_follows_a_run_has_spans_where_they_are_asked_for() {
+async fn settlement_spans_are_recorded_when_enabled() {
     let recorded = recorded();
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Fails).await.unwrap();
