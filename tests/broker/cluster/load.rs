@@ -1,4 +1,4 @@
-//! Jobs of every kind on a cluster that does not stay whole.
+//! Runs jobs with every outcome on a cluster while nodes fail.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -17,12 +17,13 @@ use uuid::Uuid;
 
 use crate::SECOND;
 
-/// After how long without any progress what is missing is lost. The broker takes a minute to give up on a node.
+/// Time without progress after which missing jobs count as lost. The broker takes a minute to declare a node
+/// down.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// Each enqueues one job a second: at every moment some fall due.
+/// Number of producers. Each enqueues one job per second, so that delayed jobs become due continuously.
 const PRODUCERS: u32 = 50;
 const RETRIES: [Duration; 2] = [SECOND, Duration::from_secs(2)];
-/// As the broker knows our connections.
+/// Name of the test's connections on the broker.
 const NAME: &str = "the load";
 
 queue_set!(Set { Safe: |queue| queue.kind(QueueKind::Quorum).retry(RetryPolicy::steps(3, RETRIES)), Plain });
@@ -38,7 +39,7 @@ struct PlainTask(How);
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum How {
     Succeeds,
-    /// By so many seconds.
+    /// Enqueued with a delay of this many seconds.
     IsDelayed(u32),
     FailsTwice,
     DefersOnce,
@@ -47,8 +48,8 @@ enum How {
 }
 
 impl How {
-    /// What the job of this number is to do. What waits for a classic queue and falls due while its node is away is dropped by
-    /// the broker, so there none waits.
+    /// Returns the behavior of job `number`. Jobs on a classic queue are never delayed, because the broker
+    /// drops jobs that become due while the queue's node is down.
     fn of(number: usize, kind: QueueKind) -> Self {
         match number % 20 {
             0 => How::IsFatal,
@@ -61,7 +62,7 @@ impl How {
         }
     }
 
-    /// As which dead letter it ends, if as one.
+    /// Returns the expected dead-letter cause, or `None` if the job should succeed.
     fn cause(self) -> Option<DeadLetterCause> {
         match self {
             How::IsFatal => Some(DeadLetterCause::Fatal),
@@ -71,27 +72,27 @@ impl How {
     }
 }
 
-/// What becomes of the cluster.
+/// A failure to inject into the cluster.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Fault {
-    /// A node crashes, and is back after this time.
+    /// Kills a node and restarts it after this time.
     Crash(Which, Duration),
-    /// A node is frozen for this time: its connections stay, and nobody answers on them.
+    /// Freezes a node for this time. Its connections stay open but get no replies.
     Freeze(Which, Duration),
-    /// Each node is restarted in order, one after the other.
+    /// Restarts all nodes gracefully, one at a time.
     RestartEach,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Which {
-    /// The node that has the leader of the queue, or the whole of a classic one. We are connected to another.
+    /// The node that leads the quorum queue or hosts the classic queue. The test connects to another node.
     Leader,
-    /// The one we publish to; what waits was made there.
+    /// The node of the publishing connection, on which the delay queues were declared.
     Ours,
 }
 
-/// Runs jobs on a queue of this kind, in a cluster of their own to which this happens meanwhile. All of them come to the end
-/// that they should, none before its time, and other jobs go on while the node is away.
+/// Runs jobs on a new cluster while injecting `fault`. Asserts that every job has its expected outcome, that
+/// none runs early, and that the quorum queue keeps working while the node is down.
 pub(crate) async fn load(kind: QueueKind, fault: Fault) {
     let start = Instant::now();
     let Some(cluster) = Cluster::start().await else { return };
@@ -117,16 +118,16 @@ struct Scene {
     producer: Producer<Set, RabbitMqBackend>,
     worker: Running,
     ledger: Arc<Ledger>,
-    /// Of those too whose enqueue failed.
+    /// Behavior of each job, including jobs whose enqueue failed.
     tasks: Mutex<HashMap<Uuid, How>>,
-    /// How many jobs did not end while a node was away.
+    /// Number of jobs that failed to finish while a node was down.
     late: AtomicUsize,
 }
 
 impl Scene {
     async fn set(cluster: Cluster, kind: QueueKind) -> Self {
         let [first, second, home] = cluster.members() else { panic!("three members") };
-        // A queue is led where it was declared.
+        // The node on which a queue is declared becomes its leader.
         let elsewhere = Arc::new(RabbitMqBackend::connect(home.url()).await.unwrap());
         Producer::<Set, _>::new(elsewhere.clone()).await.unwrap();
         elsewhere.close().await.unwrap();
@@ -139,7 +140,7 @@ impl Scene {
         Scene { cluster, kind, producer, worker, ledger, tasks: Mutex::default(), late: AtomicUsize::new(0) }
     }
 
-    /// Enqueues this many jobs, and more until it `is_over`.
+    /// Enqueues at least `jobs` jobs, and continues until `is_over` is set.
     async fn enqueue_all(&self, jobs: usize, is_over: &AtomicBool) {
         let (next, start) = (AtomicUsize::new(0), tokio::time::Instant::now());
         let enqueue_some = async |producer| {
@@ -155,7 +156,7 @@ impl Scene {
         join_all((0..PRODUCERS).map(enqueue_some)).await;
     }
 
-    /// Enqueues a job, if need be again and again.
+    /// Enqueues a job, retrying until it succeeds.
     async fn enqueue(&self, kind: QueueKind, how: How) -> Uuid {
         loop {
             match self.try_enqueue(kind, how).await {
@@ -165,7 +166,7 @@ impl Scene {
         }
     }
 
-    /// Enqueues under an id of its own, so that an enqueue that failed can be told from the next one.
+    /// Enqueues a job under a new id, so that attempts are distinguishable. Returns `None` on failure.
     async fn try_enqueue(&self, kind: QueueKind, how: How) -> Option<Uuid> {
         let job = Uuid::now_v7();
         self.tasks.lock().unwrap().insert(job, how);
@@ -182,7 +183,8 @@ impl Scene {
         };
         match &enqueued {
             Ok(_) => self.ledger.enqueued(job),
-            // What is under way to a classic queue when its node is lost is refused, and may be there once the node is back.
+            // The broker nacks in-flight publishes to a classic queue whose node fails. They may still be on
+            // the queue when the node returns.
             Err(Error::Refused { .. }) if kind == QueueKind::Classic => {
                 self.ledger.not_enqueued(job, &Error::Unconfirmed { job_id: job });
             }
@@ -191,6 +193,7 @@ impl Scene {
         enqueued.ok()
     }
 
+    /// Injects `fault`, and returns once all nodes run again.
     async fn suffer(&self, fault: Fault) {
         match fault {
             Fault::Crash(which, away) => {
@@ -223,8 +226,8 @@ impl Scene {
         }
     }
 
-    /// Lets a node be away for this time, and until all is done that can't wait for it: a new job of the quorum queue is
-    /// enqueued and runs, and what the queue had already comes to its end.
+    /// Waits at least `away` while a node is down, and checks that a new job runs on the quorum queue. If
+    /// that queue is under test, also waits for its earlier jobs and counts the unfinished jobs as late.
     async fn go_on(&self, away: Duration) {
         let (start, had) = (Instant::now(), self.open());
         let enqueued = timeout(60 * SECOND, self.enqueue(QueueKind::Quorum, How::Succeeds));
@@ -239,7 +242,7 @@ impl Scene {
         sleep(away.saturating_sub(start.elapsed())).await;
     }
 
-    /// The jobs that were enqueued and have not ended.
+    /// Returns the enqueued jobs that are unfinished.
     fn open(&self) -> Vec<Uuid> {
         let tasks = self.tasks.lock().unwrap();
         tasks
@@ -249,7 +252,7 @@ impl Scene {
             .collect()
     }
 
-    /// Waits until jobs have ended, or nothing goes on any more; gives how many have not.
+    /// Waits until `jobs` finish or progress stops. Returns the number of unfinished jobs.
     async fn until_ended(&self, jobs: &[Uuid]) -> usize {
         let open = || jobs.iter().filter(|job| !self.ledger.has_ended(**job)).count();
         let (mut last, mut since) = (open(), Instant::now());
@@ -283,18 +286,18 @@ impl Scene {
         println!("{} jobs ended more than once", ledger.assert_balanced(&[]));
         let late = late.into_inner();
         println!("{late} jobs waited for a node");
-        // On 3.x a delay level may stand still for as long: docs/rabbitmq.md says why.
+        // On 3.x a delay level may stall until the node returns; see docs/rabbitmq.md.
         assert!(late == 0 || version.starts_with("3."), "{late} jobs waited for a node of {version}");
         assert_ended_as_they_should(&tasks.into_inner().unwrap(), &ledger, &dead);
     }
 }
 
-/// Checks that exactly those jobs are dead letters that should be.
+/// Asserts that exactly the expected jobs are dead letters, with the expected causes.
 fn assert_ended_as_they_should(tasks: &HashMap<Uuid, How>, ledger: &Ledger, dead: &HashMap<Uuid, String>) {
     let mut wrong = BTreeMap::new();
     for (job, how) in tasks {
         let (expected, found) = (how.cause().map(DeadLetterCause::as_str), dead.get(job).map(String::as_str));
-        // Of an enqueue that failed nothing may be there.
+        // A job whose enqueue failed may be absent.
         let is_there = found.is_some() || ledger.is_enqueued(*job);
         if is_there && expected != found {
             wrong.insert(*job, (*how, found));

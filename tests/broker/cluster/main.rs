@@ -1,4 +1,4 @@
-//! Three nodes, one of which goes away while jobs are under way: what was confirmed comes to its end.
+//! Tests on a three-node cluster: confirmed jobs finish even if a node fails.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -56,20 +56,21 @@ async fn a_worker_starts_though_the_node_of_one_of_its_queues_was_stopped() {
     a_worker_starts_without(Node::stop).await;
 }
 
-/// On 4.3 a declare gets no answer for a minute then.
+/// On 4.3 a declare then gets no reply for a minute.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_starts_though_the_node_of_one_of_its_queues_has_crashed() {
     a_worker_starts_without(Node::kill9).await;
 }
 
+/// Takes down the node of a classic queue with `go_away`, and checks that a worker still starts.
 async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
     let Some(cluster) = Cluster::start().await else { return };
     let [ours, _, theirs] = cluster.members() else { panic!("three members") };
-    // A queue is where it was declared.
+    // A queue lives on the node on which it was declared.
     let elsewhere = Arc::new(RabbitMqBackend::connect(theirs.url()).await.unwrap());
     let there = Producer::<Shop, _>::new(elsewhere.clone()).await.unwrap();
     there.enqueue(&There).await.unwrap();
-    // So is what its jobs wait in, and what is told all workers.
+    // The same applies to the hold queues, the schedule queue and the control log.
     elsewhere.prepare_holds(&[Shop::There.config()]).await.unwrap();
     elsewhere.prepare_schedules(&[Shop::There.config()]).await.unwrap();
     elsewhere.prepare_control(&control_name(Shop::all().iter().map(QueueSet::name))).await.unwrap();
@@ -82,7 +83,7 @@ async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
         .handler(FnHandler::<Here, _>::new(async |_, _| Ok(())))
         .handler(FnHandler::<There, _>::new(async |_, _| Ok(())));
     let worker = Running::start(builder).await;
-    // Until it has another leader, a queue may refuse what comes.
+    // A quorum queue may nack publishes until it has elected a new leader.
     eventually("it is enqueued", async || producer.enqueue(&Here).await.is_ok()).await;
     worker.until_ended(1).await;
     theirs.restart().await;
@@ -91,7 +92,8 @@ async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
     backend.close().await.unwrap();
 }
 
-/// How long a node is away. Of what it had, the broker speaks otherwise after a minute.
+/// Returns crashes with different downtimes. The broker replies differently about a node's queues once the
+/// node has been down for a minute.
 fn crashes(which: Which) -> Vec<Fault> {
     let away: &[u32] = if is_long() { &[30, 100] } else { &[10] };
     away.iter().map(|seconds| Fault::Crash(which, *seconds * SECOND)).collect()

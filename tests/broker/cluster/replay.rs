@@ -1,4 +1,4 @@
-//! Dead letters that are replayed while their node goes.
+//! Replays dead letters while the leader of their queue crashes.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use queuey::{
 };
 use queuey_broker_tests::{Cluster, Graveyard, eventually, is_long, until};
 
-/// How many may be there twice for each node that is lost.
+/// Maximum number of duplicates per lost node.
 const TWICE: usize = 256;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -27,7 +27,7 @@ async fn a_replay_over_the_loss_of_a_node_loses_no_job() {
         let letters = letters.clone();
         async move {
             let mut failed = 0;
-            // What it is told by the queue of a lost node ends it. Begun again it goes on where it was.
+            // An error from the lost node's queue ends the replay. A new replay continues with the rest.
             while let Err(error) = letters.replay(Replay::of(Filter::new())).await {
                 (failed, _) = (failed + 1, eprintln!("{error}"));
                 tokio::time::sleep(Duration::from_secs(1)).await;

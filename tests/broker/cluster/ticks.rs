@@ -1,4 +1,4 @@
-//! Recurring jobs while nodes go.
+//! Recurring jobs during node failures.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use queuey_broker_tests::{Cluster, is_long};
 
 use crate::scene::{Keeper, Scene};
 
-/// How long a node is away.
+/// Downtime of a killed node.
 const AWAY: Duration = Duration::from_secs(10);
 
-/// One worker on each node, one of which fires.
+/// Each node has one worker, and one of the workers is the schedule leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_killed_costs_no_tick_and_doubles_one_at_most() {
     let Some(cluster) = Cluster::start().await else { return };
-    // A hundred ticks are made up for: more than the broker takes to come back.
+    // Workers catch up on 100 missed runs, which covers the broker's restart at this interval.
     let mut scene = Scene::new(cluster.members()[0].url(), "cluster", "quorum", 1_000);
     let mut keepers: Vec<Keeper> = Vec::new();
     for member in cluster.members() {
@@ -23,7 +23,7 @@ async fn a_node_that_is_killed_costs_no_tick_and_doubles_one_at_most() {
     let kills: u32 = if is_long() { 10 } else { 2 };
     for kill in 1..=kills {
         scene.until_fired(kill * 10).await;
-        // First the node of the queue, then that of the worker that fires, and so on.
+        // Alternate between the queue's node and the schedule leader's node.
         let fires = keepers.iter().position(Keeper::leads);
         let node = match fires.filter(|_| kill % 2 == 0) {
             Some(fires) => &cluster.members()[fires],

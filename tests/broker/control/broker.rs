@@ -1,4 +1,4 @@
-//! What happens to a control log on a broker.
+//! Tests of the control log on a real broker.
 
 use super::*;
 use queuey::{
@@ -26,7 +26,7 @@ fn is_paused(worker: &Running) -> bool {
     !worker.handle.paused().is_empty()
 }
 
-/// All of it on a node of its own: the log is deleted, written to by others, and kept over a crash.
+/// Needs a dedicated node, because the test kills the broker.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broker() {
     let Some(node) = Node::start().await else { return };
@@ -37,7 +37,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
     change(&mut tool, pause(Set::Work)).await.unwrap();
     until("it is paused", || is_paused(&steady)).await;
 
-    // Anybody may write to it.
+    // Any client can publish to the control log.
     let garbage = ["", "{", "[1]", r#"{"v":1}"#, r#"{"v":1,"rev":-1}"#, r#"{"v":9,"rev":1,"paused":7}"#];
     for body in garbage {
         admin.publish(&log, body.as_bytes(), Default::default()).await;
@@ -52,7 +52,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
     change(&mut tool, pause(Set::Work)).await.unwrap();
     until("both are paused", || is_paused(&steady) && is_paused(&second)).await;
 
-    // Nobody is there who could tell it anew.
+    // Stop all workers, so that none can republish the pause after the crash.
     steady.stop().await;
     second.stop().await;
     node.flush().await;
@@ -77,7 +77,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
     third.stop().await;
 }
 
-/// The broker takes nothing that a worker would tell it then.
+/// During an alarm, the worker cannot publish to the control log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_starts_in_an_alarm_keeps_to_a_pause_and_hears_of_its_end() {
     let Some(node) = Node::start().await else { return };
@@ -89,7 +89,7 @@ async fn a_worker_that_starts_in_an_alarm_keeps_to_a_pause_and_hears_of_its_end(
     Producer::<Set>::new(place.backend().await).await.unwrap().enqueue(&Task).await.unwrap();
     node.memory_alarm(true).await;
     let second = worker(node.url()).await;
-    // Longer than it waits to know.
+    // Sleep longer than a starting worker waits for the control state.
     tokio::time::sleep(Duration::from_secs(12)).await;
     assert!(is_paused(&second) && second.stats().started == 0, "{:?}", second.stats());
     node.memory_alarm(false).await;
@@ -99,7 +99,7 @@ async fn a_worker_that_starts_in_an_alarm_keeps_to_a_pause_and_hears_of_its_end(
     second.stop().await;
 }
 
-/// Who does not know how often something was changed before would be heard by nobody.
+/// The revision must survive, because workers ignore changes with an outdated revision.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_is_deleted_while_nothing_is_paused_goes_on() {
     let Some(node) = Node::start().await else { return };
@@ -122,7 +122,7 @@ async fn a_log_that_is_deleted_while_nothing_is_paused_goes_on() {
     worker.stop().await;
 }
 
-/// A worker that hands its deliveries back has them counted, and at last ends jobs for nothing.
+/// Requeued deliveries would count as redeliveries, and healthy jobs would eventually be dead-lettered.
 #[tokio::test(flavor = "multi_thread")]
 async fn however_often_a_busy_queue_is_paused_no_job_counts_as_redelivered() {
     queue_set!(Busy { Work: |queue| queue.prefetch(50) });
@@ -156,7 +156,7 @@ async fn however_often_a_busy_queue_is_paused_no_job_counts_as_redelivered() {
     place.clear::<Busy>().await;
 }
 
-/// Up to 4.0 a quorum queue counts whatever comes back, and this one gives a job up that did so for the third time.
+/// Up to 4.0 a quorum queue counts every requeue. This queue dead-letters a job on its third redelivery.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_that_have_come_back_once_outlast_any_number_of_pauses() {
     queue_set!(Counting { Work: |queue| queue.kind(QueueKind::Quorum).prefetch(20).redelivery_limit(2) });
@@ -197,7 +197,7 @@ async fn jobs_that_have_come_back_once_outlast_any_number_of_pauses() {
     place.clear::<Counting>().await;
 }
 
-/// What is old goes, and each message says all that holds.
+/// The log drops old messages, so every message carries the complete state.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_has_let_go_of_much_still_knows_what_holds() {
     queue_set!(Full { Work });
@@ -206,7 +206,7 @@ async fn a_log_that_has_let_go_of_much_still_knows_what_holds() {
     let mut tool = tool::<Full>(&place).await;
     change(&mut tool, pause(Full::Work)).await.unwrap();
     for _ in 0..40 {
-        // As much as the log keeps, and more, of what says nothing.
+        // Exceed the log's size limit with filler messages.
         admin.publish(&log_of::<Full>(), &[b' '; 100_000], Default::default()).await;
         tool.request(Request::Drain("nobody".to_owned())).await.unwrap();
     }

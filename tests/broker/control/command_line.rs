@@ -1,4 +1,4 @@
-//! The same as people and scripts have it: `queuey queue`, `workers`, `worker` and `stats`.
+//! Tests of the commands `queuey queue`, `workers`, `worker` and `stats`.
 
 use std::process::{Command, Stdio};
 
@@ -16,7 +16,7 @@ queue_set!(Set { Work: |queue| queue.prefetch(2), Other });
 #[job(queue = Set::Work, name = "task")]
 struct Task;
 
-/// The code it ended with, its data line by line, and its talk.
+/// Runs `queuey --json`. Returns the exit code, the parsed lines of stdout, and stderr.
 async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_command-line"));
     program.args(arguments).arg("--json").env_remove("AMQP_URL").env("QUEUEY_URL", url).stdin(Stdio::null());
@@ -121,7 +121,7 @@ async fn an_operator_pauses_a_queue_looks_at_its_workers_and_ends_one() {
     assert_eq!((code, &stats[0]["running"], &stats[0]["paused"]), (0, &2.into(), &3.into()), "{talk}");
     assert_eq!((&stats[0]["consumers"], &stats[0]["ready"]), (&0.into(), &0.into()));
     assert!(stats[0]["latency_ms"].is_u64() && stats[0]["in_per_s"].is_null(), "{stats:?}");
-    // Whoever consumes a queue and was not asked is not known, and not taken for nobody.
+    // The figures of a worker without control messages are reported as unknown instead of zero.
     queue_set!(Deaf { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Deaf::Work, name = "unheard")]
@@ -131,7 +131,7 @@ async fn an_operator_pauses_a_queue_looks_at_its_workers_and_ends_one() {
     until("it consumes", || deaf.handle.health().ready).await;
     let (code, stats, talk) = run(&url, &["stats", Deaf::Work.name(), "--log", &log]).await;
     assert!(code == 0 && stats[0]["running"].is_null() && stats[0]["workers"].is_null(), "{stats:?} {talk}");
-    // What it has in hand is not known either.
+    // The number of its unacknowledged jobs is also unknown.
     let closed = ClosedPort::new();
     let nowhere = format!("http://{}", closed.address());
     let wait = ["queue", "wait", Deaf::Work.name(), "--empty", "--mgmt-url", &nowhere];
@@ -167,7 +167,7 @@ async fn a_pause_that_is_interrupted_says_that_it_holds() {
     let Some(url) = shared_broker() else { return };
     let place = Place::broker(&url);
     let mut workers = Vec::new();
-    // One that does not hear of it is waited for.
+    // The worker without control messages keeps the command waiting.
     for hears in [true, false] {
         let handler = FnHandler::<Quiet, _>::new(async |_, _| Ok(()));
         let builder = Worker::<Mixed>::builder(place.backend().await).control(hears).handler(handler);

@@ -1,4 +1,4 @@
-//! What all workers of a queue set are told together, in memory and on a broker.
+//! Tests of control messages, on the memory backend and on a broker.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -107,7 +107,7 @@ async fn a_pause_of_a_queue_holds_for_those_who_drain_it(place: Place) {
     let mut tool = tool::<After>(&place).await;
     change(&mut tool, pause(Before::Work)).await.unwrap();
     until("it is paused", || !worker.handle.paused().is_empty()).await;
-    // A shorter one by the new name ends nothing.
+    // A shorter pause under the new queue name must not end the first pause.
     let soon = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64 + 1_000;
     let shorter = Change::Pause(vec![After::Work.name().to_owned()], Pause::new("", "").until_ms(soon));
     change(&mut tool, shorter).await.unwrap();
@@ -144,7 +144,7 @@ async fn a_pause_reaches_all_workers_and_holds_for_new_ones(place: Place) {
     for _ in 0..20 {
         producer.enqueue(&Task).await.unwrap();
     }
-    // One that has gone and come again.
+    // Restart one worker.
     workers.pop().unwrap().stop().await;
     workers.push(start().await);
     until("it is paused too", || workers[9].handle.paused().len() == 1).await;
@@ -171,7 +171,7 @@ async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
             if is_limited.load(SeqCst) {
                 return Err(JobError::rate_limited(Duration::from_secs(600), "429"));
             }
-            // There is always another one.
+            // Requeue the job, so that the queue never runs empty.
             tokio::time::sleep(Duration::from_millis(20)).await;
             Err(JobError::requeue())
         });
@@ -187,14 +187,14 @@ async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
     let begun = Instant::now();
     until("all are paused", || workers.iter().all(|worker| worker.handle.paused().len() == 1)).await;
     eprintln!("4 workers paused after {:?}", begun.elapsed());
-    // What was under way in the moment that this took may have met the limit too.
+    // Jobs that were in flight while the pause propagated may also have hit the limit.
     let deferred = || workers.iter().map(|worker| worker.stats().deferred).sum::<u64>();
     until("its job is put off", || deferred() > 0).await;
     assert!(deferred() <= 8, "{}", deferred());
-    // An operator knows better, and all go on.
+    // An operator overrides the rate limit, and all workers resume.
     is_limited.store(false, SeqCst);
     let mut tool = tool::<Set>(&place).await;
-    // A limit that a job met just before is told after that, and pauses the queue once more.
+    // A rate limit that was hit just before the resume may be published after it, and pause the queue again.
     let resuming = async {
         while workers.iter().any(|worker| !worker.handle.paused().is_empty()) {
             let _ = change(&mut tool, resume(Set::Calls)).await;
@@ -212,7 +212,7 @@ async fn of_two_who_change_a_queue_at_once_one_is_told_who_was_quicker(place: Pl
     queue_set!(Set { Work, Other });
     let (mut ana, mut bob) = (tool::<Set>(&place).await, tool::<Set>(&place).await);
     ana.change(&pause(Set::Work), "ana@host").await.unwrap();
-    // Neither has heard of the other. Only of the same queue two things can't hold.
+    // Bob has not seen Ana's change. Only changes to the same queue conflict.
     bob.change(&pause(Set::Other), "bob@host").await.unwrap();
     assert_eq!((bob.state().paused.len(), bob.state().rev), (2, 2));
     let error = ana.change(&resume(Set::Other), "ana@host").await.unwrap_err();

@@ -1,4 +1,4 @@
-//! Where workers are told something, and who tells it.
+//! Fixtures for the tests of control messages.
 
 use std::sync::Mutex;
 
@@ -9,10 +9,10 @@ use queuey::{
 };
 use queuey_broker_tests::Admin;
 
-/// A place that several processes share, as far as a test can have that.
+/// The memory backend or broker that the workers and operators of a test share.
 pub(crate) enum Place {
     Memory(MemoryBackend),
-    /// A broker, and the connections of those who only tell.
+    /// The broker's URL, and the backends that `tool` keeps connected.
     Broker(String, Mutex<Vec<Arc<dyn Backend>>>),
 }
 
@@ -21,7 +21,7 @@ impl Place {
         Place::Broker(url.to_owned(), Mutex::default())
     }
 
-    /// A backend of its own for each who asks.
+    /// Returns a clone of the memory backend, or a newly connected RabbitMQ backend.
     pub(crate) async fn backend(&self) -> Arc<dyn Backend> {
         match self {
             Place::Memory(backend) => Arc::new(backend.clone()),
@@ -29,7 +29,7 @@ impl Place {
         }
     }
 
-    /// Deletes what was made.
+    /// Deletes the queues and the control log of `Q` from the broker. Does nothing in memory.
     pub(crate) async fn clear<Q: QueueSet>(&self) {
         let Place::Broker(url, _) = self else { return };
         let admin = Admin::new(url);
@@ -44,7 +44,7 @@ pub(crate) fn log_of<Q: QueueSet>() -> String {
     control_name(Q::all().iter().map(QueueSet::name))
 }
 
-/// Somebody who tells the workers of a set.
+/// Joins the control log of `Q` as an operator.
 pub(crate) async fn tool<Q: QueueSet>(place: &Place) -> Member {
     let backend = place.backend().await;
     if let Place::Broker(_, kept) = place {
@@ -65,7 +65,7 @@ pub(crate) async fn change(tool: &mut Member, change: Change) -> queuey::Result<
     tool.change(&change, "ana@host").await
 }
 
-/// What so many workers report.
+/// Requests worker reports and waits for `workers` replies.
 pub(crate) async fn answers(tool: &mut Member, workers: usize) -> Vec<WorkerReport> {
     let answers = tool.ask().await.unwrap().take(workers).collect::<Vec<_>>();
     let answers = tokio::time::timeout(Duration::from_secs(20), answers).await.expect("all answer");

@@ -1,7 +1,7 @@
-//! A job is acknowledged only after the broker has confirmed the message that follows it, such as its retry or its dead letter.
+//! A job is acknowledged only after the broker has confirmed its successor, such as a retry or a dead letter.
 //!
-//! One cut of a connection doesn't show a worker that acknowledges too early: the message that follows usually arrives all the
-//! same. Here the network holds that message up, and the process ends before the network lets it through.
+//! A simple connection cut doesn't expose an early ack, because the successor usually arrives anyway. Here
+//! the proxy stalls the successor, and a simulated crash discards it.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -16,10 +16,10 @@ use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, shared_broker, 
 use serde_json::value::to_raw_value;
 use tokio::time::{sleep, timeout};
 
-/// A time in which an acknowledgement that was sent too early reaches the broker.
+/// Time for a premature ack to reach the broker.
 const MOMENT: Duration = Duration::from_millis(300);
 
-/// More than any test takes.
+/// A stall that outlasts the test.
 const FOR_EVER: Duration = Duration::from_secs(600);
 
 /// Returns the settlements that publish a message, each with its name.
@@ -45,7 +45,8 @@ async fn a_process_that_ends_while_it_settles_loses_no_job() {
     assert!(lost.is_empty(), "acknowledged before the next message was confirmed: {lost:?}");
 }
 
-/// Settles a job whose next message is held up, and ends the process. Returns the name of the settlement if the job is gone.
+/// Settles a job while its successor is stalled, then simulates a crash. Returns the name of the case if the
+/// job was lost, and `None` if it survived.
 async fn is_lost(url: &str, index: usize, kind: QueueKind) -> Option<String> {
     let queue = unique("handover", &format!("{index}.{kind:?}"));
     let job = job(&queue);
@@ -82,7 +83,7 @@ fn job(queue: &str) -> Envelope {
     Envelope::raw("job", queue, to_raw_value("a payload").unwrap())
 }
 
-/// Keeps the next message that is published on any connection from the broker, with everything behind it.
+/// Stalls the next publish on each connection, and all frames after it.
 fn hold_up_next_publish(proxy: &Proxy) {
     let (direction, name) = (Direction::ToBroker, "basic.publish");
     for connection in 1..=proxy.connections() {

@@ -1,4 +1,4 @@
-//! What a program prints whose `main` ends in an error.
+//! Tests the output of a program whose `main` returns an error.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use queuey_broker_tests::ClosedPort;
 
-/// Runs the program that ends in this error, and gives what it printed.
+/// Runs `ends-in-an-error` with these arguments and returns its stderr.
 fn printed(error: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_ends-in-an-error"))
         .args(error)
@@ -28,7 +28,6 @@ async fn a_broker_that_is_not_there_is_named_with_the_reason() {
 
 #[test]
 fn a_main_that_ends_in_an_error_prints_what_to_do() {
-    // N02
     assert_eq!(
         printed(&["no handler"]),
         "Error: the worker has no handler, so every job would become a dead letter: add `.handler(...)`, or `.discover_handlers()` for functions with `#[handler]`\n"

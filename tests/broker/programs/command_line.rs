@@ -1,4 +1,4 @@
-//! The program `queuey`, where tests of this package find it.
+//! The `queuey` binary, built here so that this package's tests can locate it.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! A program whose `main` ends in the error that its argument names, as a user's would; a second one is the address of its
-//! broker. It prints that, and its log as `RUST_LOG` says.
+//! A program whose `main` returns the error that its first argument selects. The second argument, if any, is
+//! a broker URL. The error and the log, filtered by `RUST_LOG`, go to stderr.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ queue_set!(Set { Work });
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "work")]
 struct Task {
-    /// Written as text, and read as a number: the error quotes it.
+    /// Serialized as a string but deserialized as a number, so that serde's error quotes the value.
     #[serde(deserialize_with = "number")]
     secret: String,
     weight: f64,

@@ -1,9 +1,9 @@
-//! A worker whose queue has a schedule, for tests that end it in every way. It takes one job in hand and keeps it, so that the others
-//! stay on the queue to be counted.
+//! A worker with a schedule, for tests that kill it. Its handler blocks on the first job, so that later jobs
+//! stay on the queue and can be counted. It prints each change of its leadership.
 //!
-//! `keeper ADDRESS QUEUE KIND EVERY POINT` fires every so many milliseconds until a signal, or until it takes itself down at a point:
-//! `never`; `leading`; `firing`, so many microseconds after a job was made; `fired`, when one was confirmed. What it does it
-//! prints.
+//! `keeper ADDRESS QUEUE KIND EVERY POINT` enqueues a job every `EVERY` milliseconds until it gets a signal.
+//! `POINT` selects when it aborts: `never`; `leading`, on becoming leader; `firing`, at random within 3 ms of
+//! creating a job; `fired`, at random after a job is confirmed.
 
 use std::{env, process::abort, sync::LazyLock, time::Duration};
 
@@ -33,7 +33,7 @@ impl QueueSet for Mine {
         let config = QueueConfig::new(self.name()).prefetch(1);
         match ARGUMENTS[3].as_str() {
             "quorum" => config.kind(QueueKind::Quorum).redelivery_limit(100_000),
-            // Nothing is counted, and so nothing copied.
+            // Without a redelivery limit, the worker does not republish redelivered jobs.
             _ => config.max_priority(0).redelivery_limit(0),
         }
     }
@@ -49,6 +49,7 @@ struct Tick {
     at: u64,
 }
 
+/// Prints leadership changes, and aborts the process at the points `leading` and `fired`.
 struct Aborts;
 
 impl Observer for Aborts {

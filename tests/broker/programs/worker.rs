@@ -1,7 +1,8 @@
-//! A worker and a producer as people deploy them, for tests that end them in every way. What they do they print, a line each, for
-//! what a process has printed outlives it.
+//! A worker or producer process, for tests that kill it. It prints one line per event, because output
+//! survives a crash.
 //!
-//! `worker ADDRESS QUEUE work` runs jobs until a signal; `worker ADDRESS QUEUE enqueue JOBS` enqueues, and is gone at once.
+//! `worker ADDRESS QUEUE work` runs jobs until it gets a signal. `worker ADDRESS QUEUE enqueue JOBS` enqueues
+//! jobs and exits immediately.
 
 use std::{env, sync::LazyLock, time::Duration};
 
@@ -38,9 +39,9 @@ impl QueueSet for Mine {
 enum Task {
     Succeeds,
     FailsOnce,
-    /// In this many milliseconds.
+    /// Succeeds after this many milliseconds.
     IsSlow(u64),
-    /// It takes the process with it.
+    /// Aborts the process.
     Aborts,
 }
 
@@ -82,6 +83,6 @@ async fn enqueue(backend: Arc<dyn Backend>, jobs: usize) -> queuey::Result<()> {
     for _ in 0..jobs {
         println!("enqueued {}", producer.enqueue(&Task::Succeeds).await?);
     }
-    // Nothing is closed, and nothing waited for.
+    // Deliberately exit without closing the backend.
     std::process::exit(0);
 }

@@ -1,4 +1,4 @@
-//! Brokers that will not have us: refused for a while or for good, and what that costs them and us.
+//! Tests of error reporting and reconnect backoff when the broker refuses connections.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +13,7 @@ use queuey_broker_tests::{Admin, Node, Proxy, eventually, shared_broker, unique}
 
 use crate::scene::{Events, SECOND, SLACK, clear, connect, drain, is_long, job};
 
-/// A worker's share of a fleet: a backend with a queue of its own, consumed.
+/// A simulated worker: a backend that consumes its own queue.
 struct Member {
     backend: Arc<RabbitMqBackend>,
     events: Events,
@@ -30,7 +30,7 @@ impl Member {
         Member { backend, events, config, stream }
     }
 
-    /// When its connections were dialled again since `start`.
+    /// Returns the times of the reconnect attempts since `start`.
     fn attempts(&self, start: Instant) -> Vec<Instant> {
         let dialled = |event: &ConnectionEvent| matches!(event, ConnectionEvent::Reconnecting { .. });
         let all = self.events.all().into_iter();
@@ -41,14 +41,15 @@ impl Member {
         self.backend.health().await.reconnecting.map(|reconnecting| reconnecting.reason).unwrap_or_default()
     }
 
-    /// A job goes through from end to end.
+    /// Asserts that a job can be published and consumed.
     async fn works(&mut self, label: &str) {
         self.backend.publish(&job(&self.config, label), None).await.unwrap();
         assert_eq!(drain(&mut self.stream, 1).await, [label]);
     }
 }
 
-/// How often a connection may be dialled in this time: at once, then after at least half of 500 ms, 1 s, 2 s… up to 30 s.
+/// Returns the maximum number of reconnect attempts within `time`. The first is immediate. The others wait at
+/// least half of 500 ms, 1 s, 2 s… up to 30 s.
 fn most_attempts(time: Duration) -> usize {
     let mut left = time;
     let mut attempts = 1;
@@ -70,7 +71,7 @@ fn members() -> usize {
     if is_long() { 20 } else { 5 }
 }
 
-/// How long the broker refuses.
+/// Returns the duration of the outage.
 fn trouble() -> Duration {
     if is_long() { 60 * SECOND } else { 5 * SECOND }
 }
@@ -83,7 +84,8 @@ async fn fleet(url: &str, label: &str) -> Vec<Member> {
     fleet
 }
 
-/// Waits out the trouble; its reason shows in the health of everyone, and nobody dials more often than the backoff has it.
+/// Waits out the outage. Asserts that each member's health shows `reason`, and that reconnects follow the
+/// backoff and have jitter.
 async fn endure(fleet: &[Member], start: Instant, reason: &str) {
     eventually(reason, || async {
         let mut reasons = Vec::new();
@@ -104,6 +106,7 @@ async fn endure(fleet: &[Member], start: Instant, reason: &str) {
     assert!(times.len() > 1, "all of them dialled at the same times: {times:?}");
 }
 
+/// Waits until all members have recovered, and runs a job through each.
 async fn all_work(fleet: &mut [Member]) {
     let healthy = async |is_well: fn(&Health, &Member) -> bool| {
         for member in &*fleet {
@@ -113,7 +116,7 @@ async fn all_work(fleet: &mut [Member]) {
         }
         true
     };
-    // The backoff is at half a minute by now, for one and then the other.
+    // Wait in two steps, because the backoff may have reached 30 s for each.
     eventually("all are connected", || healthy(|health, _| health.connected)).await;
     eventually("all are back", || {
         healthy(|health, member| health.connected && health.consuming == [member.config.name.clone()])
@@ -124,7 +127,7 @@ async fn all_work(fleet: &mut [Member]) {
     }
 }
 
-/// At a first start no attempt is made twice.
+/// Asserts that an initial connect fails promptly with the `wanted` error, and returns the error text.
 async fn is_refused(url: &str, wanted: impl Fn(&Error) -> bool) -> String {
     let start = Instant::now();
     let error = RabbitMqBackend::connect(url).await.expect_err("connected");
@@ -170,7 +173,7 @@ async fn c12_a_deleted_virtual_host_is_told_and_dialled_with_patience() {
     all_work(&mut fleet).await;
 }
 
-/// A network that fails in one way, and is mended.
+/// Breaks the network with `fail`, restores it, and checks the backoff and the recovery.
 async fn outlasts(label: &str, fail: impl AsyncFnOnce(&Proxy)) {
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;

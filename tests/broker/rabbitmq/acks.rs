@@ -1,4 +1,4 @@
-//! How deliveries end on the wire: many acknowledgements in a frame, and none for what was not settled.
+//! Tests of acks on the wire: they are batched, and never cover an unsettled delivery.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -26,7 +26,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// With `jobs` on the queue; rejections go nowhere.
+    /// Creates a queue with `jobs` jobs that drops rejected messages. Returns `None` without a broker.
     async fn set(name: &str, prefetch: u16, jobs: usize) -> Option<Self> {
         let url = shared_broker()?;
         let proxy = Proxy::start(&url).await;
@@ -57,13 +57,13 @@ impl Scene {
         .await;
     }
 
-    /// How many frames of a name went to the broker.
+    /// Counts the frames with this name that were sent to the broker.
     fn sent(&self, name: &str) -> usize {
         let frames = self.proxy.frames();
         frames.iter().filter(|frame| frame.direction == Direction::ToBroker && frame.name == name).count()
     }
 
-    /// That the broker found no fault with any frame, and that nobody was told so.
+    /// Asserts that the broker closed no channel and cancelled no consumer.
     fn assert_no_channel_was_closed(&self) {
         let frames = self.proxy.frames();
         let closed = |f: &&Frame| f.direction == Direction::ToClient && f.name == "channel.close";
@@ -100,7 +100,7 @@ async fn a_burst_of_acknowledgements_is_few_frames() {
             acked.unwrap();
         }
     }
-    // One for a quarter of the prefetch where all wait at once.
+    // Concurrent acks need about one frame per quarter of the prefetch.
     let frames = scene.sent("basic.ack");
     assert!((10..=200).contains(&frames), "{frames} frames");
     drop(stream);
@@ -121,7 +121,7 @@ async fn with_the_smallest_prefetch_each_acknowledgement_brings_the_next() {
     }
 }
 
-/// How a delivery is ended.
+/// A way to settle or drop a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     Ack,
@@ -157,7 +157,7 @@ impl Way {
     }
 }
 
-/// Deliveries in hand, that end in any order and in bursts.
+/// Unsettled deliveries, which are settled in bursts and in random order.
 #[derive(Default)]
 struct Hand {
     held: Vec<Box<dyn Delivery>>,
@@ -165,7 +165,7 @@ struct Hand {
 }
 
 impl Hand {
-    /// Takes one in, and now and then ends some.
+    /// Adds a delivery. Settles some deliveries at random times, and always when `most` are unsettled.
     fn take(&mut self, delivery: Box<dyn Delivery>, most: usize) {
         self.held.push(delivery);
         if self.held.len() == most || fastrand::u8(0..8) == 0 {
@@ -215,7 +215,7 @@ async fn in_whatever_order_and_way_deliveries_end_each_is_settled_as_it_ended() 
     scene.end().await;
 }
 
-/// A program may end right behind a flush, and what is still on its way ends with it.
+/// A program may exit right after a flush, which would lose an ack that is still in flight.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flush_waits_for_the_last_acknowledgement_after_its_stream_is_gone() {
     const HELD: Duration = Duration::from_secs(2);
@@ -243,7 +243,7 @@ async fn a_tag_of_a_channel_that_is_gone_ends_nothing_on_the_next() {
     for delivery in &old {
         delivery.lost().await;
     }
-    // They have the same tags, and were all handed out before the first of the old ones ends.
+    // The new deliveries reuse the old tags, and all arrive before the first old delivery is acked.
     let new = take(&mut stream, 20).await;
     for acked in join_all(old.into_iter().map(Delivery::ack)).await {
         assert!(acked.is_err(), "acknowledged over a channel that is gone");
@@ -259,7 +259,7 @@ async fn a_tag_of_a_channel_that_is_gone_ends_nothing_on_the_next() {
 async fn whatever_is_cut_no_job_is_lost_and_no_tag_is_unknown() {
     let Some(scene) = Scene::set("cuts", 40, 300).await else { return };
     let (mut stream, mut hand, mut gone) = (scene.consume().await, Hand::default(), HashSet::new());
-    // Whose end was in a write that was cut: it may have come through, and is then seen no more.
+    // Jobs whose settlement failed in a cut. If it still reached the broker, they are never redelivered.
     let mut perhaps = HashSet::new();
     let mut cuts = 0;
     while gone.union(&perhaps).count() < 300 {
@@ -285,7 +285,7 @@ async fn whatever_is_cut_no_job_is_lost_and_no_tag_is_unknown() {
     drop(stream);
     drop(hand);
     scene.backend.flush(&scene.config).await.unwrap();
-    // Whose end was cut off on its way to the broker has come again, and nothing else is left.
+    // Only jobs whose settlement was lost in a cut may remain on the queue.
     let left = scene.admin.take_all(&scene.config.name).await;
     for message in left {
         let envelope = Envelope::from_bytes(&message.body).unwrap();

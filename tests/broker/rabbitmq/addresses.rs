@@ -1,4 +1,4 @@
-//! Logins and virtual hosts whose names hold what an address must encode.
+//! Tests of credentials and virtual hosts that need percent-encoding in a URL.
 
 use std::fmt::{Debug, Write};
 
@@ -13,10 +13,10 @@ const PASSWORD: &str = "p@ss#/:%$?é";
 const ENCODED_USER: &str = "a%40b";
 const ENCODED_PASSWORD: &str = "p%40ss%23%2F%3A%25%24%3F%C3%A9";
 
-/// Virtual hosts, and the paths that name them: `/` has two, and one is without a name.
+/// Virtual hosts and their URL paths. The host `/` has two spellings, and one host has an empty name.
 const HOSTS: [(&str, &str); 5] = [("/", ""), ("/", "/%2f"), ("", "/"), ("a/b", "/a%2Fb"), ("ü", "/%C3%BC")];
 
-/// All that was said, to be searched for what must not be in it.
+/// Collected `Debug` and error output, which is checked for leaked passwords.
 #[derive(Default)]
 struct Said(String);
 
@@ -34,7 +34,7 @@ impl Said {
         }
     }
 
-    /// As it is, encoded, and in pieces of which each would give away enough.
+    /// Asserts that the output and `log` contain no password, whether plain, encoded or partial.
     #[track_caller]
     fn assert_no_password(&self, log: &str) {
         for secret in
@@ -47,7 +47,7 @@ impl Said {
     }
 }
 
-/// A node that knows the user, and these virtual hosts.
+/// Starts a node on which `USER` can access the virtual hosts `hosts`.
 async fn node(hosts: &[&str]) -> Option<Node> {
     let node = Node::start().await?;
     node.ctl(&["add_user", USER, PASSWORD]).await;
@@ -60,7 +60,7 @@ async fn node(hosts: &[&str]) -> Option<Node> {
     Some(node)
 }
 
-/// C14. A job goes from end to end on every virtual host, and what is shown of a backend holds no password.
+/// Runs a job on every virtual host, and checks that the backend's output contains no password.
 #[tokio::test]
 async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
     let Some(node) = node(&["/", "", "a/b", "ü"]).await else { return };
@@ -68,7 +68,7 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);
     let mut backends = Vec::new();
-    // The second is the first in IPv6.
+    // The second address is the IPv6 form of the first.
     for at in ["127.0.0.1", "[::ffff:127.0.0.1]"] {
         for (host, path) in HOSTS {
             let url = format!("amqp://{ENCODED_USER}:{ENCODED_PASSWORD}@{at}:{port}{path}");
@@ -86,7 +86,7 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
     }
     let listed = node.ctl(&["list_connections", "user", "vhost"]).await;
     let mut listed: Vec<_> = listed.lines().collect();
-    // One for publishing, and one for consuming.
+    // Each backend has a publishing and a consuming connection.
     let expected =
         backends.iter().flat_map(|(_, host)| [format!("{USER}\t{host}"), format!("{USER}\t{host}")]);
     let mut expected: Vec<_> = expected.collect();
@@ -99,7 +99,7 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
     said.assert_no_password(&log.text());
 }
 
-/// C14. A refused login is told as such, at first and while reconnecting.
+/// Covers both the initial connect and reconnects.
 #[tokio::test]
 async fn a_login_that_is_refused_is_told_without_the_password() {
     let Some(node) = node(&["ü"]).await else { return };
@@ -116,7 +116,7 @@ async fn a_login_that_is_refused_is_told_without_the_password() {
     assert!(said.0.contains("percent-encoded"), "{}", said.0);
 
     let url = format!("amqp://{ENCODED_USER}:{ENCODED_PASSWORD}@127.0.0.1:{port}/%C3%BC");
-    // An address that leads nowhere, tried after the first.
+    // An unreachable fallback address.
     let closed = ClosedPort::new();
     let second = format!("amqp://{ENCODED_USER}:{ENCODED_PASSWORD}@{}", closed.address());
     let options = RabbitMqOptions::default().with_addresses([second]).publish_timeout(SECOND);
@@ -138,10 +138,10 @@ async fn a_login_that_is_refused_is_told_without_the_password() {
     said.assert_no_password(&log.text());
 }
 
-/// C14. What is not encoded is refused before anything is dialled, with a hint.
+/// The URL is rejected before any connection attempt.
 #[tokio::test]
 async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
-    // Nobody is asked.
+    // The test never connects to this address.
     let at = "127.0.0.1:1";
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);
@@ -154,7 +154,7 @@ async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
         format!("amqp://{user}:{password}@{at}/a/b"),
         format!("amqp://{user}:{password}@{at}/ü"),
     ];
-    // `:` and `$` may stand in a password as they are.
+    // `:` and `$` are valid in a password without encoding.
     urls.extend(["@", "#", "/", "%", "?", "é"].map(|odd| format!("amqp://{user}:p%40ss{odd}@{at}")));
     for url in &urls {
         let error = queuey::connect(url).await.err().expect("connected");
@@ -171,7 +171,7 @@ async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
     said.assert_no_password(&log.text());
 }
 
-/// What is ours of the log, at every level.
+/// Log filter that enables all levels, except for the AMQP and HTTP libraries.
 const OURS: &str = "trace,lapin=off,amq_protocol=off,hyper=off";
 
 fn port(node: &Node) -> &str {

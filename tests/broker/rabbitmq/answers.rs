@@ -1,4 +1,4 @@
-//! What programs read of `queuey --json`: the keys of each command with their types. Keys are only ever added.
+//! Snapshot of the keys and value types in the output of `queuey --json`. Keys may only be added.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::command_line::run;
 
-/// Each is run in this order, on a broker with 300 dead letters on `Q`, and two jobs on `Q.old`.
+/// Commands to run in order, on a broker with 300 dead letters for `Q` and two jobs on `Q.old`.
 const COMMANDS: [&str; 21] = [
     "dead",
     "dead ls Q --limit 1",
@@ -33,7 +33,7 @@ const COMMANDS: [&str; 21] = [
     "queue retire Q.old --yes",
 ];
 
-/// The keys of an object, each with the type of its value.
+/// Formats the keys of a JSON object with their types. For any other value, returns its type.
 fn keys(object: &Value) -> String {
     let kind = |value: &Value| match value {
         Value::Null => "null".to_owned(),
@@ -46,7 +46,7 @@ fn keys(object: &Value) -> String {
     match object {
         Value::Object(object) => {
             let kind_of = |key: &str, value| match key.ends_with("_per_s") {
-                // The broker tells rates some seconds late.
+                // The broker reports rates with a lag of a few seconds.
                 true => "number or null".to_owned(),
                 false => kind(value),
             };
@@ -90,7 +90,7 @@ async fn each_command_answers_programs_with_the_keys_that_are_pinned() {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let ran = run(urls.0, &words).await;
         let objects: Vec<Value> = match command {
-            // The one that is a document.
+            // This command prints one JSON document instead of JSON lines.
             "topology print" => vec![serde_json::from_str(&ran.data).unwrap()],
             _ => ran.objects(),
         };
@@ -105,7 +105,7 @@ async fn each_command_answers_programs_with_the_keys_that_are_pinned() {
             shapes.iter().map(|keys| format!("{keys}\n")).collect::<String>(),
             ran.code
         );
-        // A broker that was asked to give back what somebody has read has done so a moment later.
+        // The broker needs a moment to requeue the messages that a command has read.
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let pinned = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/answers.txt");

@@ -1,4 +1,4 @@
-//! O01: an existing queue with other arguments.
+//! Tests of queues that already exist with different arguments.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::SeqCst},
@@ -52,7 +52,7 @@ mod at_start {
     #[job(queue = Set::Healthy, name = "task")]
     struct Task;
 
-    /// What somebody has made, one queue for each way to differ.
+    /// Declares one conflicting queue per kind of mismatch, and returns the expected errors.
     async fn make(admin: &Admin) -> [(Set, Mismatch); 4] {
         let priority = |level: i32| ("x-max-priority", AMQPValue::LongInt(level));
         let ttl = ("x-message-ttl", AMQPValue::LongInt(5_000));
@@ -93,7 +93,7 @@ mod at_start {
         }
         let error = Producer::<Set, _>::new(backend.clone()).await.expect_err("made");
         assert_eq!(Mismatch::of(&error), made[0].1);
-        // What does not differ is served by the same backend, which asks for nothing more meanwhile.
+        // The same backend serves the matching queue, without further declares.
         let declares = || proxy.frames().iter().filter(|frame| frame.name == "queue.declare").count();
         let worker = Running::start_built(build(&backend, &[Set::Healthy]).await.unwrap());
         let before = declares();
@@ -106,7 +106,7 @@ mod at_start {
     }
 }
 
-/// The broker cuts what it says at 255 bytes, and the names of its queues are in there.
+/// The broker truncates its error text, which includes the queue name, to 255 bytes.
 #[tokio::test(flavor = "multi_thread")]
 async fn o01_what_was_wanted_is_told_however_long_the_name_is() {
     let Some(url) = shared_broker() else { return };
@@ -118,7 +118,7 @@ async fn o01_what_was_wanted_is_told_however_long_the_name_is() {
         let error = backend.declare(&[QueueConfig::new(&name)]).await.expect_err("declared");
         let Mismatch { queue, argument, found, wanted } = Mismatch::of(&error);
         assert_eq!((queue, &*argument, &*wanted), (name.clone(), "x-max-priority", "10"), "{length}");
-        // Either all of it or nothing.
+        // The value is either complete or absent.
         assert!(found.as_deref().is_none_or(|found| found == "123"), "{length}: {found:?}");
         admin.delete(&name).await;
     }
@@ -127,7 +127,6 @@ async fn o01_what_was_wanted_is_told_however_long_the_name_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn o01_all_that_differ_are_told_at_once() {
-    // N09
     let Some(url) = shared_broker() else { return };
     let (admin, (backend, events)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     let config = QueueConfig::new(unique("arguments", "several"));
@@ -141,7 +140,7 @@ async fn o01_all_that_differ_are_told_at_once() {
     ] {
         assert!(text.contains(difference), "{text}");
     }
-    // Of another kind, it differs in all.
+    // If the queue type differs, all arguments do, so only the type is reported.
     let quorum = config.clone().kind(QueueKind::Quorum);
     let error = backend.declare(&[quorum]).await.expect_err("declared");
     assert_eq!(Mismatch::of(&error), Mismatch::new(&config.name, "x-queue-type", "classic", "quorum"));
@@ -197,7 +196,7 @@ mod at_a_reconnect {
             producer.enqueue(&OnHealthy).await.unwrap();
             worker.until_ended(jobs).await;
         }
-        // Once for each connection and once for the consumer, however often it is asked for meanwhile.
+        // The error is logged once per connection and once for the consumer, regardless of retries.
         let asked = || proxy.frames().iter().filter(|frame| frame.name == "queue.declare").count();
         let before = asked();
         until("it is asked for again", || asked() >= before + 4).await;
@@ -216,7 +215,7 @@ mod at_a_reconnect {
 mod migration {
     use super::*;
 
-    /// Which release runs.
+    /// Switches the queue configuration from the old release to the new release.
     static SECOND_RELEASE: AtomicBool = AtomicBool::new(false);
 
     queue_set!(Set { Work: |queue| if SECOND_RELEASE.load(SeqCst) { queue.max_priority(3) } else { queue } });
@@ -235,7 +234,7 @@ mod migration {
         Worker::<Set, _>::builder(backend.clone()).handler(handler)
     }
 
-    /// The steps of docs/rabbitmq.md.
+    /// Follows the migration steps in docs/rabbitmq.md.
     #[tokio::test(flavor = "multi_thread")]
     async fn o01_the_documented_migration_loses_nothing() {
         let Some(url) = shared_broker() else { return };
@@ -249,8 +248,9 @@ mod migration {
         }
         producer.enqueue(&Task { fails: true }).await.unwrap();
         let old = Running::start(worker(&first)).await;
-        // 1. No producer from here on. 2. The workers empty the queue, and the holds.
-        // To look at a hold as often as here keeps it alive, so that it never goes; that it is empty is what counts.
+        // 1. The producers stop.
+        // 2. The workers empty the queue and its hold queues. Polling keeps a hold queue from expiring,
+        //    so wait only until it is empty.
         eventually("nothing is held", || async { admin.ready(&held).await == 0 }).await;
         eventually("the queue is empty", || async { admin.ready(queue).await == 0 }).await;
         old.until_ended(7).await;

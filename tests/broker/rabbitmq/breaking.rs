@@ -1,4 +1,4 @@
-//! What callers are told when things go wrong in the middle of their batch, and what that does to the others.
+//! Tests of failures in the middle of a publish batch, and of their effect on other publishes.
 
 use std::{sync::Arc, time::Instant};
 
@@ -13,13 +13,13 @@ fn job(queue: &str, payload: &str) -> Envelope {
     Envelope::raw("job", queue, to_raw_value(payload).unwrap())
 }
 
-/// Lets the process of a queue do nothing, or go on.
+/// Suspends or resumes the Erlang process of a queue. `act` is `suspend` or `resume`.
 async fn queue_process(node: &Node, act: &str, queue: &str) {
     let lookup = format!("rabbit_amqqueue:lookup(rabbit_misc:r(<<\"/\">>, queue, <<\"{queue}\">>))");
     node.ctl(&["eval", &format!("{{ok, Q}} = {lookup}, sys:{act}(amqqueue:get_pid(Q)).")]).await;
 }
 
-/// A backend whose first message reaches its queue, whereupon the connection is cut.
+/// Connects through a proxy that cuts the connection after the first message, before its confirm.
 async fn cut_after_the_first(url: &str, options: RabbitMqOptions) -> (Proxy, Arc<RabbitMqBackend>) {
     let proxy = Proxy::start(url).await;
     let (backend, _) = connect(proxy.url(), options).await;
@@ -27,7 +27,7 @@ async fn cut_after_the_first(url: &str, options: RabbitMqOptions) -> (Proxy, Arc
     (proxy, backend)
 }
 
-/// For what is published to a queue that does nothing until the test has come to its end, however busy the machine is.
+/// Returns options whose publish timeout outlasts a suspended queue, even on a busy machine.
 fn patient() -> RabbitMqOptions {
     RabbitMqOptions::default().publish_timeout(300 * SECOND)
 }
@@ -47,14 +47,14 @@ async fn what_was_sent_is_in_doubt_when_there_will_be_no_other_connection() {
     let result = backend.publish(&job(&queue, "there"), None).await;
     assert_eq!(admin.ready(&queue).await, 1);
     assert!(matches!(result, Err(Error::Unconfirmed { .. })), "{result:?}");
-    // What comes now was never sent.
+    // This publish is never sent.
     let result = backend.publish(&job(&queue, "later"), None).await;
     assert!(matches!(result, Err(Error::GaveUp { .. })), "{result:?}");
     assert_eq!(admin.ready(&queue).await, 1);
     clear(&backend, &admin, &[&queue], &[]).await;
 }
 
-/// The queue has room for the message once, and refuses it when it is sent again.
+/// The queue has room for one message, so it nacks the republished copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_of_what_was_sent_before_leaves_it_in_doubt() {
     let Some(url) = shared_broker() else { return };
@@ -73,8 +73,8 @@ async fn a_refusal_of_what_was_sent_before_leaves_it_in_doubt() {
     clear(&backend, &admin, &[&queue], &[]).await;
 }
 
-/// A message beside one that killed its channel is sent alone. Where its queue does not confirm it, the next such message
-/// is not held up.
+/// After a message closes its channel, the rest of its batch is republished in isolation. An isolated publish
+/// that gets no confirm must not block the next.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_sent_alone_to_a_queue_that_never_confirms_holds_no_other() {
     let Some(node) = Node::options().conf("max_message_size = 20000").start().await else { return };
@@ -89,7 +89,7 @@ async fn what_is_sent_alone_to_a_queue_that_never_confirms_holds_no_other() {
         let jobs = [job(&stuck, "1"), job(&stuck, "2"), job(&stuck, "3"), job(&healthy, &large)];
         async move { backend.publish_many(&jobs).await }
     });
-    // It takes a second until the queue is known to be late.
+    // The publisher needs a second to detect a stalled queue.
     let start = Instant::now();
     while start.elapsed() < 4 * SECOND {
         let jobs = [job(&healthy, "1"), job(&healthy, &large), job(&healthy, "2")];
@@ -103,7 +103,7 @@ async fn what_is_sent_alone_to_a_queue_that_never_confirms_holds_no_other() {
     clear(&backend, &admin, &[&healthy, &stuck], &[]).await;
 }
 
-/// The jobs of one call go in rows of a thousand. A queue that is late would cost it a wait in each.
+/// `publish_many` sends chunks of 1,000 jobs. A stalled queue would cause a timeout in every chunk.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_row_that_is_not_confirmed_no_other_is_tried() {
     let Some(node) = Node::start().await else { return };
@@ -125,7 +125,7 @@ async fn after_a_row_that_is_not_confirmed_no_other_is_tried() {
     clear(&backend, &admin, &[&healthy, &stuck], &[]).await;
 }
 
-/// The broker stops reading from a whole connection when a channel has too many messages for a queue that takes none.
+/// The broker stops reading from the whole connection if a channel has too many messages for a stalled queue.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_messages_for_a_queue_that_never_confirms_hold_no_other() {
     let Some(node) = Node::start().await else { return };
@@ -141,7 +141,7 @@ async fn a_thousand_messages_for_a_queue_that_never_confirms_hold_no_other() {
             backend.publish_many(&jobs).await
         }
     });
-    // It takes a second until the queue is known to be late.
+    // The publisher needs a second to detect a stalled queue.
     let start = Instant::now();
     while start.elapsed() < 4 * SECOND {
         backend.publish(&job(&healthy, "goes on"), None).await.unwrap();

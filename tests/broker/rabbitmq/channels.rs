@@ -1,4 +1,4 @@
-//! Channels that the broker closes are not endless: what is refused again and again uses up no connection.
+//! Tests of channel limits: each refusal closes a channel, but must not exhaust the connection.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::scene::{SECOND, clear, connect, drain, is_long, job};
 
-/// How many channels the clients of a user have open.
+/// Counts the open channels of `user`.
 async fn channels(node: &Node, user: &str) -> usize {
     let users = r#"[io:format("~s~n", [User]) || [{user, User}] <- rabbit_channel:info_all([user])], ok."#;
     let all = node.ctl(&["eval", users]).await;
@@ -17,7 +17,6 @@ async fn channels(node: &Node, user: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_publishes_use_up_no_connection_and_once_allowed_the_next_arrives() {
-    // B01
     let Some(node) = Node::start().await else { return };
     let work = QueueConfig::new(unique("channels", "refused"));
     node.ctl(&["add_user", "mute", "secret"]).await;
@@ -38,7 +37,7 @@ async fn refused_publishes_use_up_no_connection_and_once_allowed_the_next_arrive
     tasks.join_all().await;
     assert!(channels(&node, "mute").await <= 10);
     node.ctl(&["set_permissions", "mute", ".*", ".*", ".*"]).await;
-    // Who is refused is told so for half a second, without another question.
+    // The backend caches a refusal for half a second.
     let start = Instant::now();
     while backend.publish(&job(&work, "b"), None).await.is_err() {
         assert!(start.elapsed() < 10 * SECOND, "it is allowed, and refused");
@@ -50,7 +49,7 @@ async fn refused_publishes_use_up_no_connection_and_once_allowed_the_next_arrive
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
-    // B01, where it consumes: each refusal costs a channel.
+    // Each refusal uses up a channel, here on a backend that also consumes.
     let (most, times) = if is_long() { (2047, 5_000) } else { (128, 400) };
     let Some(node) = Node::options().conf(&format!("channel_max = {most}")).start().await else { return };
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -69,7 +68,7 @@ async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
         assert_eq!(crate::scene::drain(stream, 1).await, ["a"]);
     }
     assert!(backend.health().await.connected);
-    // The connections were replaced, and none of them lost.
+    // The connections were replaced without being lost.
     assert_eq!(events.lost(), 0);
     eventually("those that are not needed are closed", || async { channels(&node, "guest").await <= 12 })
         .await;
@@ -102,13 +101,13 @@ async fn a_question_whose_answer_nobody_waits_for_costs_no_connection() {
     let work = QueueConfig::new(unique("channels", "given_up"));
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     for number in 1..=5 {
-        // The broker answers by closing the channel, which we do as well.
+        // The broker replies by closing the channel, while the client also closes it.
         let answer = format!("2<channel.close#{number}").parse().unwrap();
         proxy.plan(answer, Fault::Stall(SECOND / 2));
         let asked = tokio::time::timeout(SECOND / 5, backend.level("missing")).await;
         assert!(asked.is_err(), "{asked:?}");
         backend.publish(&job(&work, "a"), None).await.unwrap();
-        // Until all has come.
+        // Wait for the end of the stall.
         tokio::time::sleep(SECOND / 2).await;
         assert_eq!(proxy.struck().len(), number);
     }
@@ -116,7 +115,7 @@ async fn a_question_whose_answer_nobody_waits_for_costs_no_connection() {
     clear(&backend, &Admin::new(&url), &[&work.name], &[]).await;
 }
 
-/// The answer to the declare closes its channel.
+/// The broker's late reply to the cancelled declare closes its channel.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_declare_that_was_given_up_does_not_fail_the_next_queue() {
     let Some(url) = shared_broker() else { return };
@@ -161,7 +160,6 @@ struct Task;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_on_connections_is_told_as_such_and_the_worker_begins_once_it_is_raised() {
-    // F12
     let Some(node) = Node::start().await else { return };
     node.ctl(&["add_vhost", "small"]).await;
     node.ctl(&["set_permissions", "-p", "small", "guest", ".*", ".*", ".*"]).await;
@@ -189,7 +187,6 @@ async fn a_limit_on_connections_is_told_as_such_and_the_worker_begins_once_it_is
 
 #[test]
 fn a_backend_whose_runtime_has_ended_says_so_and_hangs_nowhere() {
-    // B13
     let Some(url) = shared_broker() else { return };
     let runtime = || tokio::runtime::Runtime::new().unwrap();
     let work = QueueConfig::new(unique("channels", "runtime"));

@@ -1,4 +1,4 @@
-//! The program `queuey`, as people and scripts use it.
+//! End-to-end tests of the `queuey` binary.
 
 use std::{
     io::{BufRead, BufReader},
@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 
 use crate::scene::memory;
 
-/// How a run ended, and what it wrote.
+/// Result of a command: exit code (-1 if killed), stdout in `data` and stderr in `talk`.
 pub(crate) struct Ran {
     pub(crate) code: i32,
     pub(crate) data: String,
@@ -33,7 +33,7 @@ impl Ran {
         Ran { code: output.status.code().unwrap_or(-1), data, talk }
     }
 
-    /// Each line as an object, with its version.
+    /// Parses stdout as JSON lines, and asserts that each has format version 1.
     pub(crate) fn objects(&self) -> Vec<Value> {
         let read =
             |line| serde_json::from_str::<Value>(line).unwrap_or_else(|error| panic!("{error}: {line}"));
@@ -43,6 +43,7 @@ impl Ran {
     }
 }
 
+/// Builds a `queuey` command for the broker at `url`.
 pub(crate) fn program(url: &str, arguments: &[&str]) -> Command {
     let mut program = Command::new(env!("CARGO_BIN_EXE_command-line"));
     program.args(arguments).env_remove("AMQP_URL").env("QUEUEY_URL", url).stdin(Stdio::null());
@@ -71,7 +72,7 @@ async fn every_command_answers_programs_and_changes_nothing_unasked() {
     assert!(shown.code == 0 && shown.objects()[0].get("payload").is_none(), "{}", shown.talk);
     let shown = run(&url, &["dead", "show", queue, id, "--payload", "--json"]).await;
     assert_eq!(shown.objects()[0]["payload"], "100");
-    // The name that the management UI shows does as well.
+    // The name of the dead-letter queue, as shown in the management UI, also works.
     let plain = run(&url, &["dead", "ls", &yard.dead_queue(), "--limit", "2"]).await;
     assert_eq!((plain.code, plain.data.lines().count()), (0, 3), "{}", plain.talk);
     assert!(plain.data.starts_with("ID\tTYPE\tCAUSE\tDEAD AT\tREASON\n"), "{}", plain.data);
@@ -88,7 +89,7 @@ async fn every_command_answers_programs_and_changes_nothing_unasked() {
         (vec!["dead", "purge", queue], 5),
         (vec!["dead", "prune", queue, "--older-than", "1d"], 5),
         (vec!["dead", "export", queue, "--remove"], 5),
-        // Whoever reads a pipe may be killed with what it has.
+        // Refused because stdout is a pipe, whose reader could die with unsaved data.
         (vec!["dead", "export", queue, "--remove", "--yes"], 5),
         (vec!["dead", "show", queue, "00000000-0000-0000-0000-000000000000"], 1),
         (vec!["dead", "ls", queue, "--id", "00000000-0000-0000-0000-000000000000"], 1),
@@ -112,14 +113,14 @@ async fn every_command_answers_programs_and_changes_nothing_unasked() {
         let ran = run(&url, &arguments).await;
         assert_eq!(ran.code, code, "{arguments:?}: {}", ran.talk);
     }
-    // A closed output is `/dev/null` to a program.
+    // A program sees a closed stdout as `/dev/null`.
     let mut nowhere = program(&url, &["dead", "export", queue, "--remove", "--yes"]);
     let status = spawn_blocking(move || nowhere.stdout(Stdio::null()).status().unwrap()).await.unwrap();
     assert_eq!(status.code(), Some(5));
     let mut unread = program(&url, &["dead", "export", queue]).stdout(Stdio::piped()).spawn().unwrap();
     drop(unread.stdout.take());
     assert_eq!(spawn_blocking(move || unread.wait().unwrap()).await.unwrap().code(), Some(0));
-    // What was found is told by the code, whether somebody reads the words or not.
+    // The exit code reports the result even if stdout has no reader.
     let mut unread = program(&url, &["queue", "wait", &dead_queue, "--empty", "--timeout", "1s"]);
     let mut unread = unread.stdout(Stdio::piped()).spawn().unwrap();
     drop(unread.stdout.take());
@@ -210,7 +211,7 @@ async fn a_second_signal_ends_a_replay_and_says_what_may_still_arrive() {
     for _ in 0..2 {
         let signal = Command::new("kill").args(["-INT", &replaying.id().to_string()]).status().unwrap();
         assert!(signal.success());
-        // Two signals within a second are one request.
+        // Two signals within a second count as one.
         tokio::time::sleep(Duration::from_millis(1_500)).await;
     }
     let ran = Ran::of(spawn_blocking(move || replaying.wait_with_output().unwrap()).await.unwrap());
@@ -252,7 +253,7 @@ async fn stats_tell_how_many_jobs_come_and_go_a_second_and_a_job_in_hand_is_wait
         ["in_per_s", "out_per_s"].iter().all(|rate| stats[0][rate].as_f64() > Some(0.0))
     })
     .await;
-    // What the broker counts as in hand is some seconds old.
+    // The broker's count of unacknowledged messages lags by a few seconds.
     let waiting =
         |time| ["queue", "wait", Set::Work.name(), "--empty", "--timeout", time, "--mgmt-url", &api];
     assert_eq!(run(node.url(), &waiting("1m")).await.code, 0);
@@ -273,11 +274,11 @@ async fn a_replay_that_is_killed_loses_none() {
     for _ in 0..kills {
         let begin = || program(&url, &arguments).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let (before, mut running) = (admin.ready(&yard.queue).await, begin());
-        // It is killed at its work, and not while it starts.
+        // Wait until the replay makes progress, so that the kill does not hit its startup.
         while admin.ready(&yard.queue).await == before {
             match running.try_wait().unwrap() {
                 Some(status) if status.success() => break,
-                // Refused: the broker did not know yet that the last one is dead.
+                // Refused, because the broker still holds the scan lock of the killed process.
                 Some(_) => running = begin(),
                 None => tokio::time::sleep(Duration::from_millis(5)).await,
             }
@@ -286,7 +287,7 @@ async fn a_replay_that_is_killed_loses_none() {
         running.kill().unwrap();
         spawn_blocking(move || running.wait().unwrap()).await.unwrap();
     }
-    // The broker may not know yet that the last one is dead.
+    // The broker may still hold the scan lock of the killed process.
     let mut ran = run(&url, &arguments).await;
     while ran.talk.contains("another scan") {
         ran = run(&url, &arguments).await;
@@ -313,9 +314,9 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
         running.kill().unwrap();
         ended(running).await;
     }
-    // The broker may not know yet that the last one is dead.
+    // The broker may still hold the scan lock of the killed process.
     eventually("one comes to its end", async || ended(export()).await.success()).await;
-    // A line may be cut off where one was killed; its letter was exported again.
+    // A kill may truncate a line. The next run exports that dead letter again.
     let lines = std::fs::read_to_string(&path).unwrap();
     let number = |line: &str| serde_json::from_str::<Value>(line).ok()?["envelope"]["payload"].as_u64();
     let mut numbers: Vec<_> = lines.lines().filter_map(number).collect();
@@ -330,7 +331,7 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
 #[tokio::test(flavor = "multi_thread")]
 async fn to_list_more_letters_takes_no_more_memory() {
     let Some(url) = shared_broker() else { return };
-    // It takes in some megabytes at a time: a million small ones fill that as well as some thousand large ones.
+    // A scan buffers a few megabytes. Either many small or few large messages fill that buffer.
     let (few, many, size) = if is_long() { (150_000, 1_000_000, 10) } else { (270, 540, 200_000) };
     let yard = Graveyard::dig(&url, "memory", QueueKind::Classic, 0).await;
     let mut peaks = Vec::new();
@@ -343,7 +344,7 @@ async fn to_list_more_letters_takes_no_more_memory() {
     yard.end().await;
 }
 
-/// Adds dead letters of this size. They are no jobs, which would take longer to make and to read.
+/// Adds dead letters of `size` bytes. They are raw bytes, because jobs are slower to create and parse.
 async fn bury(yard: &Graveyard, letters: usize, size: usize) {
     let message = Message::new(vec![0xFF; size]).with_death(Death::new(&yard.queue, "fatal", "timeout"));
     let mut left = letters;
@@ -354,7 +355,7 @@ async fn bury(yard: &Graveyard, letters: usize, size: usize) {
     }
 }
 
-/// What the program has in memory at most while it lists so many dead letters, in MiB.
+/// Returns the peak memory of `queuey dead ls` for `letters` dead letters, in MiB.
 async fn memory_to_list(url: &str, queue: &str, letters: usize) -> usize {
     let mut listing = program(url, &["dead", "ls", queue, "--limit", &letters.to_string(), "--json"])
         .stdout(Stdio::piped())

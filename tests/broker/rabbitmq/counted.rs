@@ -1,4 +1,4 @@
-//! What metrics say is what happened: jobs of every outcome while the network breaks, against the statistics and the ledger.
+//! Compares metrics with worker statistics and the ledger, for every job outcome and with connection cuts.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::scene::{SECOND, connect};
 
 queue_set!(Set {
     Mixed: |queue| queue.retry(RetryPolicy::fixed(2, SECOND)).max_deferrals(1),
-    // What comes back twice is given up on.
+    // The second redelivery dead-letters a job.
     Fragile: |queue| queue.redelivery_limit(1),
 });
 
@@ -114,7 +114,7 @@ async fn every_metric_equals_the_statistics_and_the_ledger_whatever_is_cut() {
         };
         tokio::join!(join_all(enqueues), cut);
     }
-    // What was done and whose acknowledgement was cut off is done again.
+    // A job runs again if its ack was lost in a cut.
     until("all jobs have ended", || worker.ended() >= jobs as u64 + 2).await;
     until("nothing is under way", || worker.stats().in_flight == 0).await;
     let handle = worker.handle.clone();

@@ -1,4 +1,4 @@
-//! Dead letters in hand while everything breaks, and the order that is left.
+//! Tests that scans and replays preserve dead letters and their order, even during failures.
 
 use std::{
     sync::Arc,
@@ -31,7 +31,7 @@ async fn a_look_that_is_killed_or_ended_keeps_the_order() {
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
         let yard = Graveyard::dig(&url, "look", kind, count).await;
         let letters = yard.letters().await;
-        // More than one window, and in the middle of one.
+        // Read more than one scan window, and stop in the middle of a window.
         let mut scan = letters.scan(Filter::new(), u64::MAX).await.unwrap();
         for _ in 0..count / 2 + 7 {
             assert!(scan.next().await.unwrap().is_some());
@@ -50,7 +50,7 @@ async fn a_look_that_is_killed_or_ended_keeps_the_order() {
     }
 }
 
-/// The lock of a look goes with its connection, a moment after that.
+/// The broker releases a scan's lock shortly after the scan's connection closes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_look_that_has_just_ended_is_in_nobodys_way() {
     let Some(url) = shared_broker() else { return };
@@ -69,7 +69,7 @@ async fn a_look_that_has_just_ended_is_in_nobodys_way() {
     yard.end().await;
 }
 
-/// The broker takes what a reader of 4.3 has in hand for too long back to a quorum queue, and does not say so to whoever removes it later.
+/// On 4.3 a quorum queue requeues messages after the ack timeout, and silently ignores the late acks.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_that_are_moved_more_slowly_than_workers_may_be_come_once() {
     let Some(url) = shared_broker() else { return };
@@ -90,7 +90,7 @@ async fn jobs_that_are_moved_more_slowly_than_workers_may_be_come_once() {
     admin.delete_all(&to, &[]).await;
 }
 
-/// A quorum queue gives out what has a priority first, and a replay wants the order of deaths.
+/// A quorum queue delivers by priority, but a replay needs the order in which the jobs were dead-lettered.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_letter_has_no_priority_though_its_job_has_one() {
     let Some(url) = shared_broker() else { return };
@@ -141,7 +141,7 @@ async fn a_replay_over_cut_connections_loses_none_and_keeps_the_order_of_the_res
     }
     let report = replaying.await.unwrap().unwrap();
     assert_eq!((report.failed, report.unseen), (0, 0), "{report:?}");
-    // Jobs in doubt stay dead letters, until an operator replays them although they may run already.
+    // Unconfirmed jobs may already run, but stay dead letters until an operator replays them again.
     let again = letters.replay(Replay::of(Filter::new().cause("fatal"))).await.unwrap();
     assert_eq!((again.replayed, again.unconfirmed), (report.unconfirmed, 0), "{report:?} {again:?}");
     let twice = yard.assert_fatal_ones_were_replayed(count).await;
@@ -185,7 +185,7 @@ async fn an_operator_to_whom_the_broker_gives_no_answer_is_told_so() {
             backend.inspect(&config).await.is_err(),
         ]
     };
-    // Long before the connection is known to be gone.
+    // This timeout expires long before heartbeats would detect the stall.
     let told = tokio::time::timeout(Duration::from_secs(20), asked).await;
     assert_eq!(told.expect("they wait on"), [true; 3]);
     proxy.resume();
@@ -235,7 +235,7 @@ async fn what_the_broker_itself_dropped_says_why() {
         let queue = &config.name;
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let letters = DeadLetters::open(&Arc::new(backend.clone()), queue).await.unwrap();
-        // One that has waited for its time has expired there as well, which was no death.
+        // A delayed job has also expired in its delay queue, and that expiry must be ignored.
         for delay in [None, Some(Duration::from_secs(1))] {
             let job = Envelope::raw("task", queue, to_raw_value(&1).unwrap());
             backend.publish(&job, delay).await.unwrap();
@@ -254,7 +254,8 @@ async fn what_the_broker_itself_dropped_says_why() {
     backend.close().await.unwrap();
 }
 
-/// Makes a dead-letter queue as others do, with three letters: from 4.0 on the broker drops what comes back to it more than 20 times.
+/// Creates a dead-letter queue with three messages as a default quorum queue, and returns its name. Since 4.0
+/// such a queue drops a message that is requeued more than 20 times.
 async fn foreign(admin: &Admin, queue: &str) -> String {
     let mut arguments = FieldTable::default();
     arguments.insert("x-queue-type".into(), AMQPValue::LongString("quorum".into()));
@@ -303,7 +304,7 @@ async fn who_may_not_publish_is_told_before_his_looks_drop_letters() {
             }
         }
     }
-    // On 4.3 only those looks count that are killed.
+    // On 4.3 only killed scans count towards the delivery limit.
     assert_eq!(refused.is_some(), broker_version() != "4.3");
     if let Some(error) = refused {
         assert!(matches!(&error, Error::AccessRefused { what } if what.contains(&dead)), "{error}");

@@ -1,4 +1,4 @@
-//! A queue that somebody deletes again and again, and one that is deleted while its worker stops.
+//! Tests of queues that are deleted repeatedly, during a pause or during shutdown.
 
 use std::{
     sync::Mutex,
@@ -12,10 +12,10 @@ use tokio::sync::Semaphore;
 
 use crate::scene::{Events, SECOND, SLACK, clear, connect, is_long, table};
 
-/// How long after one deletion the next one comes.
+/// Interval between deletions.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Deletes a queue again and again.
+/// Deletes a queue in an endless loop.
 async fn keep_deleting(admin: &Admin, queue: &str) {
     loop {
         admin.delete(queue).await;
@@ -40,7 +40,8 @@ mod again_and_again {
     #[job(queue = Set::Other, name = "kept")]
     struct OnOther;
 
-    /// How often it may be subscribed to in a time: at once, then after at least half of 500 ms, 1 s, 2 s… up to 5 s.
+    /// Returns the maximum number of subscribe attempts within `time`. The first is immediate. The others
+    /// wait at least half of 500 ms, 1 s, 2 s… up to 5 s.
     fn most_attempts(time: Duration) -> usize {
         let (mut at, mut wait, mut attempts) = (Duration::ZERO, SECOND / 4, 1);
         while at <= time {
@@ -49,7 +50,7 @@ mod again_and_again {
         attempts
     }
 
-    /// Enqueues to the other queue, and waits for each job, until this holds; gives how long the slowest took.
+    /// Runs one job at a time on the other queue until `is_over`. Returns the highest latency.
     async fn work_on(
         producer: &Producer<Set, RabbitMqBackend>,
         worker: &Running,
@@ -66,7 +67,7 @@ mod again_and_again {
         slowest
     }
 
-    /// C06. One thread, so that the log can be read.
+    /// Runs on one thread, so that the log can be captured.
     #[tokio::test]
     async fn a_queue_that_is_deleted_again_and_again_is_tried_with_patience_and_holds_up_no_other() {
         let Some(url) = shared_broker() else { return };
@@ -82,11 +83,11 @@ mod again_and_again {
         eventually("it is subscribed", || async { backend.health().await.consuming.len() == 2 }).await;
         let subscribes =
             || proxy.frames().iter().filter(|frame| frame.to_string().contains(">basic.consume#")).count();
-        // But for the jobs of the other queue, of which each is logged.
+        // Exclude the other queue, which logs every job.
         let lines = || log.text().lines().filter(|line| !line.contains(other)).count();
         let (subscribed, logged, start) = (subscribes(), lines(), Instant::now());
         let time = if is_long() { 10 * SECOND } else { 5 * SECOND };
-        // Longer where the broker is so slow that there is little to see yet.
+        // On a slow broker, continue until the consumer has been cancelled twice.
         let is_over = || start.elapsed() >= time && cancelled(&events, deleted) >= 2;
         let slowest = tokio::select! {
             slowest = work_on(&producer, &worker, is_over) => slowest,
@@ -107,7 +108,7 @@ mod again_and_again {
             admin.queue(deleted).await.is_some_and(|queue| queue.consumers == 1)
         })
         .await;
-        // With the same arguments, or the broker would refuse this.
+        // This declare succeeds only if the queue was recreated with the same arguments.
         let arguments = [
             ("x-max-priority", AMQPValue::LongInt(3)),
             ("x-queue-type", AMQPValue::LongString("classic".into())),
@@ -145,7 +146,8 @@ mod paused {
         let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
         let consumers = async || admin.queue(name).await.map_or(0, |queue| queue.consumers);
         eventually("it is consumed", async || consumers().await == 1).await;
-        // The worker may have declared its own just before, and consume this one then.
+        // Repeat if the worker won the race: it may have just redeclared the queue, and then consumes this
+        // one.
         while admin.declare(name, table(&[("x-max-length", 1.into())])).await.is_err() || {
             tokio::time::sleep(SECOND).await;
             consumers().await > 0
@@ -158,7 +160,7 @@ mod paused {
         let before = resumed();
         admin.delete(name).await;
         backend.declare(&[Set::Taken.config()]).await.unwrap();
-        // Longer than it takes to try again.
+        // Sleep longer than the maximum resubscribe backoff.
         tokio::time::sleep(SECOND * 7).await;
         assert_eq!((consumers().await, resumed()), (0, before));
         worker.handle.resume(Set::Taken).unwrap();
@@ -188,17 +190,16 @@ mod while_stopping {
     #[job(queue = Set::Other, name = "kept")]
     struct OnOther;
 
-    /// Holds jobs in hand until it is opened.
+    /// Blocks handlers until the test adds permits.
     type Gate = Arc<Semaphore>;
 
     async fn pass(gate: &Gate) {
         gate.acquire().await.expect("it is never closed").forget();
     }
 
-    /// Whether the queue is deleted right before the worker is told to stop, and whether again and again from then on.
+    /// Cases, as (delete the queue right before shutdown, keep deleting it during shutdown).
     const MOMENTS: [(bool, bool); 3] = [(true, false), (false, true), (true, true)];
 
-    /// C06.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_worker_whose_queue_is_deleted_while_it_stops_stops_all_the_same() {
         let Some(url) = shared_broker() else { return };
@@ -249,7 +250,7 @@ mod while_stopping {
             }
         };
         let stopping = async {
-            // Of the deletions, some are while jobs run.
+            // Let some deletions happen while the jobs are still running.
             tokio::time::sleep(5 * PAUSE).await;
             gate.add_permits(4);
             worker.join().await.expect("it stops without an error")

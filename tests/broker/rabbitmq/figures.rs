@@ -1,4 +1,4 @@
-//! Figures and hints of the commands that only read.
+//! Tests of the counts and hints that read-only commands print.
 
 use queuey::{
     Backend, Envelope, QueueKind,

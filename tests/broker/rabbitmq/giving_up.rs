@@ -1,4 +1,4 @@
-//! What is given up, and what must not be.
+//! Tests that a worker stops on permanent failures and survives transient failures.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use queuey::{Error, TopologyMode, prelude::*};
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker, until};
 use tokio::{sync::Notify, time::timeout};
 
-/// Erlang that closes the connections that publish, as a node that dies may.
+/// Erlang code that closes only the publishing connections, as a node failure may do.
 const CUT: &str = r#"
     [rabbit_networking:close_connection(Pid, "a test") ||
         [{pid, Pid}, {client_properties, Client}] <- rabbit_networking:connection_info_all([pid, client_properties]),
         {<<"connection_name">>, longstr, Name} <- Client, binary:match(Name, <<"(publish)">>) =/= nomatch]."#;
 
-/// Nothing could hold the job until its time, so it must not come back to a worker that can still consume.
+/// The job cannot reach a delay queue, so a worker that kept consuming would run it again too early.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_can_publish_no_more_ends_and_runs_no_deferred_job_early() {
     queue_set!(Own { Work });
@@ -32,7 +32,7 @@ async fn a_worker_that_can_publish_no_more_ends_and_runs_no_deferred_job_early()
     let worker = Running::start(builder.shutdown_timeout(Duration::from_secs(3))).await;
     until("it runs", || worker.stats().in_flight == 1).await;
     node.ctl(&["eval", CUT]).await;
-    // The worker hears of it, and the job ends after that.
+    // Let the worker notice the closed connection before the handler returns.
     tokio::time::sleep(Duration::from_secs(1)).await;
     cut.notify_one();
     let handle = worker.handle.clone();
@@ -55,7 +55,7 @@ async fn a_queue_that_is_deleted_while_it_is_paused_takes_no_other_with_it() {
     let admin = Admin::new(&url);
     let owner = Arc::new(RabbitMqBackend::connect(&url).await.unwrap());
     let producer = Producer::<Own, _>::new(owner.clone()).await.unwrap();
-    // Whoever only verifies its queues can't make one anew.
+    // In `Verify` mode the worker cannot recreate the queue.
     let options = RabbitMqOptions::default().topology(TopologyMode::Verify);
     let backend = Arc::new(RabbitMqBackend::with_options(&url, options).await.unwrap());
     let builder = Worker::<Own, _>::builder(backend).handler(FnHandler::<First, _>::new(async |_, _| Ok(())));

@@ -1,5 +1,5 @@
-//! What probes get while a broker is in trouble: each row of the table in `docs/health.md`, forced, with its codes within a
-//! second of their rule.
+//! Tests of health probes during broker failures: the status codes and their timing for each row of the table
+//! in `docs/health.md`.
 
 use std::{
     net::SocketAddr,
@@ -12,17 +12,17 @@ use tokio::sync::Semaphore;
 
 use crate::scene::{Events, SECOND, clear, connect, is_long, table};
 
-/// What a code may come late by: the second of the rule, and what a busy machine takes.
+/// Maximum lag of a status code: the documented second, plus slack for a busy machine.
 const LATE: Duration = Duration::from_secs(3);
 
-/// What probes get, and when.
+/// Probe servers for a worker and for a producer.
 struct Prober {
     worker: ops::Probes,
     producer: ops::Probes,
 }
 
 impl Prober {
-    /// Probes a worker, and its backend as a process would that only enqueues.
+    /// Serves probes for a worker, and for its backend as a producer-only process would.
     async fn start(worker: &WorkerHandle, backend: &Arc<RabbitMqBackend>) -> Self {
         let producer = Probed::from(backend).unready_when_blocked();
         Prober {
@@ -31,7 +31,7 @@ impl Prober {
         }
     }
 
-    /// The codes of `/live` and `/ready`, for the worker and for who only enqueues.
+    /// Returns the status codes of `/live` and `/ready`, first for the worker, then for the producer.
     async fn codes(&self) -> [u16; 4] {
         let code = async |address: SocketAddr, path| get(address, path).await.unwrap().0;
         let (worker, producer) = (self.worker.address(), self.producer.address());
@@ -43,14 +43,14 @@ impl Prober {
         ]
     }
 
-    /// Waits until these are the codes, and gives how long that took.
+    /// Waits until the probes return `codes`, and returns the elapsed time.
     async fn until(&self, what: &str, codes: [u16; 4]) -> Duration {
         let start = Instant::now();
         eventually(what, async || self.codes().await == codes).await;
         start.elapsed()
     }
 
-    /// These are the codes for so long.
+    /// Asserts that the probes keep returning `codes` for `time`.
     async fn stays(&self, codes: [u16; 4], time: Duration) {
         let start = Instant::now();
         while start.elapsed() < time {
@@ -59,7 +59,7 @@ impl Prober {
         }
     }
 
-    /// What `/health` says; whatever that is, it keeps what is secret.
+    /// Returns the body of the worker's `/health`, and asserts that it contains no credentials or URL.
     async fn says(&self) -> String {
         let body = get(self.worker.address(), "/health").await.unwrap().1;
         assert!(!body.contains("guest") && !body.contains("://"), "{body}");
@@ -67,7 +67,7 @@ impl Prober {
     }
 }
 
-/// How long a trouble lasts that a worker must outlive.
+/// Returns the duration of each alarm or outage.
 fn trouble() -> Duration {
     if is_long() { 60 * SECOND } else { 8 * SECOND }
 }
@@ -91,7 +91,7 @@ mod outage {
         prober.until("all is well", [200; 4]).await;
 
         node.memory_alarm(true).await;
-        // The broker tells only who publishes.
+        // The broker reports an alarm only to connections that publish.
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let enqueued = tokio::spawn(async move { producer.enqueue(&Task).await });
         let blocked = |event: &ConnectionEvent| matches!(event, ConnectionEvent::Blocked { .. });
@@ -102,7 +102,7 @@ mod outage {
         prober.stays([200, 200, 200, 503], trouble()).await;
         node.memory_alarm(false).await;
         prober.until("the alarm is over", [200; 4]).await;
-        // Where the alarm lasted for longer than a caller waits, it has its error.
+        // The enqueue fails if the alarm outlasted its timeout.
         let _ = enqueued.await.unwrap();
 
         node.stop().await;
@@ -140,7 +140,7 @@ mod gone {
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let options = RabbitMqOptions::default().reconnect(None);
         let (backend, _) = connect(proxy.url(), options).await;
-        // The worker ends with its consumers; who only enqueues has nothing else to tell it.
+        // A worker stops when its consumers end, but a producer-only process depends on this probe.
         let probes = ops::serve("127.0.0.1:0", &backend).await.unwrap();
         assert_eq!(get(probes.address(), "/live").await.unwrap().0, 200);
         proxy.cut();
@@ -181,7 +181,8 @@ mod deleted {
         let prober = Prober::start(&worker.handle, &backend).await;
         prober.until("all is well", [200; 4]).await;
 
-        // Somebody else makes it anew, and not as it was. Where the worker was quicker, it may consume whatever has the name by now.
+        // Recreate the queue with different arguments. Repeat if the worker won the race and consumes the
+        // queue.
         let name = Set::Deleted.name();
         let mut start = Instant::now();
         while admin.declare(name, table(&[("x-max-length", 1.into())])).await.is_err() || {

@@ -1,4 +1,4 @@
-//! A network that closes what is idle, and a broker that is away for more than one call.
+//! Tests of enqueues after an idle connection is reset, and during a broker outage.
 
 use std::{
     collections::BTreeSet,
@@ -13,12 +13,12 @@ use uuid::Uuid;
 
 use crate::scene::{SECOND, SLACK, clear, connect, is_long};
 
-/// How long a connection may be idle.
+/// Returns the idle time after which the proxy resets connections.
 fn idle_limit() -> Duration {
     if is_long() { 10 * SECOND } else { SECOND }
 }
 
-/// Resets all connections whenever nothing was passed on for the limit; counts it.
+/// Resets all connections whenever they reach the idle limit, and counts the resets in `cuts`.
 async fn cut_when_idle(proxy: &Proxy, cuts: &AtomicUsize) {
     let (mut passed, mut since) = (0, Instant::now());
     loop {
@@ -51,19 +51,18 @@ mod reset {
     #[job(queue = Set::Work, name = "task")]
     struct Task;
 
-    /// C11.
     #[tokio::test(flavor = "multi_thread")]
     async fn an_enqueue_over_a_connection_that_was_closed_for_being_idle_succeeds() {
         let Some(url) = shared_broker() else { return };
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
-        // The heartbeat is too long to keep a connection busy.
+        // The heartbeat interval is too long to keep the connection alive.
         let options = RabbitMqOptions::default().heartbeat(600 * SECOND);
         let (backend, events) = connect(proxy.url(), options).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let cuts = AtomicUsize::new(0);
         let enqueue = async {
             let mut jobs = BTreeSet::new();
-            // After nothing, after one cut, after two more, and at once after that.
+            // Enqueue before any cut, after one cut, after two more cuts, and immediately again.
             for more in [0, 1, 2, 0] {
                 let wanted = cuts.load(Ordering::SeqCst) + more;
                 until("it is idle", || cuts.load(Ordering::SeqCst) >= wanted).await;
@@ -99,7 +98,7 @@ mod away {
         (enqueued.expect("it is bounded"), start.elapsed())
     }
 
-    /// C11. The second call is no worse off than the first, and the producer is good for a third when the broker is back.
+    /// The second call fails like the first, and a third call succeeds after the reconnect.
     #[tokio::test(flavor = "multi_thread")]
     async fn enqueues_while_the_broker_is_away_end_alike_and_the_next_succeeds() {
         let Some(url) = shared_broker() else { return };
@@ -122,7 +121,7 @@ mod away {
         assert_eq!(discriminant(&first), discriminant(&second), "{first}, but then {second}");
         println!("{took_first:?}, then {took_second:?}");
         proxy.accept_new().await;
-        // A busy machine may take more than the limit for that.
+        // On a busy machine the reconnect may take longer than the publish timeout.
         eventually("it is back", || async { backend.health().await.connected }).await;
         let third = producer.enqueue(&Task).await;
         let found = ids(&admin.take_all(Set::Work.name()).await);

@@ -1,4 +1,4 @@
-//! A hold queue that goes takes along what waits in it. However late a message reaches its hold queue, it comes back.
+//! An expiring hold queue drops its messages. A delayed job must survive however late it reaches that queue.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -17,17 +17,18 @@ use uuid::Uuid;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// How long jobs are held here: the time in which all else is measured.
+/// Delay of the jobs, and the unit of `STALLS` and `HAS_LIVED`.
 const HOLD: Duration = Duration::from_secs(3);
 
-/// When a message can reach its hold queue after that was declared, in times of the hold: while it is released safely; when
-/// the queue goes before it would be released; and when it has gone.
+/// Times between the declare of a hold queue and a message's arrival, in multiples of `HOLD`. In order: the
+/// message is safe; the queue would expire before the message is due; the queue has expired.
 const STALLS: [f64; 3] = [0.6, 1.3, 2.5];
 
-/// A queue that answers another declare up to here has lived throughout, and what is in it needs no copy.
+/// A hold queue that is redeclared within this multiple of its delay has existed without a gap, so its
+/// messages need no republishing.
 const HAS_LIVED: f64 = 1.8;
 
-/// How late things may be on a busy machine.
+/// Extra time allowed for a busy machine.
 const SLACK: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone, Copy)]
@@ -37,29 +38,26 @@ enum Waiting {
     Deferral,
 }
 
-/// R02.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enqueue_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled_nor_early() {
     let Some(url) = shared_broker() else { return };
     join_all(STALLS.map(|times| stall(&url, Waiting::EnqueueAfter, times))).await;
 }
 
-/// R02.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled_nor_early() {
     let Some(url) = shared_broker() else { return };
     join_all(STALLS.map(|times| stall(&url, Waiting::Retry, times))).await;
 }
 
-/// R02.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deferral_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled_nor_early() {
     let Some(url) = shared_broker() else { return };
     join_all(STALLS.map(|times| stall(&url, Waiting::Deferral, times))).await;
 }
 
-/// Holds a job while its message is stalled between the declare of the hold queue and the queue, for so many times of the
-/// hold. A machine that is too busy to come in time makes copies, as it should; then all is done once more.
+/// Delays a job, stalls its publish for `times` * `HOLD` after the hold queue's declare, and checks the
+/// number of copies. Retries if the machine was so slow that a duplicate is legitimate.
 async fn stall(url: &str, waiting: Waiting, times: f64) {
     for round in 0..3 {
         let mut scene = Scene::set(url, &format!("{waiting:?}.{times}.{round}")).await;
@@ -94,9 +92,9 @@ impl Scene {
         Scene { proxy, backend, config, stream, admin }
     }
 
-    /// How often a job comes back from one wait, and how long it took until its hold was good.
+    /// Delays a job with a stalled publish. Returns the number of its deliveries and the publish's duration.
     async fn hold_and_count(&mut self, waiting: Waiting, times: f64) -> (usize, Duration) {
-        // It shows on which connection this backend publishes.
+        // The first publish identifies the publishing connection.
         let job = self.job();
         self.backend.publish(&job, None).await.unwrap();
         let first = self.next().await;
@@ -125,9 +123,9 @@ impl Scene {
         (1 + self.copies().await, took)
     }
 
-    /// How many copies wait beside what has come back.
+    /// Consumes the remaining duplicates and returns their number.
     async fn copies(&mut self) -> usize {
-        // The last one into the same hold queue is the last one out.
+        // A hold queue is FIFO, so this marker job arrives after all duplicates.
         let last = self.job();
         self.backend.publish(&last, Some(HOLD)).await.unwrap();
         let mut copies = 0;
@@ -159,7 +157,8 @@ impl Scene {
         next
     }
 
-    /// Checks that the frame was stalled, and that a hold queue had been declared since the message before it.
+    /// Checks that the frame was stalled, and that a hold queue had been declared since the message before
+    /// it.
     fn assert_declared_before(&self, stalled: Frame) {
         assert_eq!(self.proxy.struck().first().map(|struck| struck.0), Some(stalled));
         let frames = self.proxy.frames();
@@ -194,14 +193,14 @@ struct FailsOnce;
 #[job(queue = Alarmed::Work)]
 struct Last;
 
-/// R02. The broker stops reading from a connection when that publishes during an alarm, not before: so the hold queue is
-/// declared, and the message waits in the socket for as long as the alarm lasts.
+/// During an alarm the broker blocks a connection only when it publishes. The hold queue is therefore
+/// declared, and the message then waits in the socket until the alarm ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_that_an_alarm_holds_up_is_neither_lost_nor_run_twice_nor_early() {
     let Some(node) = Node::start().await else { return };
     for _ in 0..4 {
         let (runs, took) = alarm_around_retries(&node).await;
-        // Of a hold queue that may have gone nothing is known, and copies are made.
+        // If the hold queue may have expired, the backend republishes and duplicates are legitimate.
         if (1.0..HAS_LIVED).contains(&took.div_duration_f64(RETRY_AFTER)) {
             assert_eq!(runs, 2 * JOBS);
             return;
@@ -210,7 +209,7 @@ async fn a_retry_that_an_alarm_holds_up_is_neither_lost_nor_run_twice_nor_early(
     panic!("the machine was busy: four times the alarm did not end when it was to");
 }
 
-/// How many runs there were in all, and how long it took until all retries were good.
+/// Fails jobs during an alarm. Returns the total number of runs and the time until all retries were settled.
 async fn alarm_around_retries(node: &Node) -> (usize, Duration) {
     let producer = Producer::<Alarmed>::new(connect(node.url()).await).await.unwrap();
     let blocked = Arc::new(AtomicBool::new(false));
@@ -220,7 +219,7 @@ async fn alarm_around_retries(node: &Node) -> (usize, Duration) {
             hear.store(true, Ordering::SeqCst);
         }
     });
-    // A backend of its own, which has published nothing yet.
+    // Use a new backend that has published nothing yet.
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
     let (ledger, gate, last) =
         (Arc::new(Ledger::default()), watch::Sender::new(false), Arc::new(AtomicBool::new(false)));
@@ -244,14 +243,14 @@ async fn alarm_around_retries(node: &Node) -> (usize, Duration) {
     let start = Instant::now();
     gate.send_replace(true);
     until("a retry is blocked", || blocked.load(Ordering::SeqCst)).await;
-    // Ending it takes as long as beginning it did, and is to fall into the middle of when that has a meaning.
+    // Clear the alarm in the middle of the window under test. Clearing takes as long as raising did.
     let end = RETRY_AFTER.mul_f64((1.0 + HAS_LIVED) / 2.0);
     tokio::time::sleep(end.saturating_sub(takes + start.elapsed())).await;
     node.memory_alarm(false).await;
     until("the retries are good", || worker.stats().retried == JOBS as u64).await;
     let took = start.elapsed();
     until("no retry is lost", || ledger.open() == 0).await;
-    // The last one into the same hold queue is the last one out: all copies have come before it.
+    // A hold queue is FIFO, so this marker job arrives after all duplicates.
     producer.enqueue_after(&Last, RETRY_AFTER).await.unwrap();
     until("all are out", || last.load(Ordering::SeqCst)).await;
     worker.stop().await;
@@ -282,7 +281,6 @@ struct Held;
 
 const BUSY_DELAY: Duration = Duration::from_secs(2);
 
-/// R02.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_delayed_job_that_was_taken_arrives_whenever_it_was_made() {
     let Some(url) = shared_broker() else { return };
@@ -296,7 +294,7 @@ async fn every_delayed_job_that_was_taken_arrives_whenever_it_was_made() {
     let worker = Running::start(Worker::<Busy>::builder(connect(&url).await).handler(handler)).await;
 
     let end = Instant::now() + if is_long() { SECOND * 180 } else { SECOND * 12 };
-    // Nobody else may declare their hold queue again just in time, so all that is random is behind one network.
+    // The random producers share one proxy, so that none of them keeps the hold queue alive during a stall.
     let proxy = Proxy::start(&url).await;
     let (one, other) = (connect(proxy.url()).await, connect(proxy.url()).await);
     let ((), stalls, ..) = tokio::join!(
@@ -314,7 +312,7 @@ async fn every_delayed_job_that_was_taken_arrives_whenever_it_was_made() {
     Admin::new(&url).delete_all(Busy::Work.name(), &[BUSY_DELAY, BUSY_DELAY * 2, BUSY_DELAY * 4]).await;
 }
 
-/// How many jobs each producer behind the network that stalls has under way at once.
+/// Number of concurrent enqueues per backend behind the stalling proxy.
 const AT_RANDOM: usize = 4;
 
 async fn stall_now_and_then(proxy: &Proxy, end: Instant) -> usize {
@@ -329,7 +327,7 @@ async fn stall_now_and_then(proxy: &Proxy, end: Instant) -> usize {
     stalls
 }
 
-/// A producer that comes again just when the hold queue is about to go.
+/// Enqueues delayed jobs just when the hold queue is about to expire, until `end`.
 async fn enqueue_on_schedule(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end: Instant) {
     let start = Instant::now();
     let producer = Producer::<Busy, _>::new(backend).await.unwrap();

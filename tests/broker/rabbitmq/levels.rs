@@ -1,4 +1,4 @@
-//! Waits in replicated queues: the delay levels of a quorum queue.
+//! Tests of delay levels, the replicated delay queues of a quorum queue.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -52,7 +52,7 @@ async fn what_is_taken_away_while_jobs_wait_is_made_again() {
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();
     backend.publish(&job(&config, "waits"), Some(6 * SECOND)).await.unwrap();
-    // A level that nothing waits in, and the queue itself.
+    // Delete an empty level and the work queue.
     backend.publish(&job(&config, "first"), Some(SECOND)).await.unwrap();
     assert_eq!(drain(&mut stream, 1).await, ["first"]);
     admin.delete(&delay_level_name(&config.name, 0)).await;
@@ -70,7 +70,7 @@ async fn a_queue_that_is_declared_anew_has_its_place_behind_its_levels_again() {
     let (admin, config) = (Admin::new(&url), quorum("anew"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     for name in ["before", "after"] {
-        // As a worker does at the end of a pause.
+        // A worker also redeclares the queue at the end of a pause.
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         backend.publish(&job(&config, name), Some(2 * SECOND)).await.unwrap();
         eventually("it is back", || async { admin.ready(&config.name).await == 1 }).await;
@@ -91,7 +91,7 @@ async fn a_quorum_queue_waits_for_a_year_and_takes_over_the_dead_letters_of_a_cl
     let error = backend.publish(&job(&classic, "a"), Some(365 * DAY)).await.expect_err("held");
     assert!(matches!(error, Error::DelayTooLong { max: MAX_DELAY, .. }), "{error}");
     backend.close().await.unwrap();
-    // As its owner would: the queue is made anew, and its dead letters stay.
+    // Migrate like an operator: recreate the queue and keep its dead-letter queue.
     admin.delete(&config.name).await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -118,14 +118,14 @@ async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
     node.stop().await;
     tokio::time::sleep(5 * SECOND).await;
     node.restart().await;
-    // A broker of the 3.x series looks again only after minutes.
+    // RabbitMQ 3.x retries dead-lettering only after minutes.
     let (start, mut there) = (Instant::now(), 0);
     while there < 200 && start.elapsed() < 400 * SECOND {
         tokio::time::sleep(SECOND / 2).await;
         there = admin.ready(&config.name).await;
     }
     println!("{there} there after {:?}", start.elapsed());
-    // What was on its way from one level to the next may be there twice.
+    // A job that was moving between two levels may be duplicated.
     let (mut stream, mut numbers) = (backend.consume(&config).await.unwrap(), HashSet::new());
     while numbers.len() < 200 {
         numbers.extend(drain(&mut stream, 1).await);
@@ -133,7 +133,7 @@ async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
     backend.close().await.unwrap();
 }
 
-/// A publish to an exchange that is not there closes its channel.
+/// A publish to a missing exchange closes its channel.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() {
     let Some(node) = Node::start().await else { return };
@@ -148,7 +148,7 @@ async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() 
     let (now, later) = tokio::join!(backend.publish(&now, None), backend.publish(&later, Some(SECOND)));
     now.unwrap();
     later.unwrap();
-    // What was under way on that channel is sent again, so it may come twice.
+    // Publishes in flight on the closed channel are republished, so they may arrive twice.
     let mut there = HashSet::new();
     while there.len() < 2 {
         there.extend(drain(&mut stream, 1).await);

@@ -1,5 +1,5 @@
-//! What destroys a job though nobody failed: a broker moves jobs by itself at most once, and asks nobody. Each line of
-//! docs/guarantees.md that says so is shown to be so.
+//! Reproduces the job losses listed in docs/guarantees.md. The broker's own moves between queues are
+//! at-most-once and unconfirmed.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique};
 
 use crate::scene::{SECOND, clear, connect, dead, drain, hold, job, next};
 
-/// Long enough to be seen waiting.
+/// A delay that is long enough to observe the job in its hold queue.
 const WAIT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -23,7 +23,7 @@ async fn a_hold_of_a_classic_queue_that_ends_while_the_queue_is_deleted_is_lost(
     assert_eq!(admin.ready(&held).await, 1, "it waits");
     eventually("the hold is over", async || admin.ready(&held).await == 0).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
-    // The next one comes, and alone.
+    // Only the second job arrives.
     backend.publish(&job(&work, "b"), Some(WAIT)).await.unwrap();
     let mut stream = backend.consume(&work).await.unwrap();
     assert_eq!(drain(&mut stream, 1).await, ["b"]);
@@ -44,7 +44,7 @@ async fn what_the_broker_itself_moves_to_a_missing_dead_letter_queue_is_lost() {
         backend.publish(&job(&work, "a"), None).await.unwrap();
         eventually("it has expired", async || there().await == 0).await;
         backend.declare(std::slice::from_ref(&work)).await.unwrap();
-        // The next one is kept, and alone.
+        // Only the second job becomes a dead letter.
         backend.publish(&job(&work, "b"), None).await.unwrap();
         eventually("it is kept", async || admin.ready(&dead).await == 1 && there().await == 0).await;
         let kept = admin.take_all(&dead).await;
@@ -65,7 +65,7 @@ async fn what_is_rejected_without_a_dead_letter_route_is_lost() {
     let broken = Settlement::DeadLetter { cause: DeadLetterCause::Fatal, reason: "broken".into() };
     next(&mut stream).await.settle(broken).await.unwrap();
     drop(stream);
-    // What is not settled goes back.
+    // Closing would requeue the job if it were still unsettled.
     backend.close().await.unwrap();
     assert_eq!((admin.ready(&work.name).await, admin.exists(&dead(&work.name)).await), (0, false));
     admin.delete(&work.name).await;

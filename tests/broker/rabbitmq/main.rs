@@ -1,4 +1,4 @@
-//! What only a real broker shows.
+//! Tests that need a real RabbitMQ broker.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 

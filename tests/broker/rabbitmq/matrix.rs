@@ -1,5 +1,5 @@
-//! The commands that move or delete jobs, on five kinds of broker. No job is lost or doubled unless the command reports
-//! it, and each refusal has the true reason.
+//! The commands that move or delete jobs, on five kinds of broker. No job is lost or doubled unless the
+//! command reports it, and each refusal has the true reason.
 
 use std::{
     process::{Command, Stdio},

@@ -1,4 +1,4 @@
-//! Every end that a job can come to, thousands of times, while the broker is stopped or killed in the middle.
+//! Runs thousands of jobs with every outcome while the broker is restarted or killed.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 const WAIT: Duration = Duration::from_secs(1);
-/// After how long without any progress it is given up.
+/// Time without progress after which the test fails.
 const PATIENCE: Duration = Duration::from_secs(50);
 const PREFETCH: u16 = 100;
 const PRODUCERS: usize = 8;
@@ -53,7 +53,7 @@ enum How {
 }
 
 impl How {
-    /// What the job of this number is to do.
+    /// Returns the behavior of job `number`.
     fn of(number: usize) -> Self {
         match number % 100 {
             0..50 => How::Succeeds,
@@ -67,7 +67,7 @@ impl How {
         }
     }
 
-    /// As which dead letter it ends, if as one.
+    /// Returns the expected dead-letter cause, or `None` if the job should succeed or be discarded.
     fn cause(self) -> Option<DeadLetterCause> {
         match self {
             How::IsFatal => Some(DeadLetterCause::Fatal),
@@ -78,16 +78,16 @@ impl How {
     }
 }
 
-/// What is known of the jobs.
+/// Recorded events and intended behavior of all jobs.
 #[derive(Clone, Default)]
 struct Book {
     ledger: Arc<Ledger>,
-    /// Of those too whose enqueue failed.
+    /// Behavior of each job, including jobs whose enqueue failed.
     tasks: Arc<Mutex<HashMap<Uuid, How>>>,
 }
 
 impl Book {
-    /// How many jobs of each kind were enqueued and have not ended.
+    /// Counts the enqueued but unfinished jobs, by behavior.
     fn open(&self) -> BTreeMap<How, usize> {
         let mut open = BTreeMap::new();
         for (job, how) in &*self.tasks.lock().unwrap() {
@@ -109,6 +109,7 @@ async fn jobs_of_every_kind_come_to_their_end_over_crashes_of_the_broker() {
     jobs_come_to_their_end_over(if is_long() { 20 } else { 2 }, Node::kill9).await;
 }
 
+/// Runs the workload while the broker is taken down with `end` and restarted, `ends` times.
 async fn jobs_come_to_their_end_over(ends: usize, end: impl AsyncFn(&Node)) {
     let Some(node) = Node::start().await else { return };
     let (jobs, start) = (if is_long() { 20_000 } else { 2_000 }, Instant::now());
@@ -177,7 +178,7 @@ async fn start_worker(node: &Node, book: &Book) -> Running {
     Running::start(builder.on_dead_letter(hook).concurrency(50)).await
 }
 
-/// A classic hold may lose what falls due around the end of the broker.
+/// Selects replicated delays, because a classic hold queue may lose jobs that are due as the broker stops.
 fn options() -> RabbitMqOptions {
     RabbitMqOptions::default().holds(Holds::Replicated)
 }
@@ -201,7 +202,7 @@ fn run(book: &Book, how: How, ctx: &JobContext) -> JobResult {
 }
 
 async fn enqueue_all(node: &Node, book: &Book, jobs: usize, next: &AtomicUsize) {
-    // Less patient than the restart takes, so that some give up.
+    // The timeout is shorter than a restart, so that some enqueues fail.
     let options = options().publish_timeout(WAIT * 2);
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
     let producer = Producer::<Set, _>::new(backend).await.unwrap();
@@ -215,7 +216,7 @@ async fn enqueue_all(node: &Node, book: &Book, jobs: usize, next: &AtomicUsize) 
     join_all((0..PRODUCERS).map(|_| enqueue_some())).await;
 }
 
-/// Enqueues under an id of its own, so that an enqueue that failed can be told from the next one.
+/// Enqueues a job under a new id, so that a failed attempt is distinguishable from its retry.
 async fn enqueue(producer: &Producer<Set, RabbitMqBackend>, book: &Book, number: usize) -> Result<(), Error> {
     let (job, how, is_safe) = (Uuid::now_v7(), How::of(number), number % 2 == 1);
     book.tasks.lock().unwrap().insert(job, how);
@@ -239,6 +240,7 @@ async fn enqueue(producer: &Producer<Set, RabbitMqBackend>, book: &Book, number:
     enqueued
 }
 
+/// Returns an envelope whose payload cannot be decoded, for the quorum queue if `is_safe`.
 fn no_task(job: Uuid, is_safe: bool) -> Envelope {
     let (name, queue) = if is_safe { (SafeTask::NAME, Set::Quorum) } else { (Task::NAME, Set::Classic) };
     let mut envelope = Envelope::raw(name, queue.name(), to_raw_value("no task").unwrap());
@@ -246,7 +248,7 @@ fn no_task(job: Uuid, is_safe: bool) -> Envelope {
     envelope
 }
 
-/// Waits for a count to be reached, however long that takes, as long as it goes on; else says what there is.
+/// Waits until `count` reaches `goal`. If progress stops, panics with `stuck()` and the state of the queues.
 async fn reach<T: fmt::Debug>(
     node: &Node,
     what: &str,
@@ -266,12 +268,12 @@ async fn reach<T: fmt::Debug>(
     }
 }
 
-/// Whether nothing is ready on a queue, and nothing is held for it.
+/// Returns true if the queue and its lowest delay level have no ready messages.
 async fn is_done(admin: &Admin, queue: &str) -> bool {
     admin.ready(&topology::delay_level_name(queue, 0)).await == 0 && admin.ready(queue).await == 0
 }
 
-/// All dead letters with their causes.
+/// Removes all dead letters and returns their causes by job id.
 async fn dead_letters(admin: &Admin) -> HashMap<Uuid, String> {
     let mut dead = HashMap::new();
     for queue in Set::all() {
@@ -280,13 +282,13 @@ async fn dead_letters(admin: &Admin) -> HashMap<Uuid, String> {
     dead
 }
 
-/// Checks that exactly those jobs are dead letters that should be.
+/// Asserts that exactly the expected jobs are dead letters, with the expected causes.
 fn assert_ended_as_they_should(book: &Book, dead: &HashMap<Uuid, String>) {
     let tasks = book.tasks.lock().unwrap();
     let mut wrong = BTreeMap::new();
     for (job, how) in &*tasks {
         let (expected, found) = (how.cause().map(DeadLetterCause::as_str), dead.get(job).map(String::as_str));
-        // Of an enqueue that failed nothing may be there.
+        // A job whose enqueue failed may be absent.
         let is_there = found.is_some() || book.ledger.is_enqueued(*job);
         if is_there && expected != found {
             wrong.insert(*job, (*how, found));

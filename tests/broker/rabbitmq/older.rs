@@ -1,4 +1,4 @@
-//! Queues that an older version has made, and users with the permissions that it asked for.
+//! Tests of compatibility with the queues and user permissions of an older queuey version.
 
 use lapin::types::AMQPValue::{LongLongInt, LongString};
 use queuey::{DeadLetters, QueueConfig, QueueKind, Settlement, operate::Operate, prelude::*};
@@ -6,7 +6,7 @@ use queuey_broker_tests::{Admin, Node, Running, captured, eventually, queue_set,
 
 use crate::scene::{SECOND, clear, connect, dead, drain, job, next, table};
 
-/// With `DeadLetters::Reject` the older version gave these queues a route for dead letters all the same.
+/// The older version gave these queues a dead-letter route even with `DeadLetters::Reject`.
 #[tokio::test]
 async fn queues_with_the_old_route_are_opened_with_a_warning() {
     let Some(url) = shared_broker() else { return };
@@ -30,7 +30,7 @@ async fn queues_with_the_old_route_are_opened_with_a_warning() {
         backend.publish(&job(queue, "a"), None).await.unwrap();
         assert_eq!(drain(&mut stream, 1).await, ["a"]);
         assert_eq!(log.lines_with(&["WARN", "dead-letter policy", "older version", &queue.name]), 1);
-        // Without this queue the broker would drop what is rejected.
+        // The dead-letter queue must exist, because the broker would otherwise drop rejected jobs.
         backend.publish(&job(queue, "b"), None).await.unwrap();
         let (cause, reason) = (DeadLetterCause::Fatal, "a test".to_owned());
         next(&mut stream).await.settle(Settlement::DeadLetter { cause, reason }).await.unwrap();
@@ -71,7 +71,7 @@ async fn a_user_without_delay_levels_lets_jobs_wait_in_classic_queues() {
     worker.stop().await;
 }
 
-/// A queue that became a quorum queue later has one, too.
+/// A queue that was migrated from classic to quorum also has a classic dead-letter queue.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plan_names_dead_letters_that_are_not_replicated() {
     let Some(url) = shared_broker() else { return };

@@ -1,4 +1,4 @@
-//! The program `queuey` on brokers that are not as it would like them: unusual settings, alarms, users with few rights.
+//! Tests of the `queuey` binary with unusual broker settings, alarms and restricted users.
 
 use std::{net::TcpListener, path::Path, process::Stdio, time::Duration};
 
@@ -52,12 +52,12 @@ async fn a_replay_that_is_stopped_in_an_alarm_names_what_may_run_and_stats_still
     let Some(node) = Node::options().management().start().await else { return };
     let yard = Graveyard::dig(node.url(), "alarm", QueueKind::Classic, 3).await;
     let (queue, api) = (yard.queue.clone(), node.management_url());
-    // Workers that can be asked, as far as anybody knows.
+    // Create the control log, so that `stats` tries to query the workers.
     Fleet::join(&yard.backend, &control_names(&queue)[0], "ana").await.unwrap();
     node.memory_alarm(true).await;
     let mut replay = program(node.url(), &["dead", "replay", &queue, "--all", "--yes", "--json"]);
     let replay = replay.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // The dead letters are in the hands of the replay.
+    // The replay holds all dead letters unacknowledged.
     eventually("it has begun", async || yard.admin.ready(&yard.dead_queue()).await == 0).await;
 
     let stats = run(node.url(), &["stats", &queue, "--json", "--mgmt-url", &api]).await;
@@ -77,7 +77,8 @@ async fn a_replay_that_is_stopped_in_an_alarm_names_what_may_run_and_stats_still
     );
     assert_eq!(ran.talk.matches("it may run").count(), 3, "{}", ran.talk);
     node.memory_alarm(false).await;
-    // The way in which the connection ended decides if the broker still reads what was sent. No dead letter is lost in either case.
+    // The broker may still read the publishes, depending on how the connection closed. The dead letters
+    // remain in either case.
     eventually("the dead letters stay", async || yard.admin.ready(&yard.dead_queue()).await == 3).await;
 }
 
@@ -97,7 +98,7 @@ async fn operators_see_what_is_delayed_in_hand_and_left_behind() {
     })
     .await;
 
-    // Beside a worker that runs the first job.
+    // Peek while a consumer holds the first job.
     let stream = backend.consume(&from.clone().prefetch(1)).await.unwrap();
     for _ in 0..3 {
         backend.publish(&job(), None).await.unwrap();
@@ -106,7 +107,7 @@ async fn operators_see_what_is_delayed_in_hand_and_left_behind() {
         run(url, &["queue", "peek", &from.name, "--count-a-delivery", "--json", "--mgmt-url", &api]).await;
     assert_eq!(peeked.code, 0, "{}", peeked.talk);
     assert!(peeked.objects().iter().all(|job| job["type"] == "job"), "{}", peeked.data);
-    // The port for AMQP speaks no HTTP.
+    // The AMQP port stands in for an unavailable management API.
     let no_api = url.replace("amqp://", "http://").replace("/%2f", "");
     let unseen = run(url, &["queue", "peek", &from.name, "--count-a-delivery", "--mgmt-url", &no_api]).await;
     assert!(unseen.code == 1 && unseen.talk.contains("has consumers"), "{}", unseen.talk);
@@ -114,7 +115,7 @@ async fn operators_see_what_is_delayed_in_hand_and_left_behind() {
 
     node.ctl(&["add_user", "limited", "secret"]).await;
     node.ctl(&["set_permissions", "limited", ".*", ".*", ".*"]).await;
-    // To compare a queue with a declaration takes the permission to configure it.
+    // Comparing a queue with its declaration needs the `configure` permission.
     node.ctl(&["add_user", "reader", "secret"]).await;
     node.ctl(&["set_permissions", "reader", "^$", ".*", ".*"]).await;
     let reader = url.replace("guest:guest", "reader:secret");

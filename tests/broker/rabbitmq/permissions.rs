@@ -1,4 +1,4 @@
-//! What a user of the broker may not do, and when that is said.
+//! Tests of missing broker permissions and of credential rotation.
 
 use std::{collections::BTreeSet, sync::Mutex};
 
@@ -13,7 +13,7 @@ queue_set!(Set { Handled, Bare });
 #[job(queue = Set::Handled, name = "task")]
 struct Task;
 
-/// Makes a user who may configure, write and read what matches. Gives his URL.
+/// Creates a user with these permission patterns, and returns a URL with its login.
 async fn user(node: &Node, name: &str, [configure, write, read]: [&str; 3]) -> String {
     node.ctl(&["add_user", name, "secret"]).await;
     node.ctl(&["set_permissions", name, configure, write, read]).await;
@@ -35,7 +35,7 @@ async fn holds(node: &Node) -> BTreeSet<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_who_may_not_make_holds_is_told_when_the_worker_is_built() {
     let Some(node) = Node::start().await else { return };
-    // Work and dead-letter queues he may make.
+    // The user may declare only work queues and dead-letter queues.
     let limited = user(&node, "limited", [r"(Handled|Bare)(\.dead)?$", ".*", ".*"]).await;
     for mode in [TopologyMode::Declare, TopologyMode::Verify, TopologyMode::Assume] {
         let (backend, events) = connect(&limited, RabbitMqOptions::default().topology(mode)).await;
@@ -44,7 +44,7 @@ async fn a_user_who_may_not_make_holds_is_told_when_the_worker_is_built() {
         for word in [Set::Handled.name(), ".deferred.*", "configure", "can't wait", "limited"] {
             assert!(what.contains(word), "{mode:?}: {what}");
         }
-        // He may enqueue all the same, and is told at the call when that has to wait.
+        // A plain enqueue still works, and a delayed enqueue returns an error.
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         producer.enqueue(&Task).await.unwrap();
         let error = producer.enqueue_after(&Task, SECOND).await.expect_err("held");
@@ -154,7 +154,7 @@ async fn a_password_that_changes_needs_no_restart() {
         let credentials = Credentials::new("rotated", known.0).valid_for(2 * SECOND);
         async move { Ok(credentials) }
     });
-    // The login of the address is wrong.
+    // The URL has a wrong login, which the credentials callback overrides.
     let (backend, events) = connect(&node.url().replace("guest:guest", "nobody:wrong"), options).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let asked = || password.lock().unwrap().1;
@@ -169,11 +169,11 @@ async fn a_password_that_changes_needs_no_restart() {
     assert_eq!(Admin::new(node.url()).ready(&work.name).await, 2);
 }
 
-/// A connection that was replaced for its channels keeps its consumers, and the jobs that came over it.
+/// A connection that was replaced because it ran out of channels keeps its consumers and deliveries.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_connection_gets_new_passwords_as_well() {
     let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
-    // The last password of each connection, and how often that was asked for.
+    // A flag that switches to non-expiring credentials, and the number of times that they were requested.
     let last = Arc::new(Mutex::new((false, 0)));
     let known = last.clone();
     let options = RabbitMqOptions::default().credentials(move || {
@@ -189,7 +189,7 @@ async fn a_replaced_connection_gets_new_passwords_as_well() {
     let mut stream = backend.consume(&work).await.unwrap();
     let connections = async || node.ctl(&["list_connections", "pid"]).await.matches('<').count();
     assert_eq!(connections().await, 2);
-    // Each refusal costs a channel.
+    // Each refusal uses up a channel.
     let foreign = work.clone().max_priority(3);
     for _ in 0..80 {
         backend.declare(std::slice::from_ref(&foreign)).await.expect_err("declared");

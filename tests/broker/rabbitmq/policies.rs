@@ -1,4 +1,4 @@
-//! O02: policies of an operator that catch our queues. What they destroy is in docs/rabbitmq.md, and shown here to be so.
+//! Tests that broker policies affect queuey's queues as docs/rabbitmq.md describes.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use queuey_broker_tests::{Admin, Node, eventually, unique};
 
 use crate::scene::{SECOND, clear, connect, dead, drain, hold, job, label, next};
 
-/// A queue whose every object is caught by one policy.
+/// A queue with a policy that also matches its hold queues and its dead-letter queue.
 struct Scene<'a> {
     node: &'a Node,
     backend: &'a RabbitMqBackend,
@@ -54,7 +54,7 @@ impl<'a> Scene<'a> {
         self.admin.ready(&self.config.name).await
     }
 
-    /// An enqueue, a delay, a deferral, a retry and a dead letter, of which nothing is lost and nothing early.
+    /// Asserts that an enqueue, a delay, a deferral, a retry and dead-lettering work, with no job early.
     async fn all_features_work(&self) {
         let mut stream = self.consume().await;
         let start = Instant::now();
@@ -109,7 +109,7 @@ fn dead_letter() -> Settlement {
     Settlement::DeadLetter { cause: DeadLetterCause::Fatal, reason: "broken".into() }
 }
 
-/// The oldest are dropped, confirmed or not, and nobody is told.
+/// Checks that `drop-head` silently drops the oldest jobs, even confirmed jobs.
 async fn drop_head(scene: Scene<'_>) {
     scene.all_features_work().await;
     scene.has_dead_letters(1).await;
@@ -121,7 +121,8 @@ async fn drop_head(scene: Scene<'_>) {
     scene.end(&[]).await;
 }
 
-/// What is refused is told, and a retry keeps its delivery until there is room. A hold that ends into the full queue is lost.
+/// Checks `reject-publish` on a full queue: an enqueue fails, a retry waits for room, and a delayed job that
+/// becomes due is lost.
 async fn reject_publish(scene: Scene<'_>) {
     scene.all_features_work().await;
     scene.has_dead_letters(1).await;
@@ -137,7 +138,7 @@ async fn reject_publish(scene: Scene<'_>) {
     let retry = Settlement::Retry { next: delivery.envelope().next_attempt(), delay: Duration::ZERO };
     let mut settling = delivery.settle(retry);
     assert!(tokio::time::timeout(SECOND, &mut settling).await.is_err(), "settled without room");
-    // The hold itself takes it.
+    // The hold queue still accepts the job.
     scene.hold("held", SECOND).await;
     let held = hold(&scene.config.name, SECOND);
     eventually("the hold is over", || async { scene.admin.ready(&held).await == 0 }).await;
@@ -151,7 +152,8 @@ async fn reject_publish(scene: Scene<'_>) {
     scene.end(&[]).await;
 }
 
-/// What waits for longer is gone, and a hold that is longer ends early. Shorter ones keep their time.
+/// Checks that `message-ttl` drops older messages and cuts longer delays short. Shorter delays are
+/// unaffected.
 async fn message_ttl(scene: Scene<'_>) {
     scene.all_features_work().await;
     eventually("the dead letter is gone", || async {
@@ -167,11 +169,11 @@ async fn message_ttl(scene: Scene<'_>) {
     scene.end(&[600 * SECOND]).await;
 }
 
-/// A hold that is longer goes with all that is in it, and so do queues nobody reads; they are made again when they are needed.
+/// Checks that `expires` deletes unused queues, including hold queues with jobs, and that they are recreated.
 async fn expires(scene: Scene<'_>) {
     scene.all_features_work().await;
     scene.hold("held", 30 * SECOND).await;
-    // To look at queues one by one would keep them alive.
+    // Passive declares would keep the queues from expiring.
     eventually("all is gone", || async {
         !scene.node.queues().await.iter().any(|name| name.contains(&scene.config.name))
     })
@@ -190,7 +192,7 @@ async fn expires(scene: Scene<'_>) {
     scene.end(&[30 * SECOND]).await;
 }
 
-/// The route of a hold is its own, and nothing of ours takes the other.
+/// Checks that `dead-letter-exchange` has no effect: a hold queue's own route takes precedence.
 async fn dead_letter_exchange(scene: Scene<'_>) {
     scene.all_features_work().await;
     scene.has_dead_letters(1).await;
@@ -209,7 +211,7 @@ async fn o02_policies_do_what_is_documented_and_no_more() {
         set("reject-publish", r#"{"max-length": 10, "overflow": "reject-publish"}"#).await,
         set("message-ttl", r#"{"message-ttl": 1000}"#).await,
         set("dead-letter-exchange", r#"{"dead-letter-exchange": "amq.fanout"}"#).await,
-        // Last, for it must be used within its time.
+        // Set up last, because the queue must be used before it expires.
         set("expires", r#"{"expires": 10000}"#).await,
     );
     tokio::join!(
@@ -223,7 +225,7 @@ async fn o02_policies_do_what_is_documented_and_no_more() {
     clear(&backend, &admin, &[], &[]).await;
 }
 
-/// RabbitMQ 3.10 goes on to refuse a channel that it has refused for a full quorum queue, also once its limit is lifted.
+/// After a nack for a full quorum queue, RabbitMQ 3.10 keeps nacking on that channel even without the limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_are_taken_again_once_the_limit_of_their_queue_is_lifted() {
     let Some(node) = Node::start().await else { return };
@@ -237,7 +239,7 @@ async fn jobs_are_taken_again_once_the_limit_of_their_queue_is_lifted() {
             matches!(backend.publish(&job(&config, "one"), None).await, Err(Error::Refused { .. }))
         })
         .await;
-        // On every channel.
+        // Provoke a nack on every publishing channel.
         for _ in 0..20 {
             let _ = backend.publish(&job(&config, "one"), None).await;
         }

@@ -1,4 +1,4 @@
-//! Workers and producers as processes of their own, which are killed, stopped, or take themselves down.
+//! Tests with worker and producer processes that are killed, stopped or abort.
 
 use std::{
     io::{BufRead, BufReader},
@@ -18,19 +18,19 @@ use uuid::Uuid;
 
 use crate::scene::memory;
 
-/// As the program has it.
+/// Must match the prefetch in `programs/worker.rs`.
 const PREFETCH: u16 = 20;
 
-/// The program, and the ledger that its lines are written to. It ends with this value, so that a test that fails leaves no worker.
+/// A child process whose job events go to a ledger. Killed on drop, so that a failed test leaks no worker.
 struct Process {
     child: Child,
-    /// Until its end is waited for.
+    /// Thread that reads stdout. `None` once `end` has joined it.
     reading: Option<std::thread::JoinHandle<Vec<String>>>,
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // These fail for nothing but what has ended.
+        // These calls fail only if the process has already exited.
         drop(self.child.kill());
         drop(self.child.wait());
     }
@@ -66,19 +66,19 @@ impl Process {
         assert!(sent.unwrap().success());
     }
 
-    /// What it has in memory, in MiB.
+    /// Returns the resident memory in MiB.
     fn memory(&self) -> usize {
         memory(self.child.id(), "VmRSS").expect("it runs")
     }
 
-    /// Waits for its end. Gives its other lines as well.
+    /// Waits for the exit. Returns the status and the output lines other than job events.
     async fn end(mut self) -> (ExitStatus, Vec<String>) {
         let end = move || (self.child.wait().unwrap(), self.reading.take().unwrap().join().unwrap());
         spawn_blocking(end).await.unwrap()
     }
 }
 
-/// A queue of the program, and who enqueues to it.
+/// A queue for worker processes, with a backend that enqueues to it.
 struct Scene {
     url: String,
     queue: String,
@@ -101,7 +101,7 @@ impl Scene {
         Process::start(&self.url, &self.queue, &["work"], &self.ledger)
     }
 
-    /// Enqueues jobs that do this, as the program spells it.
+    /// Enqueues `jobs` jobs. `how` maps a job's number to the JSON of the worker program's `Task`.
     async fn enqueue(&self, jobs: usize, how: impl Fn(usize) -> serde_json::Value) {
         let envelope = |number| Envelope::raw("task", &self.queue, to_raw_value(&how(number)).unwrap());
         let envelopes: Vec<_> = (0..jobs).map(envelope).collect();
@@ -111,7 +111,8 @@ impl Scene {
         }
     }
 
-    /// Takes the dead letters into the ledger, and gives how many there were. Each came back too often, and nothing else.
+    /// Moves the dead letters into the ledger and returns their number. All must have the cause
+    /// `redelivered`.
     async fn take_dead_letters(&self, admin: &Admin) -> usize {
         let dead = admin.take_dead_letters(&self.queue).await;
         for (job, cause) in &dead {
@@ -121,7 +122,7 @@ impl Scene {
         dead.len()
     }
 
-    /// Looks whether all have come to their end, and leaves nothing behind. Gives how many ended more than once.
+    /// Asserts that all jobs finished, and deletes the queues. Returns the number of duplicates.
     async fn end(self) -> usize {
         let admin = Admin::new(&self.url);
         self.take_dead_letters(&admin).await;
@@ -136,7 +137,7 @@ impl Scene {
 async fn workers_that_are_killed_under_load_lose_no_job() {
     let Some(scene) = Scene::set("killed").await else { return };
     let kills = if is_long() { 100 } else { 6 };
-    // Enough for all that is run between two kills, 30 % of which fails at first.
+    // Enough jobs to keep every worker busy until its kill. 30 % fail on the first attempt.
     let jobs = kills * 60;
     scene
         .enqueue(
@@ -152,7 +153,7 @@ async fn workers_that_are_killed_under_load_lose_no_job() {
         worker.end().await;
     }
     let (last, admin, given_up) = (scene.start(), Admin::new(&scene.url), AtomicUsize::new(0));
-    // A job that was in hand at more kills than its limit allows is taken for their reason.
+    // A job that was in flight during more kills than its redelivery limit is dead-lettered as a poison job.
     eventually("all have ended", async || {
         given_up.fetch_add(scene.take_dead_letters(&admin).await, SeqCst);
         scene.ledger.open() == 0
@@ -170,7 +171,6 @@ async fn workers_that_are_killed_under_load_lose_no_job() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deploy_loses_nothing_and_repeats_nothing() {
-    // S04
     let Some(scene) = Scene::set("stopped").await else { return };
     scene.enqueue(600, |_| serde_json::json!({"IsSlow": 50})).await;
     while scene.ledger.open() > 0 {
@@ -180,7 +180,7 @@ async fn a_deploy_loses_nothing_and_repeats_nothing() {
         let told = Instant::now();
         worker.signal("-TERM");
         let (status, lines) = worker.end().await;
-        // Its limit is 25 s, and no job takes a second.
+        // The shutdown timeout is 25 s, and every job takes less than a second.
         assert!(
             status.success() && told.elapsed() < Duration::from_secs(10),
             "{status} {:?}",
@@ -216,10 +216,10 @@ async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_f
         crashes += 1;
         assert!(crashes < 20, "it is never given up on");
     }
-    // Its first run, and one for each redelivery within the limit.
+    // One crash for the first run, and one for each allowed redelivery.
     assert_eq!(crashes, 5);
     assert_eq!(admin.ready(&dead).await, 1, "none of its neighbours is a dead letter");
-    // One that had just finished may run again.
+    // A job that finished just before a crash may run again.
     println!("{} of its neighbours were done twice", scene.end().await);
 }
 
@@ -236,7 +236,7 @@ async fn what_a_producer_was_told_is_there_though_it_ends_at_once() {
     assert_eq!(scene.end().await, 0);
 }
 
-/// A worker that keeps a book of its own.
+/// A worker process with its own ledger.
 struct Member {
     process: Process,
     book: Arc<Ledger>,
@@ -248,7 +248,7 @@ impl Member {
         Member { process: Process::start(&scene.url, &scene.queue, &["work"], &book), book }
     }
 
-    /// Stops it, and gives how many jobs it has done.
+    /// Stops the worker and returns the number of jobs that it finished.
     async fn leave(self) -> usize {
         self.process.signal("-TERM");
         assert!(self.process.end().await.0.success());
@@ -256,7 +256,7 @@ impl Member {
     }
 }
 
-/// How many deliveries each consumer of a broker holds.
+/// Returns the number of unacknowledged deliveries on each consuming channel.
 async fn held_by_each(node: &Node) -> Vec<usize> {
     let list = r#"
         [io:format("~p~n", [Held]) ||
@@ -266,18 +266,17 @@ async fn held_by_each(node: &Node) -> Vec<usize> {
     node.ctl(&["eval", list]).await.lines().filter_map(|held| held.parse().ok()).collect()
 }
 
-/// O07.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_stays_on_the_broker_and_is_shared_with_whoever_joins() {
     let Some(node) = Node::start().await else { return };
     let (scene, admin) = (Scene::on(node.url(), "shared").await, Admin::new(node.url()));
-    // The backlog outlasts an operator's commands, which take many seconds on a busy machine.
+    // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.
     let (jobs, ms, share) = if is_long() { (100_000, 50, 20_000) } else { (5_000, 1_000, 100) };
     let idle = Member::join(&scene);
     eventually("it consumes", async || admin.queue(&scene.queue).await.unwrap().consumers == 1).await;
     let at_rest = idle.process.memory();
     idle.leave().await;
-    // 20 kB each: a number may have any space before it.
+    // Pad each payload to 20 kB with JSON whitespace.
     let payload = RawValue::from_string(format!(r#"{{"IsSlow":{ms:20000}}}"#)).unwrap();
     for _ in 0..jobs / 1_000 {
         let envelopes: Vec<_> =
@@ -307,7 +306,7 @@ async fn a_backlog_stays_on_the_broker_and_is_shared_with_whoever_joins() {
     );
     assert!((1..=usize::from(PREFETCH)).contains(&most_held), "{most_held} unsettled");
     assert!(shares.iter().all(|others| *others < 2 * shares[2]), "{shares:?}");
-    // A quarter of the backlog, where that is less than 100 MiB.
+    // Allow a quarter of the backlog's size, and at most 100 MiB.
     assert!(most_memory < at_rest + (jobs / 200).min(100), "{most_memory} MiB, {at_rest} MiB at rest");
     let mut ended = 0;
     for member in members {

@@ -1,4 +1,4 @@
-//! Publishing in groups: each caller is told what became of its own message, whatever happens to those beside it.
+//! Tests of batched publishing: each caller gets the result of its own message.
 
 use std::{
     collections::HashSet,
@@ -22,7 +22,7 @@ fn job(queue: &str, payload: &str) -> Envelope {
     Envelope::raw("job", queue, to_raw_value(payload).unwrap())
 }
 
-/// A backend with one queue, and an operator.
+/// A backend with one queue, and an admin client.
 struct Setting {
     backend: RabbitMqBackend,
     admin: Admin,
@@ -42,7 +42,7 @@ impl Setting {
         Some(Setting::new(&url, &url, name, RabbitMqOptions::default()).await)
     }
 
-    /// The payloads that are in the queue, each as often as it is.
+    /// Empties the queue and returns its payloads, including duplicates.
     async fn payloads(&self) -> Vec<String> {
         let messages = self.admin.take_all(&self.queue).await;
         let envelopes = messages.iter().map(|message| Envelope::from_bytes(&message.body).unwrap());
@@ -56,7 +56,7 @@ impl Setting {
     }
 }
 
-/// Many tasks enqueue at once, and of what they publish some goes to a queue that is missing.
+/// Publishes from `tasks` concurrent tasks, and asserts that exactly the publishes to a missing queue fail.
 async fn exactly_those_fail(tasks: usize, name: &str) {
     let Some(setting) = Setting::on_shared(name).await else { return };
     let missing = format!("{}.missing", setting.queue);
@@ -138,7 +138,6 @@ async fn one_job_published_by_many_at_once_is_told_to_each() {
     setting.end().await;
 }
 
-/// Callers that give up in the middle disturb nobody.
 #[tokio::test(flavor = "multi_thread")]
 async fn callers_that_go_away_leave_the_batch_alone() {
     let Some(setting) = Setting::on_shared("vanish").await else { return };
@@ -175,7 +174,7 @@ async fn callers_that_go_away_leave_the_batch_alone() {
     setting.end().await;
 }
 
-/// One message that the broker will not have takes its channel down; its neighbours arrive.
+/// An oversized message closes its channel, but the rest of its batch arrives.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_that_kills_its_channel_fails_alone() {
     // Small enough for the message to be in a batch with others.
@@ -206,7 +205,7 @@ async fn a_message_that_kills_its_channel_fails_alone() {
     setting.end().await;
 }
 
-/// An operator closes the connections in the middle of batches: all arrive, under the same id where again.
+/// All messages arrive, and only those in flight may be duplicated.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_an_operator_closes_is_published_again() {
     let Some(node) = Node::start().await else { return };
@@ -247,7 +246,7 @@ async fn what_an_operator_closes_is_published_again() {
     setting.end().await;
 }
 
-/// A connection that is cut around one frame of a batch: none is lost, and none but those under way is there twice.
+/// Cuts the connection at several frames of a batch. Only messages in flight may be duplicated.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_that_is_cut_anywhere_arrives() {
     let Some(url) = shared_broker() else { return };
@@ -279,7 +278,6 @@ async fn a_batch_that_is_cut_anywhere_arrives() {
     }
 }
 
-/// A queue that never confirms holds no other up: the healthy callers go on beside it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_never_confirms_holds_no_other() {
     let Some(node) = Node::start().await else { return };
@@ -322,11 +320,11 @@ async fn a_queue_that_never_confirms_holds_no_other() {
             until("the healthy go on", || healthy.load(Relaxed) > before + 20).await;
         }
     }
-    // While none of those is answered, the others go on.
+    // The healthy queue makes progress while the stalled publishes are pending.
     let before = healthy.load(Relaxed);
     until("the healthy go on, all along", || healthy.load(Relaxed) > before + 500).await;
     for (result, _) in waiting.join_all().await {
-        // Those that waited in the lane were never written.
+        // `NotConnected` is for publishes that timed out in the client before they were sent.
         assert!(matches!(result, Err(Error::Unconfirmed { .. } | Error::NotConnected)), "{result:?}");
     }
     node.ctl(&["eval", &process("resume")]).await;

@@ -1,4 +1,4 @@
-//! A network that breaks again and again, and a broker that goes: everything comes back, and nothing is left behind.
+//! Tests that the backend recovers from repeated network and broker failures without leaking resources.
 
 use std::{
     env, fs,
@@ -17,10 +17,10 @@ use uuid::Uuid;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The longest wait before another attempt.
+/// Maximum reconnect backoff.
 const CAP: Duration = Duration::from_secs(2);
 
-/// How late things may be on a busy machine.
+/// Extra time allowed for a busy machine.
 const SLACK: Duration = Duration::from_secs(20);
 
 const PREFETCH: u16 = 20;
@@ -42,7 +42,7 @@ job!(One, First);
 job!(Two, Second);
 job!(Three, Third);
 
-/// C01. The restart of a whole broker is in `mixed`.
+/// The module `mixed` covers broker restarts.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_every_cut_each_queue_has_one_consumer_and_its_jobs_run() {
     let Some(url) = shared_broker() else { return };
@@ -69,10 +69,10 @@ async fn after_every_cut_each_queue_has_one_consumer_and_its_jobs_run() {
     scene.end().await;
 }
 
-/// How many jobs are enqueued at once, beside the probes.
+/// Number of concurrent enqueue loops that generate background load.
 const LOADS: usize = 3;
 
-/// How many cuts a round has at the most: of all connections, and then of one at a frame of its recovery.
+/// Maximum number of cuts per round: one of all connections, then one for each recovering connection.
 const MOST_CUTS: usize = 3;
 
 /// A worker of three queues and a producer on one backend, behind a proxy.
@@ -107,7 +107,7 @@ impl Scene {
         Scene { proxy, admin, producer, worker, ledger }
     }
 
-    /// Enqueues without a pause but for every other second.
+    /// Enqueues continuously during every other second, until `over` is set.
     async fn load(&self, over: &AtomicBool) {
         let start = Instant::now();
         while !over.load(Ordering::SeqCst) {
@@ -119,8 +119,8 @@ impl Scene {
         }
     }
 
-    /// Cuts all connections at a random moment, and in some rounds once more while they come back: at once, when queues are
-    /// declared, when they are subscribed to.
+    /// Cuts all connections at a random moment. Depending on `round`, cuts again during the recovery:
+    /// immediately, at a `queue.declare` or at a `basic.consume`.
     async fn cut(&self, round: usize) {
         tokio::time::sleep(Duration::from_millis(fastrand::u64(0..2_000))).await;
         let next = self.proxy.connections() + 1;
@@ -140,7 +140,7 @@ impl Scene {
         }
     }
 
-    /// Cuts, lets some dials be refused or hang in some rounds, and comes back.
+    /// Cuts all connections and waits for the recovery. In some rounds, the first attempts fail or hang.
     async fn reconnect(&self, round: usize) {
         let dials = self.proxy.connections();
         match round % 10 {
@@ -161,7 +161,7 @@ impl Scene {
         self.proxy.plan(frame.parse().unwrap(), fault);
     }
 
-    /// How long it takes until a new job of each queue has run, and each queue has exactly one consumer.
+    /// Waits until each queue has run a new job and has exactly one consumer. Returns the elapsed time.
     async fn probe(&self) -> Duration {
         let start = Instant::now();
         let probes = self.enqueue().await;
@@ -197,7 +197,7 @@ impl Scene {
     }
 }
 
-/// A worker whose first subscription fails ends, so that must not be cut.
+/// Waits until all queues are consumed. An earlier cut would fail the first subscription and stop the worker.
 async fn subscribed(backend: &RabbitMqBackend) {
     eventually("it is subscribed", async || backend.health().await.consuming.len() == Set::all().len()).await;
 }
@@ -209,7 +209,6 @@ async fn run(ledger: &Ledger, ctx: &JobContext) -> JobResult {
     Ok(())
 }
 
-/// R14.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_falls_due_while_the_broker_is_away_runs_once_and_not_early() {
     let Some(node) = Node::start().await else { return };
@@ -234,7 +233,7 @@ async fn what_falls_due_while_the_broker_is_away_runs_once_and_not_early() {
                 ledger.enqueued(producer.enqueue_with(&One, options.clone().job_id(job)).await.unwrap());
             }
         }
-        // Those of the waits are new.
+        // The hold queues were just declared, and must be on disk before the crash.
         node.flush().await;
         if *is_crash {
             node.kill9().await;
@@ -249,7 +248,7 @@ async fn what_falls_due_while_the_broker_is_away_runs_once_and_not_early() {
     worker.stop().await;
 }
 
-/// What is open is counted for a whole process, so this has one of its own.
+/// Runs in a child process, because files and threads are counted per process.
 #[test]
 fn many_reconnects_leave_nothing_behind() {
     const ALONE: &str = "QUEUEY_TEST_ALONE";
@@ -265,7 +264,7 @@ fn many_reconnects_leave_nothing_behind() {
     assert!(output.status.success() && printed.contains("1 passed"));
 }
 
-/// Of the process, of the runtime, and of the broker.
+/// Counts of open resources in the process, the runtime and the broker.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Open {
     files: usize,
@@ -287,7 +286,7 @@ impl Open {
         Open { files, threads: threads(), tasks, connections, channels }
     }
 
-    /// Counts until nothing changes any more.
+    /// Counts repeatedly until two consecutive results are equal.
     async fn settled(node: &Node) -> Self {
         let mut last = Open::count(node).await;
         loop {
@@ -299,8 +298,8 @@ impl Open {
         }
     }
 
-    /// Returns true if there is no more than before, except for channels that are opened when they are first needed: the second one for
-    /// publishing, and on each of the two connections the one that probes whether the broker answers.
+    /// Returns true if no count exceeds `before`. Allows `RUNNERS` extra tasks and three lazily opened
+    /// channels: the second publishing channel, and a liveness probe on each of the two connections.
     fn is_within(self, before: Open) -> bool {
         let parts = |open: Open| [open.files, open.threads, open.tasks, open.connections, open.channels];
         let before = Open { channels: before.channels + 3, tasks: before.tasks + RUNNERS, ..before };
@@ -308,14 +307,14 @@ impl Open {
     }
 }
 
-/// A worker keeps a task for each job that was ever under way at once. One runs here, but what is being settled beside it has a
-/// task as well. What leaks one a reconnect is far above that.
+/// Allowance for extra tasks. A worker keeps as many tasks as it ever had jobs running or settling at once. A
+/// leak of one task per reconnect far exceeds this number.
 const RUNNERS: usize = 4;
 
-/// How many threads there are beside those of the runtime, which come and go as it likes.
+/// Counts the threads of the process, except for tokio's, whose number varies.
 fn threads() -> usize {
     let threads = fs::read_dir("/proc/self/task").unwrap();
-    // One may have ended since the folder was opened.
+    // A thread may have exited since the directory was opened.
     let names = threads.filter_map(|thread| fs::read_to_string(thread.unwrap().path().join("comm")).ok());
     names.filter(|name| name.trim_end() != "tokio-rt-worker").count()
 }
@@ -323,7 +322,7 @@ fn threads() -> usize {
 async fn reconnect_many_times() {
     let Some(node) = Node::start().await else { return };
     let scene = Scene::set(node.url(), Backoff::Fixed(SECOND / 20), 1).await;
-    // The client library starts a thread for all times when it first loses a connection.
+    // Warm up: lapin starts a permanent thread when it first loses a connection.
     for round in 0..3 {
         scene.reconnect(round).await;
     }
@@ -349,7 +348,7 @@ async fn reconnect_many_times() {
 async fn a_node_that_went_silent_is_not_the_first_to_be_dialled_again() {
     let Some(url) = shared_broker() else { return };
     let nodes = [Proxy::start(&url).await, Proxy::start(&url).await];
-    // Who dials the silent one first is busy with that for longer than this test waits.
+    // With this timeout, trying the unresponsive node first would outlast the test.
     let options = RabbitMqOptions::default()
         .connect_timeout(600 * SECOND)
         .heartbeat(SECOND)

@@ -1,4 +1,4 @@
-//! What the cases share: a backend whose events are kept, jobs that are only a label, and the tidying up.
+//! Shared fixtures: a backend that records its events, labelled jobs, and cleanup.
 
 use std::{
     fmt::Display,
@@ -18,22 +18,22 @@ use serde_json::value::to_raw_value;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
-/// How late anything may be on a busy machine.
+/// Extra time allowed for a busy machine.
 pub(crate) const SLACK: Duration = Duration::from_secs(20);
 
-/// What a process has in memory (`VmRSS`), or had at most (`VmHWM`), in MiB. `None` for one that is ending.
+/// Returns the current (`VmRSS`) or peak (`VmHWM`) memory of a process in MiB, or `None` if it is exiting.
 pub(crate) fn memory(process: impl Display, what: &str) -> Option<usize> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(what)?.strip_prefix(':'))?;
     Some(line.trim().strip_suffix(" kB")?.parse::<usize>().ok()? / 1024)
 }
 
-/// Whether the long forms of the cases are to be run.
+/// Returns true if the long variants of the tests are enabled.
 pub(crate) fn is_long() -> bool {
     std::env::var_os("QUEUEY_TEST_LONG").is_some()
 }
 
-/// What a backend told of its connections, and when.
+/// Connection events of a backend, with their times.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Events(Arc<Mutex<Vec<(Instant, ConnectionEvent)>>>);
 
@@ -46,13 +46,13 @@ impl Events {
         self.all().iter().filter(|(_, event)| wanted(event)).count()
     }
 
-    /// How often a connection was lost.
+    /// Counts the `ConnectionLost` events.
     pub(crate) fn lost(&self) -> usize {
         self.count(|event| matches!(event, ConnectionEvent::ConnectionLost))
     }
 }
 
-/// A backend whose events are kept.
+/// Connects a backend that records its connection events.
 pub(crate) async fn connect(url: &str, options: RabbitMqOptions) -> (Arc<RabbitMqBackend>, Events) {
     let events = Events::default();
     let heard = events.clone();
@@ -60,7 +60,7 @@ pub(crate) async fn connect(url: &str, options: RabbitMqOptions) -> (Arc<RabbitM
     (Arc::new(RabbitMqBackend::with_options(url, options).await.unwrap()), events)
 }
 
-/// A job whose payload is a label.
+/// Returns a job whose payload is `label`.
 pub(crate) fn job(config: &QueueConfig, label: &str) -> Envelope {
     Envelope::raw("job", &config.name, to_raw_value(label).unwrap())
 }
@@ -73,7 +73,7 @@ pub(crate) async fn next(stream: &mut DeliveryStream) -> Box<dyn Delivery> {
     tokio::time::timeout(3 * SLACK, stream.next()).await.expect("nothing came").unwrap().unwrap()
 }
 
-/// Takes and acknowledges the next jobs; gives their labels.
+/// Receives and acknowledges `count` jobs, and returns their labels.
 pub(crate) async fn drain(stream: &mut DeliveryStream, count: usize) -> Vec<String> {
     let mut labels = Vec::new();
     for _ in 0..count {
@@ -92,15 +92,18 @@ pub(crate) fn table(arguments: &[(&str, AMQPValue)]) -> FieldTable {
     table
 }
 
+/// Returns the name of the dead-letter queue of `queue`.
 pub(crate) fn dead(queue: &str) -> String {
     topology::dead_queue_name(queue, ".dead")
 }
 
+/// Returns the name of the hold queue of `queue` for the delay `wait`.
 pub(crate) fn hold(queue: &str, wait: Duration) -> String {
     topology::deferred_queue_name(queue, ".deferred", u32::try_from(wait.as_millis()).unwrap())
 }
 
-/// Closes a backend and deletes queues with what belongs to them: dead letters, and holds of these times.
+/// Closes the backend. Deletes `queues`, their dead-letter queues, and their hold queues for the delays
+/// `holds`.
 pub(crate) async fn clear(backend: &RabbitMqBackend, admin: &Admin, queues: &[&str], holds: &[Duration]) {
     backend.close().await.unwrap();
     for queue in queues {

@@ -1,4 +1,4 @@
-//! The terminal sessions of the documents, replayed word for word: every command that they show, and what it prints.
+//! Runs the terminal sessions shown in the documentation, and compares their output.
 
 use std::{
     fs,
@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
-/// What is dead when a session begins: the end of the id, the job, its payload, the cause and the reason.
+/// Initial dead letters: id suffix, job type, payload, cause and reason.
 const DEAD: [(u128, &str, &str, &str, &str); 5] = [
     (
         1,
@@ -69,7 +69,7 @@ async fn set_the_scene(url: &str) {
     backend.close().await.unwrap();
 }
 
-/// Runs a command on a terminal that is 120 columns wide, with these answers, and gives all that is seen there.
+/// Runs a command in a 120-column terminal with `answers` as input, and returns the terminal's output.
 fn on_a_terminal(node: (&str, &str), folder: &Path, command: &str, answers: &str) -> String {
     let program = env!("CARGO_BIN_EXE_command-line");
     let typed = format!("stty cols 120 -echo; queuey() {{ {program} \"$@\"; }}; {command}");
@@ -89,13 +89,13 @@ fn on_a_terminal(node: (&str, &str), folder: &Path, command: &str, answers: &str
     String::from_utf8(output.stdout).unwrap().replace('\r', "")
 }
 
-/// The sessions of a document: each block that begins with ```` ```console ````.
+/// Returns the contents of the `console` code blocks in a Markdown document.
 fn sessions(document: &str) -> Vec<String> {
     let blocks = document.split("```console\n").skip(1);
     blocks.map(|block| block.split("\n```").next().unwrap_or_default().to_owned()).collect()
 }
 
-/// A line without the number of the broker's version, which differs from run to run.
+/// Strips the broker version, which varies between runs, from the end of a line.
 fn any_version(line: &str) -> &str {
     let is_number = |rest: &&str| rest.starts_with(|c: char| c.is_ascii_digit());
     let version = line.rsplit_once("RabbitMQ ").filter(|(_, rest)| is_number(rest));
@@ -117,7 +117,7 @@ async fn every_session_of_the_documents_prints_what_they_show() {
                 for command in session.lines().filter_map(|line| line.strip_prefix("$ ")) {
                     let answers = if session.contains("[y/N] y") { "y\n" } else { "" };
                     let printed = on_a_terminal((&node_urls.0, &node_urls.1), &folder, command, answers);
-                    // The answer is there before the terminal knows that it is not to repeat it.
+                    // The input may be echoed, because it can arrive before `stty -echo` takes effect.
                     let printed = printed.strip_prefix("y\n").unwrap_or(&printed);
                     let printed = printed.replace("[y/N] ", "[y/N] y\n");
                     seen += &format!("$ {command}\n{printed}");

@@ -1,4 +1,4 @@
-//! Settlements that the broker does not take now: each row of the table in ARCHITECTURE.md.
+//! Tests of settlements that the broker temporarily refuses.
 
 use std::{
     collections::HashMap,
@@ -11,7 +11,7 @@ use queuey_broker_tests::{Admin, Node, Proxy, Running, eventually, queue_set, sh
 
 use crate::scene::{Events, SECOND, connect, dead, hold, is_long, memory, next, table};
 
-/// How often each job was run.
+/// Number of runs by job id.
 type Runs = Arc<Mutex<HashMap<uuid::Uuid, u32>>>;
 
 async fn count(runs: Runs, ctx: &JobContext) {
@@ -26,6 +26,7 @@ async fn until_health(backend: &RabbitMqBackend, what: &str, wanted: impl Fn(&He
     eventually(what, || async { wanted(&backend.health().await) }).await;
 }
 
+/// Counts the `SettlingHeldUp` and the `SettlingResumed` events.
 fn held_up(events: &Events) -> (usize, usize) {
     let (begun, over) = (
         events.count(|event| matches!(event, ConnectionEvent::SettlingHeldUp { .. })),
@@ -42,7 +43,7 @@ struct Task {
     fatal: bool,
 }
 
-/// A backend on a virtual host of its own, so that one node does for all.
+/// Creates a virtual host and connects to it, so that several cases can share a node.
 async fn on_vhost(node: &Node, name: &str) -> (String, Arc<RabbitMqBackend>, Events) {
     node.ctl(&["add_vhost", name]).await;
     node.ctl(&["set_permissions", "-p", name, "guest", ".*", ".*", ".*"]).await;
@@ -53,7 +54,7 @@ async fn on_vhost(node: &Node, name: &str) -> (String, Arc<RabbitMqBackend>, Eve
 
 #[tokio::test(flavor = "multi_thread")]
 async fn good_jobs_go_on_while_dead_letters_are_refused_and_no_handler_runs_twice_for_it() {
-    // B15, B06: the dead-letter queue is full, or missing and not to be made again.
+    // The dead-letter queue is either full, or missing without permission to recreate it.
     let Some(node) = Node::start().await else { return };
     for fault in ["full", "forbidden"] {
         let (url, backend, events) = on_vhost(&node, fault).await;
@@ -112,7 +113,7 @@ async fn good_jobs_go_on_while_dead_letters_are_refused_and_no_handler_runs_twic
 #[job(queue = Set::Waits, name = "patient")]
 struct Patient;
 
-/// Jobs that fail once, and so have to wait in a hold queue.
+/// Starts a worker with `jobs` jobs that fail once and therefore need a hold queue.
 async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, Runs) {
     let runs = Runs::default();
     let handler = FnHandler::<Patient, _>::with(runs.clone(), async |runs, _, ctx: JobContext| {
@@ -129,11 +130,10 @@ async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_on_queues_that_is_lifted_costs_no_job() {
-    // F11
     let Some(node) = Node::start().await else { return };
     let (_, backend, events) = on_vhost(&node, "limited").await;
     drop(Producer::<Set, _>::new(backend.clone()).await.unwrap());
-    // As many as there are: there can be no hold queue.
+    // The limit equals the number of existing queues, so declaring a hold queue fails.
     node.ctl(&["set_vhost_limits", "-p", "limited", r#"{"max-queues": 4}"#]).await;
     let (worker, runs) = failing_once(&backend, 20).await;
     until_health(&backend, "it says what is wrong", |health| {
@@ -152,7 +152,7 @@ async fn a_limit_on_queues_that_is_lifted_costs_no_job() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_queue_that_belongs_to_somebody_else_is_passed_by() {
-    // U01: a wait may take a little longer; who enqueues is told instead.
+    // A retry falls back to a slightly longer delay. An enqueue returns an error instead.
     let Some(node) = Node::start().await else { return };
     let (url, backend, events) = on_vhost(&node, "foreign").await;
     let admin = Admin::new(&url);
@@ -170,7 +170,7 @@ async fn a_hold_queue_that_belongs_to_somebody_else_is_passed_by() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_in_an_alarm_keeps_nobody_from_running() {
-    // B16: the copies of redeliveries can't be published.
+    // The alarm keeps the worker from republishing redelivered jobs.
     let Some(node) = Node::start().await else { return };
     let proxy = Proxy::start(node.url()).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
@@ -207,7 +207,7 @@ async fn a_cut_in_an_alarm_keeps_nobody_from_running() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_comes_back_in_an_alarm_runs_once() {
-    // The copy of a redelivery would be taken in when the alarm is over.
+    // A republished copy would arrive after the alarm and run the job again.
     let Some(node) = Node::start().await else { return };
     let (first, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let producer = Producer::<Set, _>::new(first.clone()).await.unwrap();
@@ -227,7 +227,7 @@ async fn what_comes_back_in_an_alarm_runs_once() {
     let worker = Running::start(Worker::<Set, _>::builder(second.clone()).handler(handler)).await;
     until("all are done, alarm or not", || worker.stats().succeeded >= 10).await;
     node.memory_alarm(false).await;
-    // Once this is through, so is all that was written before.
+    // Once this enqueue is confirmed, the broker has read all earlier publishes.
     Producer::<Set, _>::new(second.clone()).await.unwrap().enqueue(&Task { fatal: false }).await.unwrap();
     tokio::time::sleep(2 * SECOND).await;
     assert_eq!(worker.stats().succeeded, 11);
@@ -243,7 +243,7 @@ async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_set
     #[job(queue = Own::Work, name = "broken")]
     struct Broken;
     let (admin, queue) = (Admin::new(&url), Own::Work.name());
-    // Their queue is somebody else's to make, and not there.
+    // In this mode the backend does not declare the dead-letter queue, so the queue is missing.
     let options = RabbitMqOptions::default().dead_letters(DeadLetters::Publish);
     let (backend, _) = connect(&url, options).await;
     let producer = Producer::<Own, _>::new(backend.clone()).await.unwrap();
@@ -263,7 +263,6 @@ async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_set
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() {
-    // B12
     let Some(url) = queuey_broker_tests::shared_broker() else { return };
     let admin = Admin::new(&url);
     queue_set!(Own { Work });
@@ -294,9 +293,9 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
         until("six run", || worker.stats().in_flight == 6).await;
         let stop = Instant::now();
         let report = worker.stop().await;
-        // Where the broker is too busy to answer in time, both a job and its successor may be left, as documented.
+        // If the broker replies too late, both a job and its successor may remain, as documented.
         let in_time = stop.elapsed() < limit + Duration::from_millis(400);
-        // The last two may not have come in yet.
+        // The last two jobs may not have been delivered yet.
         assert_eq!(report.finished + report.aborted.len() as u64, 6, "{report:?}");
         assert_eq!(events.lost(), 0);
         let left = admin.take_all(Own::Work.name()).await;
@@ -314,7 +313,6 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_is_consumed_on_when_its_dead_letter_queue_is_gone() {
-    // B08
     let Some(url) = queuey_broker_tests::shared_broker() else { return };
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let work = QueueConfig::new(queuey_broker_tests::unique("settling", "verified"));
@@ -330,7 +328,7 @@ async fn a_queue_is_consumed_on_when_its_dead_letter_queue_is_gone() {
     owner.publish(&crate::scene::job(&work, "a"), None).await.unwrap();
     assert_eq!(crate::scene::drain(&mut stream, 1).await, ["a"]);
     assert!(backend.health().await.suspended.is_empty());
-    // Who declares it is told.
+    // An explicit declare reports the missing queue.
     let error = backend.declare(std::slice::from_ref(&work)).await.expect_err("declared");
     assert!(error.to_string().contains(&dead(&work.name)), "{error}");
     drop(stream);
@@ -340,7 +338,6 @@ async fn a_queue_is_consumed_on_when_its_dead_letter_queue_is_gone() {
 
 #[tokio::test]
 async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
-    // B14
     const RUDE: usize = 3;
     const QUICK: usize = 10;
     let Some(url) = queuey_broker_tests::shared_broker() else { return };
@@ -388,13 +385,12 @@ async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_given_up_in_an_outage_takes_no_memory() {
-    // B02
     let Some(node) = Node::start().await else { return };
     let proxy = Proxy::start(node.url()).await;
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_millis(200));
     let (backend, _) = connect(proxy.url(), options).await;
     let work = QueueConfig::new(queuey_broker_tests::unique("settling", "outage"));
-    // That backend has no patience, which declaring needs on a busy machine.
+    // Declare with a second backend, because 200 ms is too short on a busy machine.
     let (patient, _) = connect(node.url(), RabbitMqOptions::default()).await;
     patient.declare(std::slice::from_ref(&work)).await.unwrap();
     let payload = serde_json::value::to_raw_value(&"x".repeat(5_000)).unwrap();
@@ -411,7 +407,7 @@ async fn what_was_given_up_in_an_outage_takes_no_memory() {
             results[0]
         );
     }
-    // 5 MB a call; other tests of this process have their own needs.
+    // A leak would be 5 MB per call. The limit leaves room for other tests in this process.
     let more = memory("self", "VmRSS").unwrap().saturating_sub(before);
     assert!(more < 150, "{more} MiB more");
     proxy.accept_new().await;
@@ -441,11 +437,11 @@ async fn a_broker_that_is_silent_for_some_seconds_makes_no_job_run_twice() {
         },
     );
     let worker = Running::start(Worker::<Few, _>::builder(backend.clone()).handler(handler)).await;
-    // Over a connection of its own: the confirm must not be held up with the rest.
+    // Enqueue over a direct connection, so that the stall cannot delay the confirm.
     let (producing, _) = connect(&url, RabbitMqOptions::default()).await;
     Producer::<Few, _>::new(producing).await.unwrap().enqueue(&FailsOnce).await.unwrap();
     until("it has failed", || most_runs(&runs) == 1).await;
-    // Longer than it takes to give up on a subscription, and shorter than a publish may take.
+    // Longer than the subscribe timeout, and shorter than the publish timeout.
     tokio::time::sleep(10 * SECOND).await;
     proxy.resume();
     worker.until_ended(1).await;

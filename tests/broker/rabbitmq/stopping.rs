@@ -1,4 +1,5 @@
-//! Stops while the broker gives no answer: a worker comes to its end in time all the same, says what it leaves, and loses nothing.
+//! Tests of shutdown with an unresponsive broker: the worker stops in time, reports unfinished jobs and loses
+//! none.
 
 use std::time::{Duration, Instant};
 
@@ -18,9 +19,9 @@ queue_set!(Set { Work: |queue| queue.prefetch(6).retry(RetryPolicy::fixed(3, SEC
 #[job(queue = Set::Work, name = "task")]
 enum Task {
     NeverEnds,
-    /// Once it is told to.
+    /// Succeeds when cancelled.
     Succeeds,
-    /// Once it is told to.
+    /// Fails when cancelled.
     Fails,
 }
 
@@ -28,7 +29,8 @@ enum Task {
 #[job(queue = Set::Idle, name = "nothing")]
 struct Nothing;
 
-/// A worker with each kind of job in hand, and as many that wait for their turn; and the job that never ends.
+/// Starts a worker with one running and one prefetched job of each kind. Also returns the id of the running
+/// `NeverEnds` job.
 async fn busy(url: &str, ledger: &Arc<Ledger>) -> (Running, Uuid) {
     let (backend, _) = connect(url, RabbitMqOptions::default()).await;
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
@@ -61,7 +63,7 @@ async fn busy(url: &str, ledger: &Arc<Ledger>) -> (Running, Uuid) {
     (worker, jobs[0])
 }
 
-/// Runs all that is left, and leaves nothing behind.
+/// Runs the remaining jobs and deletes the queues.
 async fn finish(url: &str, ledger: &Arc<Ledger>) {
     let (backend, _) = connect(url, RabbitMqOptions::default()).await;
     let handler = FnHandler::<Task, _>::with(ledger.clone(), async |ledger, _, ctx: JobContext| {
@@ -75,7 +77,7 @@ async fn finish(url: &str, ledger: &Arc<Ledger>) {
     clear(&backend, &Admin::new(url), &[Set::Work.name()], &[]).await;
 }
 
-/// What is wrong with the broker.
+/// A broker failure during shutdown.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Trouble {
     TakesNoMessages,
@@ -101,7 +103,6 @@ impl Trouble {
     }
 }
 
-/// S03 (d).
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stop_is_over_in_time_whatever_is_wrong_with_the_broker() {
     let Some(node) = Node::start().await else { return };
@@ -115,7 +116,7 @@ async fn a_stop_is_over_in_time_whatever_is_wrong_with_the_broker() {
         println!("{trouble:?}: {took:?}, {report:?}");
         assert!(took < LIMIT + SECOND + SLACK, "{trouble:?}: {took:?}");
         assert!(report.aborted.contains(&endless), "{trouble:?}: {report:?}");
-        // Of a connection that was lost before, nothing is in hand but what runs.
+        // If the connection was lost before the shutdown, the report covers only the running jobs.
         let in_hand = report.finished + report.returned + report.aborted.len() as u64;
         assert!(in_hand == 6 || trouble == Trouble::IsGone, "{trouble:?}: {report:?}");
         trouble.end(&node).await;
@@ -123,16 +124,15 @@ async fn a_stop_is_over_in_time_whatever_is_wrong_with_the_broker() {
     }
 }
 
-/// What a worker without jobs is at.
+/// State of an idle worker when the shutdown begins.
 #[derive(Debug, Clone, Copy)]
 enum Moment {
     Connecting,
     Subscribing,
-    /// Between two attempts to connect again.
+    /// Waiting between two reconnect attempts.
     Pausing,
 }
 
-/// S09.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_worker_stops_at_once_whatever_it_is_at() {
     let Some(url) = shared_broker() else { return };
@@ -172,7 +172,7 @@ async fn an_idle_worker_stops_at_once_whatever_it_is_at() {
     Admin::new(&url).delete_all(Set::Idle.name(), &[SECOND]).await;
 }
 
-/// S09. There is no worker yet that could be told to stop: a program that is, drops what it waits for.
+/// Before a worker exists, a program shuts down by dropping the pending future.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_gives_up_to_connect_or_to_declare_leaves_nothing_open() {
     let Some(url) = shared_broker() else { return };
@@ -182,7 +182,7 @@ async fn who_gives_up_to_connect_or_to_declare_leaves_nothing_open() {
     let connecting = tokio::spawn(async move { RabbitMqBackend::connect(&address).await });
     until("it dials", || proxy.open() == 1).await;
     connecting.abort();
-    // Until then nothing passes, the end of a connection neither.
+    // A stalled proxy also delays the close of a connection.
     proxy.resume();
     until("nothing is open", || proxy.open() == 0).await;
 

@@ -1,4 +1,4 @@
-//! Many jobs that fail at once and wait for the same time.
+//! Tests many simultaneous retries with the same delay.
 
 use std::{
     collections::HashMap,
@@ -21,10 +21,10 @@ struct Task {
     number: usize,
 }
 
-/// When the runs of a job began, by its number.
+/// Start times of the runs, by job number.
 type Runs = Arc<Mutex<HashMap<usize, Vec<Instant>>>>;
 
-/// One declare serves all that waits for the same time while its lease is good.
+/// Jobs with the same delay share one declare while the hold queue's lease is valid.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_storm_of_retries_makes_a_few_declares_and_loses_none() {
     let Some(url) = shared_broker() else { return };

@@ -1,4 +1,4 @@
-//! Messages that can't be put aside, before jobs that can be run.
+//! Tests that valid jobs still run behind messages that cannot be dead-lettered.
 
 use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set};

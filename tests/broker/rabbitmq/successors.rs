@@ -1,4 +1,4 @@
-//! One enqueue stays one message, though connections are cut between the confirm of a successor and the acknowledgement of its original.
+//! Tests that a cut between a successor's confirm and the original's ack does not duplicate the job.
 
 use futures_util::{StreamExt, future::join_all};
 use queuey::{Settlement, prelude::*};

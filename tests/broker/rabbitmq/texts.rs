@@ -1,4 +1,4 @@
-//! What a user reads when the broker is not as it should be: errors, health, and the log.
+//! Tests of the texts in errors, health reports and logs during broker failures.
 
 use queuey::{BackoffPolicy, ConnectionEvent, Error, prelude::*};
 use queuey_broker_tests::{
@@ -10,7 +10,7 @@ use crate::scene::{Events, SECOND, clear, connect};
 
 queue_set!(Set { Off, GivenUp, Lost, Orderly, Stuck });
 
-/// A job for a queue of its own: tests run beside one another.
+/// Defines one job type per queue, so that the tests can run concurrently.
 macro_rules! jobs {
     ($($queue:ident),+) => { $(
         #[derive(Serialize, Deserialize, Job)]
@@ -20,7 +20,7 @@ macro_rules! jobs {
 }
 jobs!(Off, GivenUp, Lost, Orderly, Stuck);
 
-/// A worker behind a proxy, with jobs that run until they are told to stop.
+/// A worker behind a proxy, with jobs that run until they are cancelled.
 struct Busy {
     proxy: Proxy,
     backend: Arc<RabbitMqBackend>,
@@ -49,7 +49,6 @@ impl Busy {
 
 #[tokio::test]
 async fn a_broker_that_is_not_there_is_named_with_every_address_that_was_tried() {
-    // F22
     let closed = [ClosedPort::new(), ClosedPort::new()].map(|port| (port.address(), port));
     let [(first, _), (second, _)] = &closed;
     let options = RabbitMqOptions::default().with_addresses([format!("amqp://ada:hunter2@{second}")]);
@@ -64,7 +63,6 @@ async fn a_broker_that_is_not_there_is_named_with_every_address_that_was_tried()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_does_not_answer_is_told_with_the_queue_it_was_asked_for() {
-    // F22
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(5 * SECOND)).await;
@@ -85,7 +83,6 @@ async fn a_broker_that_does_not_answer_is_told_with_the_queue_it_was_asked_for()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_turned_reconnecting_off_is_told_so() {
-    // U02
     let Some(url) = shared_broker() else { return };
     let busy = Busy::start(&url, RabbitMqOptions::default().reconnect(None), &[Off]).await;
     busy.proxy.cut();
@@ -110,7 +107,6 @@ async fn whoever_turned_reconnecting_off_is_told_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_whose_reconnecting_was_given_up_ends_with_the_reason() {
-    // F25
     let Some(url) = shared_broker() else { return };
     let twice = BackoffPolicy::new(Backoff::Fixed(SECOND / 100)).max_attempts(2);
     let busy = Busy::start(&url, RabbitMqOptions::default().reconnect(twice), &[GivenUp]).await;
@@ -131,7 +127,6 @@ async fn a_worker_whose_reconnecting_was_given_up_ends_with_the_reason() {
 
 #[tokio::test]
 async fn a_loss_is_told_once_with_the_number_of_deliveries_in_hand() {
-    // F25
     let Some(url) = shared_broker() else { return };
     let (log, _guard) = captured();
     let busy = Busy::start(&url, RabbitMqOptions::default(), &[Lost, Lost, Lost]).await;
@@ -145,7 +140,6 @@ async fn a_loss_is_told_once_with_the_number_of_deliveries_in_hand() {
 
 #[tokio::test]
 async fn a_delivery_that_cannot_be_settled_says_itself_which_job_it_is() {
-    // F09
     let Some(node) = Node::start().await else { return };
     let full = r#"{"max-length": 0, "overflow": "reject-publish"}"#;
     node.ctl(&["set_policy", "full", r"\.dead$", full, "--apply-to", "queues"]).await;
@@ -164,10 +158,9 @@ async fn a_delivery_that_cannot_be_settled_says_itself_which_job_it_is() {
     worker.stop().await;
 }
 
-/// The client library takes whatever is under way when a connection is closed for an error, and logs it as one.
+/// lapin logs an error for any operation that is in flight when its connection closes.
 #[tokio::test]
 async fn a_shutdown_in_good_order_leaves_no_error_in_the_log() {
-    // N07
     let Some(url) = shared_broker() else { return };
     let (log, _guard) = captured();
     for _ in 0..20 {
@@ -178,7 +171,7 @@ async fn a_shutdown_in_good_order_leaves_no_error_in_the_log() {
         Producer::<Set, _>::new_undeclared(backend).enqueue(&Orderly).await.unwrap();
         worker.until_ended(1).await;
         worker.stop().await;
-        // A program that only enqueues, and closes nothing.
+        // Also cover a producer that drops its backend without closing it.
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
         backend.declare(&[Set::Orderly.config()]).await.unwrap();
     }
@@ -186,10 +179,9 @@ async fn a_shutdown_in_good_order_leaves_no_error_in_the_log() {
     Admin::new(&url).delete_all(Set::Orderly.name(), &[SECOND]).await;
 }
 
-/// The client library's own lines, which say nothing that ours don't, are left out by the filter that the documents give.
+/// The documented filter hides lapin's log lines, which only repeat queuey's.
 #[test]
 fn a_refused_login_is_one_line_where_the_log_is_filtered_as_documented() {
-    // N07
     const FILTER: &str = "info,lapin=off";
     assert!(include_str!("../../../docs/rabbitmq.md").contains(&format!("RUST_LOG={FILTER}")));
     let Some(url) = shared_broker() else { return };

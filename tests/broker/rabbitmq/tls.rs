@@ -1,7 +1,7 @@
-//! `amqps://`: with a certificate that is trusted, and with those that are not.
+//! Tests of `amqps://` with trusted and untrusted certificates.
 //!
-//! The certificates are good for a hundred years. `authority.pem` signed itself with `openssl req -x509`, and with
-//! `openssl x509 -req` the broker's, whose only name is `localhost`.
+//! The certificates are valid for 100 years. `authority.pem` is self-signed (`openssl req -x509`). It signed
+//! the broker's certificate (`openssl x509 -req`), whose only name is `localhost`.
 
 use std::{
     path::Path,
@@ -14,10 +14,10 @@ use queuey_broker_tests::{Admin, Node, unique};
 
 use crate::scene::{SECOND, SLACK, clear, connect, drain, job};
 
-/// What the test in a process of its own is given.
+/// Environment variable that passes the broker's URL to the child process.
 const URL: &str = "QUEUEY_TEST_TLS_URL";
 
-/// Why a connect fails, with all its sources.
+/// Asserts that connecting fails, and returns the error text with all its sources.
 async fn refusal(url: &str) -> String {
     let options = RabbitMqOptions::default().connect_timeout(5 * SECOND);
     let start = Instant::now();
@@ -46,15 +46,15 @@ async fn whom_the_system_trusts_is_trusted_and_nobody_else() {
     for word in ["localhost", "could not connect"] {
         assert!(text.contains(word), "{text}");
     }
-    // TLS to who does not speak it, and the other way round.
+    // Use TLS on the plain port, then plain AMQP on the TLS port.
     let text = refusal(&node.url().replace("amqp://", "amqps://").replace("127.0.0.1", "localhost")).await;
     assert!(text.contains("does not take TLS"), "{text}");
     let text = refusal(&node.tls_url().replace("amqps://", "amqp://")).await;
-    // It closes at once, and what it says about that may come through before.
+    // The broker closes immediately, and its TLS alert may arrive before the reset.
     assert!(text.contains("`amqps://`") || text.contains("reset"), "{text}");
 
-    // `SSL_CERT_FILE` names whom the system trusts. The environment of a process can't be changed while others read it, so
-    // what goes on from here has a process of its own.
+    // `SSL_CERT_FILE` sets the trusted authorities. Changing the environment is unsafe while other threads
+    // read it, so the rest runs in a child process.
     let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/tls/authority.pem");
     let mut child = Command::new(std::env::current_exe().unwrap());
     child.args(["--exact", "tls::whom_the_system_trusts_is_trusted_and_nobody_else"]);
@@ -64,7 +64,7 @@ async fn whom_the_system_trusts_is_trusted_and_nobody_else() {
     assert!(output.status.success() && said.contains("1 passed"), "{said}");
 }
 
-/// What the child does, whose system trusts the node's authority.
+/// Runs in the child process, which trusts the node's certificate authority.
 async fn jobs_go_over_tls(url: &str) {
     let (backend, events) = connect(url, RabbitMqOptions::default()).await;
     let config = QueueConfig::new(unique("tls", "jobs"));
@@ -77,7 +77,7 @@ async fn jobs_go_over_tls(url: &str) {
     backend.publish(&job(&config, "held"), Some(SECOND)).await.unwrap();
     assert_eq!(drain(&mut stream, 3).await, ["small", &large, "held"]);
     assert_eq!(events.lost(), 0);
-    // Whoever is not called `localhost` is not who the certificate speaks of.
+    // The certificate is valid only for `localhost`.
     let text = refusal(&url.replace("localhost", "127.0.0.1")).await;
     assert!(text.contains("certificate") && text.contains("127.0.0.1"), "{text}");
     drop(stream);

@@ -1,4 +1,4 @@
-//! What takes longer than the other side waits: a run, and an answer over a network that is gone.
+//! Tests of timeouts: jobs that exceed the ack timeout, and brokers that stop replying.
 
 use std::sync::{
     Arc,
@@ -15,9 +15,10 @@ use crate::scene::{SECOND, connect, job};
 mod run {
     use super::*;
 
+    /// Ack timeout in seconds.
     const LIMIT: u32 = 5;
 
-    /// A broker that takes back what is not settled within that limit, and looks each second.
+    /// Starts a node with a consumer timeout of `LIMIT` seconds, checked every second.
     async fn impatient() -> Option<Node> {
         let options = Node::options()
             .conf(&format!("consumer_timeout = {}", LIMIT * 1_000))
@@ -66,7 +67,7 @@ mod run {
             short += 1;
             until("the other queue goes on", || ended(Set::Busy) == short).await;
         }
-        // The second run, beside the first: the queue is consumed again.
+        // The second run overlaps the first, which shows that the queue is consumed again.
         until("all have ended", || ended(Set::Long) >= 5).await;
         producer.enqueue(&Long { outlasts: false }).await.unwrap();
         until("and the next one", || ended(Set::Long) >= 6).await;
@@ -113,7 +114,7 @@ mod run {
     #[job(queue = Paused::Work)]
     struct Fails;
 
-    /// Up to 4.0 the broker closes the channel, which nobody reads any more.
+    /// Up to 4.0 the broker closes the channel, which the paused worker no longer reads.
     #[tokio::test(flavor = "multi_thread")]
     async fn what_the_broker_takes_back_while_the_queue_is_paused_is_not_retried_beside_that() {
         let Some(node) = impatient().await else { return };
@@ -133,7 +134,7 @@ mod run {
         tokio::time::sleep((3 * LIMIT + 1) * SECOND).await;
         worker.handle.resume(Paused::Work).unwrap();
         until("it runs again", || worker.stats().succeeded == 1).await;
-        // For as long as a retry takes.
+        // Give an unwanted retry time to run.
         tokio::time::sleep(3 * SECOND).await;
         assert_eq!((worker.stats().succeeded, runs.load(SeqCst)), (1, 2));
         worker.stop().await;
@@ -169,7 +170,7 @@ mod answer {
         proxy.stall();
         let enqueueing = producer.enqueue(&Task);
         let outage = async {
-            // Of both connections, though nothing gets through meanwhile.
+            // Both connections must detect the loss while the proxy is still stalled.
             until("the loss is noticed", || events.lost() >= 2).await;
             proxy.resume();
         };
@@ -185,7 +186,7 @@ mod answer {
         Admin::new(&url).delete_all(Set::Work.name(), &[]).await;
     }
 
-    /// Only a heartbeat of ten minutes would notice it otherwise.
+    /// The heartbeat is ten minutes, so only the liveness probe can detect the stall.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_broker_that_does_not_answer_is_left_for_another_address_or_shown_by_health() {
         let Some(url) = shared_broker() else { return };
@@ -210,7 +211,7 @@ mod answer {
         double.close().await.unwrap();
     }
 
-    /// A body of some megabytes takes a slow network longer than a broker may take to answer.
+    /// On a slow network, sending a large body can take longer than the timeout for a broker's reply.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_large_publish_over_a_slow_network_keeps_its_connection() {
         let Some(url) = shared_broker() else { return };
@@ -219,7 +220,7 @@ mod answer {
         let (backend, events) = connect(both[0].url(), options).await;
         let queue = QueueConfig::new(unique("too_long", "slow"));
         backend.declare(std::slice::from_ref(&queue)).await.unwrap();
-        // Opens the channel on which the large one follows.
+        // Open the channel that the large publish will use.
         backend.publish(&job(&queue, "small"), None).await.unwrap();
         let large = job(&queue, &"x".repeat(1_000_000));
         both.iter().for_each(Proxy::stall);

@@ -1,4 +1,4 @@
-//! Queues beside their declaration, and queues that are moved and deleted while others use them.
+//! Tests of topology plans, and of moving, retiring and pruning queues that are in use.
 
 use std::time::Duration;
 
@@ -19,13 +19,13 @@ use crate::{
     scene::{SECOND, next, table},
 };
 
-/// The states of a plan that are not as they should be, by queue.
+/// Returns the state and name of each plan entry that is not `Fine`.
 fn told(plan: &Plan) -> Vec<(Standing, &str)> {
     let wrong = plan.queues.iter().filter(|one| one.state != Standing::Fine);
     wrong.map(|one| (one.state, one.queue.as_str())).collect()
 }
 
-/// The queues of a program, each named after what is going to be wrong with it.
+/// Returns the declared queues, each named after the change that `drift` makes to it.
 fn queues() -> Vec<QueueConfig> {
     let quorum = |name: &str| QueueConfig::new(name).kind(QueueKind::Quorum);
     vec![
@@ -43,7 +43,7 @@ fn queues() -> Vec<QueueConfig> {
     ]
 }
 
-/// What somebody has made instead.
+/// Changes queues and policies on the broker so that they differ from the declaration.
 async fn drift(node: &Node, backend: &RabbitMqBackend, admin: &Admin) {
     let other = |name: &str| QueueConfig::new(name);
     for name in
@@ -118,7 +118,7 @@ async fn a_plan_finds_each_drift_and_nothing_where_there_is_none() {
         (Standing::Problem, "over"),
         (Standing::Problem, "short"),
     ]);
-    // The broker counts now and then.
+    // The broker updates its statistics only periodically.
     eventually("all is seen", async || {
         let all = plan(&backend, &queues, Some(&api)).await.unwrap();
         let mut told = told(&all);
@@ -126,14 +126,14 @@ async fn a_plan_finds_each_drift_and_nothing_where_there_is_none() {
         wrong[10..].iter().all(|one| told.contains(one)) && told.len() == wrong.len()
     })
     .await;
-    // What is missing is made, and what is there stays as it is.
+    // `declare` creates missing queues and leaves existing queues unchanged.
     declare(&backend, &queues, None).await.unwrap();
     let left = plan(&backend, &queues, None).await.unwrap();
     assert!(told(&left).iter().all(|(state, _)| *state == Standing::Change), "{left:?}");
     assert_eq!(told(&left).len(), 7);
 }
 
-/// The reasons for which a queue stays.
+/// Asserts that retiring `queue` is refused, and returns the reasons.
 async fn refusal(backend: &RabbitMqBackend, api: Option<&Management>, queue: &str) -> String {
     match retire(backend, api, queue, false).await.unwrap() {
         Retired::Refused(why) => why.join("; "),
@@ -147,7 +147,7 @@ async fn a_queue_that_somebody_needs_is_not_retired() {
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (api, admin) = (Some(&api), Admin::new(node.url()));
-    // Side by side: the broker tells its figures every few seconds.
+    // Run both kinds concurrently, because the broker updates its statistics only every few seconds.
     join_all([QueueKind::Classic, QueueKind::Quorum].map(async |kind| {
         let name = &format!("retire.{}", if kind == QueueKind::Quorum { "quorum" } else { "classic" });
         let config = QueueConfig::new(name).kind(kind);
@@ -184,7 +184,7 @@ async fn a_queue_that_somebody_needs_is_not_retired() {
         })
         .await;
 
-        // The broker doesn't count a job as published that comes from a delay queue.
+        // The broker doesn't count a job from a delay queue as published.
         let delayed = QueueConfig::new(format!("{name}.delayed")).kind(kind);
         backend.declare(std::slice::from_ref(&delayed)).await.unwrap();
         let mut jobs = backend.consume(&delayed).await.unwrap();
@@ -200,7 +200,7 @@ async fn a_queue_that_somebody_needs_is_not_retired() {
         let free = format!("{name}.free");
         backend.declare(&[QueueConfig::new(&free).kind(kind)]).await.unwrap();
         backend.prepare_holds(&[QueueConfig::new(&free).kind(kind)]).await.unwrap();
-        // The broker was started a moment ago, and remembers nothing from before.
+        // The broker has just started, so it has no statistics of earlier traffic.
         let unknown = refusal(&backend, api, &free).await;
         assert!(unknown.contains("in a restart") || unknown.contains("has no statistics"), "{unknown}");
         assert!(backend.level(&free).await.is_ok());
@@ -210,7 +210,7 @@ async fn a_queue_that_somebody_needs_is_not_retired() {
         assert!(left.iter().all(|queue| queue.contains(".deferred.")), "{left:?}");
     }))
     .await;
-    // Where jobs waited for a queue that was deleted by hand.
+    // Deleting the queue manually orphans its delay levels.
     admin.delete("retire.quorum").await;
     let api = api.unwrap();
     assert_eq!(prune(&backend, api, true).await.unwrap(), [""; 0], "a job still waits there");
@@ -245,7 +245,7 @@ async fn the_doctor_sees_an_alarm_though_the_broker_tells_nobody_who_is_silent()
     eventually("the alarm is found", async || about().await == "alarm").await;
 }
 
-/// Nobody stops to enqueue, some jobs wait, and the tool is killed again and again.
+/// The producer keeps enqueuing, some jobs are delayed, and `queue move` is killed repeatedly.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
     queue_set!(From { Work });
@@ -304,7 +304,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
     println!("{} done twice", ledger.assert_balanced(&[]));
 }
 
-/// They wait in levels, also on another queue, and where their own is gone.
+/// Delayed jobs stay in delay levels, both after a move and after their queue is deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned() {
     let Some(node) = Node::options().management().start().await else { return };
@@ -317,7 +317,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
 
     backend.publish(&job(&gone), Some(2 * SECOND)).await.unwrap();
     Admin::new(node.url()).delete(&gone.name).await;
-    // Longer than a queue of its own could hold it.
+    // This delay exceeds the maximum of a classic hold queue.
     backend.publish(&job(&from), Some(30 * 86_400 * SECOND)).await.unwrap();
     eventually("what waits is moved", async || {
         let wish = ["queue", "move", &from.name, &to.name, "--holds", "--yes", "--json", "--mgmt-url"];
@@ -331,7 +331,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
     let holds = node.queues().await;
     assert!(!holds.iter().any(|name| name.starts_with("waits.to.deferred.")), "{holds:?}");
 
-    // A wait of five seconds passes a level that has only an exchange.
+    // A delay of five seconds passes through a level that has only an exchange.
     let passed = quorum("waits.passed");
     backend.declare(std::slice::from_ref(&passed)).await.unwrap();
     backend.publish(&job(&passed), Some(5 * SECOND)).await.unwrap();
@@ -339,7 +339,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
     eventually("it has waited", async || admin.ready(&passed.name).await == 1).await;
     admin.delete(&passed.name).await;
 
-    // The time of the job for `gone` is over, and it can go nowhere.
+    // The job for `gone` is due but unroutable.
     eventually("only what holds no job is pruned", async || {
         prune(&backend, &api, false).await.unwrap().contains(&passed.name)
     })
@@ -349,7 +349,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
     assert!(exchanges.contains("waits.gone.delay.") && !exchanges.contains("waits.passed"), "{exchanges}");
 }
 
-/// Whether anything waits for a queue.
+/// Returns true if any hold queue of `queue` has messages.
 async fn held(node: &Node, queue: &str) -> bool {
     let listed = node.ctl(&["list_queues", "name", "messages"]).await;
     let holds = listed.lines().filter(|line| line.starts_with(&format!("{queue}.deferred.")));

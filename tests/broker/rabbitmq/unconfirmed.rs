@@ -1,4 +1,4 @@
-//! Enqueues whose confirms don't come: the broker dies, is in alarm, or will not have one of them.
+//! Tests of enqueues that get no confirm because of a crash, an alarm or an oversized message.
 
 use std::{
     collections::HashMap,
@@ -20,7 +20,7 @@ fn job(queue: &str, payload: &str) -> Envelope {
     Envelope::raw("job", queue, to_raw_value(payload).unwrap())
 }
 
-/// A job whose message has exactly this size.
+/// Returns a job whose message body has exactly `size` bytes.
 fn job_of(queue: &str, size: usize) -> Envelope {
     let bare = job(queue, "").to_bytes().len();
     let job = job(queue, &"x".repeat(size - bare));
@@ -28,10 +28,10 @@ fn job_of(queue: &str, size: usize) -> Envelope {
     job
 }
 
-/// What became of enqueues, by job.
+/// Enqueue results by job id.
 type Results = HashMap<uuid::Uuid, queuey::Result<()>>;
 
-/// Enqueues from a task for each job, and gives what each was told and the time of the slowest.
+/// Enqueues each job from its own task. Returns the results and the duration of the slowest enqueue.
 async fn enqueue_all(backend: &Arc<RabbitMqBackend>, jobs: Vec<Envelope>) -> (Results, Duration) {
     let mut enqueueing = JoinSet::new();
     for job in jobs {
@@ -46,7 +46,7 @@ async fn enqueue_all(backend: &Arc<RabbitMqBackend>, jobs: Vec<Envelope>) -> (Re
     (all.into_iter().map(|(job, result, _)| (job, result)).collect(), slowest)
 }
 
-/// How often each job is in its queue, which is emptied.
+/// Empties the queue and counts the messages per job id.
 async fn copies(admin: &Admin, queue: &str) -> HashMap<uuid::Uuid, usize> {
     let mut copies = HashMap::new();
     for message in admin.take_all(queue).await {
@@ -55,7 +55,7 @@ async fn copies(admin: &Admin, queue: &str) -> HashMap<uuid::Uuid, usize> {
     copies
 }
 
-/// The next confirm on the connection that published last.
+/// Returns the frame of the next confirm on the connection that published last.
 fn next_confirm(proxy: &Proxy) -> Frame {
     let frames = proxy.frames();
     let connection = frames.iter().rfind(|frame| frame.name == "basic.publish").unwrap().connection;
@@ -84,7 +84,8 @@ async fn no_question_waits_longer_than_a_publish_while_there_is_no_broker() {
     backend.close().await.unwrap();
 }
 
-/// C03. Whatever the channel dies of, every caller hears within its time, Ok means there, and the producer goes on.
+/// For each kind of failure: every call returns in time, `Ok` means the job is queued, and the producer
+/// recovers.
 #[tokio::test(flavor = "multi_thread")]
 async fn c03_every_caller_hears_when_the_broker_dies_with_confirms_outstanding() {
     let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
@@ -140,7 +141,7 @@ async fn c03_every_caller_hears_when_the_broker_dies_with_confirms_outstanding()
     clear(&backend, &admin, &[&queue], &[]).await;
 }
 
-/// C04. In an alarm every call has its bound, says blocked, and does no damage.
+/// Each result must also match the contents of the queue, and the connection must survive.
 #[tokio::test(flavor = "multi_thread")]
 async fn c04_enqueues_in_an_alarm_are_bounded_and_say_so() {
     let Some(node) = Node::start().await else { return };
@@ -176,7 +177,7 @@ async fn c04_enqueues_in_an_alarm_are_bounded_and_say_so() {
     clear(&backend, &admin, &[&queue], &[]).await;
 }
 
-/// P04. The large one fails with size and limit, its neighbours and all that fits into frames arrive.
+/// The error has the size and the limit. The other jobs include sizes around the frame size.
 #[tokio::test(flavor = "multi_thread")]
 async fn p04_the_large_one_fails_and_all_that_fits_arrives() {
     let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
@@ -201,7 +202,7 @@ async fn p04_the_large_one_fails_and_all_that_fits_arrives() {
     clear(&backend, &admin, &[&queue], &[]).await;
 }
 
-/// P04. What grows past the limit when it is retried comes back to the worker, which can make a dead letter of it.
+/// If a retry exceeds the size limit, the error returns the delivery, so that the worker can dead-letter it.
 #[tokio::test(flavor = "multi_thread")]
 async fn p04_a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
     let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };

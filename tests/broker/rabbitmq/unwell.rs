@@ -1,4 +1,4 @@
-//! Input and times that are not as one would like them: huge reasons, foreign headers, and a broker in trouble.
+//! Tests of huge error texts, foreign headers, and health reports during broker failures.
 
 use lapin::{
     BasicProperties,
@@ -29,7 +29,7 @@ mod huge_reasons {
     #[job(queue = Set::Work, name = "task")]
     struct Task {
         how: How,
-        /// Bytes before the long part, so that a cut can fall anywhere in a character.
+        /// Length of a prefix in bytes, so that truncation can hit any byte of a character.
         offset: usize,
         length: usize,
     }
@@ -42,7 +42,7 @@ mod huge_reasons {
         }
     }
 
-    /// An error with a long row of sources.
+    /// An error with a chain of sources.
     #[derive(Debug)]
     struct Link(String, Option<Box<Link>>);
 
@@ -131,7 +131,7 @@ mod foreign_headers {
     #[job(queue = Set::Work, name = "task")]
     struct Task;
 
-    /// A value of every type the client can write.
+    /// Returns a value of every type that the client can encode.
     fn every_type() -> Vec<AMQPValue> {
         let inner = FieldTable::default();
         let nested = (0..5)
@@ -145,7 +145,7 @@ mod foreign_headers {
             AMQPValue::LongInt(-3),
             AMQPValue::LongUInt(u32::MAX),
             AMQPValue::LongLongInt(i64::MIN),
-            // The broker takes neither NaN nor infinity.
+            // The broker rejects NaN and infinity.
             AMQPValue::Float(f32::MIN),
             AMQPValue::Double(f64::MIN_POSITIVE),
             AMQPValue::DecimalValue(DecimalValue { scale: 2, value: 314 }),
@@ -158,7 +158,7 @@ mod foreign_headers {
         ]
     }
 
-    /// Properties as no client of ours would set them, with 60 kB of headers.
+    /// Returns properties that queuey would never set, with 60 kB of headers.
     fn properties(timestamp: u64) -> BasicProperties {
         let mut headers = FieldTable::default();
         for (number, value) in every_type().into_iter().enumerate() {
@@ -170,7 +170,7 @@ mod foreign_headers {
                 AMQPValue::LongString("x".repeat(1_000).into()),
             );
         }
-        // What the broker or we would read something into.
+        // Bogus values in headers that the broker or queuey interprets.
         headers.insert("x-death".into(), AMQPValue::LongString("none".into()));
         headers.insert(topology::HEADER_ATTEMPT.into(), AMQPValue::LongString("many".into()));
         headers.insert(topology::HEADER_DELIVERY_COUNT.into(), AMQPValue::LongLongInt(99));
@@ -183,7 +183,7 @@ mod foreign_headers {
             .with_app_id("foreign".into())
     }
 
-    /// The names of the headers of a message, sorted.
+    /// Returns the sorted header names of a message.
     fn headers(message: &Message) -> Vec<String> {
         let headers = message.properties.headers().clone().unwrap_or_default();
         headers.inner().keys().map(ToString::to_string).collect()
@@ -203,7 +203,7 @@ mod foreign_headers {
         for timestamp in [0, 1 << 55] {
             admin.publish(queue, &envelope.to_bytes(), properties(timestamp)).await;
         }
-        // A message that is no job keeps of its headers what is safe to keep.
+        // A malformed message keeps the headers that are safe to republish.
         admin.publish(queue, b"no job", properties(0)).await;
         let held = hold(queue, WAIT);
         let ours = [
@@ -257,7 +257,7 @@ mod told {
         eventually(what, || async { wanted(&backend.health().await) }).await;
     }
 
-    /// Connected, consuming, blocked, reconnecting, suspended and at work, each seen from outside and told from the others.
+    /// Covers the states connected, consuming, blocked, reconnecting, suspended and running a job.
     #[tokio::test]
     async fn o12_every_trouble_can_be_told_from_every_other() {
         let Some(node) = Node::start().await else { return };

@@ -1,4 +1,4 @@
-//! Jobs that wait: how many hold queues there are for them, and what becomes of them while nobody listens.
+//! Tests of delayed jobs: the number of hold queues, and delays without a worker or during an outage.
 
 use std::{
     collections::BTreeSet,
@@ -11,7 +11,7 @@ use queuey_broker_tests::{Admin, Node, Running, captured, eventually, queue_set,
 
 use crate::scene::{SECOND, SLACK, clear, connect, is_long};
 
-/// When the runs of a job began, by its number.
+/// Job number, attempt and start time of each run.
 type Runs = Arc<Mutex<Vec<(usize, u32, Instant)>>>;
 
 fn runs_of(runs: &Runs, number: usize) -> Vec<(u32, Instant)> {
@@ -19,7 +19,7 @@ fn runs_of(runs: &Runs, number: usize) -> Vec<(u32, Instant)> {
     runs.iter().filter(|run| run.0 == number).map(|run| (run.1, run.2)).collect()
 }
 
-/// All queues of a node with how much of each is not acknowledged. To ask this way keeps no hold queue alive.
+/// Returns each queue's name and number of unacked messages, without keeping hold queues from expiring.
 async fn queues_of(node: &Node) -> Vec<(String, u32)> {
     let list = r#"
         [io:format("~s\t~p~n", [Name, Unsettled]) ||
@@ -30,7 +30,8 @@ async fn queues_of(node: &Node) -> Vec<(String, u32)> {
         let (name, unsettled) = line.split_once('\t')?;
         Some((name.to_owned(), unsettled.trim().parse().unwrap_or(0)))
     };
-    // It is asked again and again, and others have work to do as well: `list_queues` would take a second of it.
+    // Callers poll in a loop, so leave CPU time for other tests. `rabbitmqctl list_queues` would cost a
+    // second.
     tokio::time::sleep(Duration::from_millis(100)).await;
     node.ctl(&["eval", list]).await.lines().filter_map(queue).collect()
 }
@@ -95,7 +96,7 @@ mod jitter {
                 (1..=waits.len() as u32 + 1).collect::<Vec<_>>()
             );
             for (wait, pair) in waits.iter().zip(runs.windows(2)) {
-                // Half more or less is what the policy may make of a wait.
+                // Jitter changes a delay by up to 50 %.
                 assert!(
                     pair[1].1 - pair[0].1 >= *wait / 2,
                     "job {number} waited {:?} of {wait:?}",
@@ -172,7 +173,7 @@ mod deleted {
 mod timeout {
     use super::*;
 
-    /// Longer than the broker waits for an acknowledgement.
+    /// A delay that exceeds the broker's consumer timeout.
     const WAIT: Duration = Duration::from_secs(8);
 
     queue_set!(Set {
@@ -195,7 +196,7 @@ mod timeout {
     #[job(queue = Set::Quorum, name = "quorum")]
     struct OnQuorum(How);
 
-    /// Jobs that came to their end, in that order.
+    /// Finished jobs, in order of completion.
     type Ended = Arc<Mutex<Vec<How>>>;
 
     async fn run(ended: Ended, how: How, ctx: JobContext) -> JobResult {
@@ -269,7 +270,7 @@ mod outage {
         number: usize,
     }
 
-    /// Three jobs that fall due in the outage, three after it, three deferred.
+    /// Delays for three jobs each: due during the outage, due after it, and deferred.
     const WAITS: [Duration; 3] = [Duration::from_secs(6), Duration::from_secs(14), Duration::from_secs(10)];
 
     async fn nine_jobs_outlive(node: &Node, outage: impl AsyncFnOnce(&Node)) {
@@ -298,7 +299,7 @@ mod outage {
         outage(node).await;
         let back = Instant::now();
         worker.until_ended(9).await;
-        // Whatever was on its way when the broker went is counted as that.
+        // A settlement in flight when the broker stopped counts as failed, and its job may run again.
         let again = worker.stats().settle_failures as usize;
         assert!(events.lost() >= 1);
         let all = runs.lock().unwrap().len();

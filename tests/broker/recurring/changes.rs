@@ -1,4 +1,4 @@
-//! What operators and deploys do to a queue with schedules.
+//! Tests of schedules during operator actions and deploys.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,11 +12,11 @@ async fn a_full_queue_gets_every_tick_once_it_has_room() {
     let Some(node) = Node::start().await else { return };
     for_each_kind(async |kind| {
         let scene = Scene::new(node.url(), "full", kind, 1_000);
-        // Before there are any jobs: the broker drops what is above a limit when it is set.
+        // Set the limit before any job exists, because the broker drops the excess when a limit is set.
         let limit = r#"{"max-length": 8, "overflow": "reject-publish"}"#;
         node.ctl(&["set_policy", kind, &format!("^{}$", scene.queue), limit, "--apply-to", "queues"]).await;
         let keepers = [scene.start("never"), scene.start("never")];
-        // A quorum queue may count the two that are in hand as well.
+        // A quorum queue may count the two unacknowledged jobs towards the limit.
         scene.until_fired(6).await;
         tokio::time::sleep(Duration::from_secs(5)).await;
         node.ctl(&["clear_policy", kind]).await;
@@ -60,7 +60,7 @@ async fn a_queue_that_is_deleted_gets_what_is_fired_once_it_is_there_again() {
         drop(keepers);
         let fired = scene.end().await;
         println!("{kind}: {fired:?}");
-        // One may be published between the look at the queue and its end.
+        // One job may be published between the check of the queue and its deletion.
         assert!(fired.missing <= 1 && fired.doubles == 0, "{kind}: {fired:?}");
     })
     .await;
@@ -82,7 +82,7 @@ async fn schedules_are_listed_with_and_without_a_worker() {
         drop(keeper);
         let left = async || backend.schedules(&scene.queue).await.unwrap();
         eventually("nobody leads", async || left().await.leader.is_none()).await;
-        // Looking at them takes nothing away.
+        // Listing must not consume the schedule state.
         for _ in 0..2 {
             let left = left().await.schedules;
             assert!(left.len() == 1 && left[0].tick >= tick.tick, "{left:?}");
@@ -143,7 +143,8 @@ async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
     let gaps = |name: &str| -> Vec<u64> { fired[name].windows(2).map(|two| two[1] - two[0]).collect() };
     assert!(gaps("kept").iter().all(|gap| *gap == 100), "{:?}", gaps("kept"));
     assert!(gaps("added").iter().all(|gap| *gap == 100), "{:?}", gaps("added"));
-    // One rule, then the other. The ticks that the change falls upon may be left out, however long it takes.
+    // The old interval applies first, then the new interval. Runs that are due during the switch may be
+    // skipped.
     let changed = gaps("changed");
     assert!(changed.first() == Some(&100) && changed.last() == Some(&500), "{changed:?}");
     let others = changed.iter().filter(|gap| ![100, 500].contains(*gap)).count();
@@ -155,7 +156,8 @@ async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
 
 #[tokio::test]
 async fn silence_outlasts_the_limit_of_an_acknowledgement() {
-    // A limit of five seconds that is looked at each second: the last firing is told anew within it, or handed out again.
+    // The ack timeout is five seconds, checked every second. The leader must republish its record of the last
+    // run within that time, or the broker redelivers the record.
     let options = Node::options()
         .conf("consumer_timeout = 5000")
         .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");

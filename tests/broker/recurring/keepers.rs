@@ -1,4 +1,4 @@
-//! Processes that fire, and die.
+//! Tests of schedules when workers or the broker crash, freeze or stop.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use queuey_broker_tests::{Node, shared_broker};
 
 use crate::scene::{KINDS, Keeper, Scene, for_each_kind};
 
-/// Three keep the schedule; each that is gone is followed by another.
+/// Starts workers until three run, each with a random abort point. Returns the number that had exited.
 fn fill(scene: &Scene, keepers: &mut Vec<Keeper>, points: &[&str]) -> usize {
     let before = keepers.len();
     keepers.retain_mut(Keeper::is_alive);
@@ -24,13 +24,13 @@ async fn workers_that_die_at_any_point_cost_no_tick_and_double_none() {
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "dying", kind, 200);
         let (mut keepers, mut killed, start) = (vec![scene.start("never")], 0, Instant::now());
-        // A schedule is begun by a leader that lives for two seconds.
+        // A new schedule starts only after a leader has lived for two seconds.
         scene.until_fired(1).await;
         let mut next_kill = 1;
         while scene.admin.queue(&scene.queue).await.is_none_or(|queue| queue.ready < 300) {
             killed += fill(&scene, &mut keepers, &["never", "leading", "firing", "fired"]);
             tokio::time::sleep(Duration::from_millis(20)).await;
-            // The one that leads, once some more were fired: a hundred ticks are made up for.
+            // Kill the leader only after some progress, because workers catch up on at most 100 missed runs.
             let ready = scene.admin.ready(&scene.queue).await;
             if let Some(leader) = keepers.iter().find(|keeper| keeper.leads()).filter(|_| ready >= next_kill)
             {
@@ -50,7 +50,7 @@ async fn workers_that_die_at_any_point_cost_no_tick_and_double_none() {
 #[tokio::test]
 async fn a_broker_that_is_killed_costs_no_tick_and_doubles_one_at_most() {
     let Some(node) = Node::start().await else { return };
-    // A broker may take minutes to come back on a busy machine, and a hundred ticks are made up for.
+    // The catch-up limit of 100 runs must cover a restart, which may take minutes on a busy machine.
     let scenes = KINDS.map(|kind| Scene::new(node.url(), "broker", kind, 3_000));
     let keepers = scenes.each_ref().map(|scene| [(); 3].map(|()| scene.start("never")));
     let until_fired = async |ticks| {
@@ -75,7 +75,8 @@ async fn a_broker_that_is_killed_costs_no_tick_and_doubles_one_at_most() {
 async fn a_leader_that_freezes_past_its_heartbeat_is_followed_and_fires_nothing_when_it_wakes() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
-        // A busy broker may need ten seconds to miss a heartbeat of two, and a hundred ticks are made up for.
+        // The catch-up limit of 100 runs must cover the heartbeat timeout, up to ten seconds on a busy
+        // broker.
         let scene = Scene::new(&url, "frozen", kind, 500);
         let mut keepers = vec![];
         fill(&scene, &mut keepers, &["never"]);
@@ -91,7 +92,7 @@ async fn a_leader_that_freezes_past_its_heartbeat_is_followed_and_fires_nothing_
         drop(keepers);
         let fired = scene.end().await;
         println!("{kind}: {fired:?}");
-        // The job that was on its way when its leader froze may come twice.
+        // A job that was in flight when its leader froze may be duplicated.
         assert!(fired.missing == 0 && fired.doubles <= freezes as usize, "{kind}: {fired:?}");
     })
     .await;

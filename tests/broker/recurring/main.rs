@@ -1,4 +1,4 @@
-//! Schedules: nobody misses a tick, and nobody fires one twice, whatever dies.
+//! Tests that failures neither skip nor duplicate scheduled runs.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 

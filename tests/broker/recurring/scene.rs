@@ -1,4 +1,4 @@
-//! A queue with a schedule on a broker, the processes that keep it, and what they have fired.
+//! Fixtures: a queue with a schedule, its worker processes, and counts of the scheduled runs.
 
 use std::{
     collections::BTreeMap,
@@ -17,12 +17,12 @@ use queuey_broker_tests::{Admin, eventually, unique};
 /// The kinds of queue that can have schedules.
 pub(crate) const KINDS: [&str; 2] = ["classic", "quorum"];
 
-/// Runs a test for each kind of queue, side by side: most of its time goes by waiting for ticks.
+/// Runs a test for all queue kinds concurrently, because it mostly waits for scheduled runs.
 pub(crate) async fn for_each_kind(test: impl AsyncFn(&'static str)) {
     join_all(KINDS.map(|kind| test(kind))).await;
 }
 
-/// A process that may fire.
+/// A worker process that can become the schedule leader. Killed on drop.
 pub(crate) struct Keeper {
     child: Child,
     leads: Arc<AtomicBool>,
@@ -54,12 +54,12 @@ pub(crate) struct Scene {
     pub(crate) url: String,
     pub(crate) queue: String,
     kind: &'static str,
-    /// How often the schedule comes round, in milliseconds. A hundred ticks are made up for, and no more.
+    /// Interval of the schedule in milliseconds. Workers catch up on at most 100 missed runs.
     every: u64,
     pub(crate) admin: Admin,
 }
 
-/// What has become of the ticks.
+/// Numbers of distinct, missing and duplicate scheduled runs.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Fired {
     pub(crate) ticks: usize,
@@ -73,6 +73,7 @@ impl Scene {
         Scene { url: url.to_owned(), queue, kind, every, admin: Admin::new(url) }
     }
 
+    /// Starts a worker process that aborts at `point`; see `programs/keeper.rs`.
     pub(crate) fn start(&self, point: &str) -> Keeper {
         let every = self.every.to_string();
         let mut program = Command::new(env!("CARGO_BIN_EXE_keeper"));
@@ -93,7 +94,8 @@ impl Scene {
         eventually("ticks are fired", async || self.admin.ready(&self.queue).await >= ticks).await;
     }
 
-    /// Counts what is on the queue, and leaves nothing behind. One of them may still be in the hands of who was killed.
+    /// Counts the scheduled runs and deletes the queues. First waits until all consumers are gone, because a
+    /// killed worker may still hold an unacknowledged job.
     pub(crate) async fn end(self) -> Fired {
         eventually("nobody consumes", async || {
             self.admin.queue(&self.queue).await.is_some_and(|queue| queue.consumers == 0)

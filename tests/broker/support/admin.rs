@@ -1,4 +1,4 @@
-//! An operator with a client of his own: looks at queues, and puts anything on them.
+//! An independent AMQP client that inspects and changes queues for tests.
 
 use std::{collections::HashMap, fmt, time::Duration};
 
@@ -16,8 +16,8 @@ use queuey::{Envelope, topology};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
-/// A client of a broker that shares nothing with what is tested. It connects when it is used, and again after the broker was
-/// away.
+/// An AMQP client that shares nothing with the code under test. Connects on first use, and reconnects if the
+/// connection was lost.
 pub struct Admin {
     url: String,
     connection: Mutex<Option<Connection>>,
@@ -29,33 +29,33 @@ impl fmt::Debug for Admin {
     }
 }
 
-/// A message that was got from a queue.
+/// A message fetched with `basic.get`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Message {
-    /// Its body.
+    /// Raw message body.
     pub body: Vec<u8>,
-    /// Its properties, the headers among them.
+    /// AMQP properties, including the headers.
     pub properties: BasicProperties,
-    /// Whether the broker flags it as redelivered.
+    /// The broker's `redelivered` flag.
     pub redelivered: bool,
 }
 
-/// What a queue has, as a passive declare tells it.
+/// Counters of a queue, as returned by a passive declare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueueState {
-    /// How many messages are ready.
+    /// Number of ready messages, which excludes unacknowledged messages.
     pub ready: u32,
-    /// How many consumers there are.
+    /// Number of consumers.
     pub consumers: u32,
 }
 
 impl Admin {
-    /// A client of the broker at an AMQP URL.
+    /// Creates a client for an AMQP URL, without connecting yet.
     pub fn new(url: &str) -> Self {
         Admin { url: url.to_owned(), connection: Mutex::new(None) }
     }
 
-    /// What a queue has; `None` where it does not exist.
+    /// Returns the counters of a queue, or `None` if it does not exist.
     pub async fn queue(&self, queue: &str) -> Option<QueueState> {
         let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
         let channel = self.channel().await;
@@ -69,12 +69,12 @@ impl Admin {
         }
     }
 
-    /// Whether a queue exists.
+    /// Returns true if the queue exists.
     pub async fn exists(&self, queue: &str) -> bool {
         self.queue(queue).await.is_some()
     }
 
-    /// How many messages are ready on a queue; none where it does not exist.
+    /// Returns the number of ready messages, or 0 if the queue does not exist.
     pub async fn ready(&self, queue: &str) -> u32 {
         self.queue(queue).await.map_or(0, |state| state.ready)
     }
@@ -83,16 +83,16 @@ impl Admin {
     ///
     /// # Errors
     ///
-    /// What the broker says against it.
+    /// Fails if the broker refuses the declare.
     pub async fn declare(&self, queue: &str, arguments: FieldTable) -> Result<(), Error> {
         self.make(queue, QueueDeclareOptions::durable(), arguments).await
     }
 
-    /// Declares a queue that ends with its broker.
+    /// Declares a non-durable queue.
     ///
     /// # Errors
     ///
-    /// What the broker says against it.
+    /// Fails if the broker refuses the declare.
     pub async fn declare_transient(&self, queue: &str, arguments: FieldTable) -> Result<(), Error> {
         self.make(queue, QueueDeclareOptions::default(), arguments).await
     }
@@ -109,11 +109,11 @@ impl Admin {
         Ok(())
     }
 
-    /// Publishes a message straight to a queue, and waits for the confirm.
+    /// Publishes a message directly to a queue and waits for the confirm.
     ///
     /// # Panics
     ///
-    /// When the queue does not exist, or the broker does not take it.
+    /// Panics if the queue does not exist or the broker nacks the message.
     pub async fn publish(&self, queue: &str, body: &[u8], properties: BasicProperties) {
         let channel = self.channel().await;
         channel.confirm_select(ConfirmSelectOptions::default()).await.expect("confirms can be had");
@@ -124,22 +124,22 @@ impl Admin {
         close(&channel).await;
     }
 
-    /// Takes all ready messages off a queue, in their order; none where it does not exist.
+    /// Removes all ready messages and returns them in order. A missing queue counts as empty.
     pub async fn take_all(&self, queue: &str) -> Vec<Message> {
         self.get_all(queue, true).await
     }
 
-    /// Looks at all ready messages of a queue and gives them back, in their order. They are flagged as redelivered then, and
-    /// a quorum queue counts it.
+    /// Returns all ready messages in order, and requeues them. The broker then flags them as redelivered, and
+    /// a quorum queue counts the delivery.
     pub async fn look_at_all(&self, queue: &str) -> Vec<Message> {
         self.get_all(queue, false).await
     }
 
-    /// Takes the dead letters of a queue that queuey has made: the cause of each, by the id of its job.
+    /// Empties the dead-letter queue of `queue`, and returns the causes by job id.
     ///
     /// # Panics
     ///
-    /// When one has no cause, or is no job.
+    /// Panics if a dead letter has no cause or is not a job.
     pub async fn take_dead_letters(&self, queue: &str) -> HashMap<Uuid, String> {
         let messages = self.take_all(&topology::dead_queue_name(queue, ".dead")).await;
         let cause_of = |message: Message| {
@@ -152,14 +152,14 @@ impl Admin {
         messages.into_iter().map(cause_of).collect()
     }
 
-    /// Deletes a queue with all that is in it. Where there is none, nothing happens.
+    /// Deletes a queue with its messages, if it exists.
     pub async fn delete(&self, queue: &str) {
         let channel = self.channel().await;
         channel.queue_delete(queue.into(), QueueDeleteOptions::default()).await.expect("it is deleted");
         close(&channel).await;
     }
 
-    /// Deletes an exchange. Where there is none, nothing happens.
+    /// Deletes an exchange, if it exists.
     pub async fn delete_exchange(&self, exchange: &str) {
         let channel = self.channel().await;
         channel
@@ -169,7 +169,7 @@ impl Admin {
         close(&channel).await;
     }
 
-    /// Deletes a queue that queuey has made, with its dead letters and its holds of these times.
+    /// Deletes a queue, its dead-letter queue, and its hold queues for the delays in `holds`.
     pub async fn delete_all(&self, queue: &str, holds: &[Duration]) {
         self.delete(queue).await;
         self.delete(&topology::dead_queue_name(queue, ".dead")).await;
@@ -179,7 +179,7 @@ impl Admin {
         }
     }
 
-    /// Deletes the lowest delay levels of a queue, up to this one.
+    /// Deletes the queues and exchanges of the delay levels `0..=up_to` of `queue`.
     pub async fn delete_levels(&self, queue: &str, up_to: u8) {
         for level in (0..=up_to).map(|level| topology::delay_level_name(queue, level)) {
             self.delete(&level).await;
@@ -188,7 +188,7 @@ impl Admin {
     }
 
     async fn get_all(&self, queue: &str, no_ack: bool) -> Vec<Message> {
-        /// How many are asked for at a time.
+        /// Number of concurrent `basic.get` requests.
         const AT_ONCE: usize = 64;
         let channel = self.channel().await;
         let mut messages = Vec::new();
@@ -208,12 +208,12 @@ impl Admin {
                 }
             }
         }
-        // Whatever is not acknowledged goes back.
+        // Closing the channel requeues the unacknowledged messages.
         close(&channel).await;
         messages
     }
 
-    /// A channel for one step. A refusal closes the channel, so none is kept.
+    /// Opens a channel for one operation. Channels are not reused, because a refusal closes them.
     async fn channel(&self) -> Channel {
         let mut connection = self.connection.lock().await;
         if let Some(live) = &*connection

@@ -1,13 +1,15 @@
-//! The broker that tests share, and what becomes of a test that finds none.
+//! Finds the shared broker, and skips tests if it is missing.
 
 use std::{env, io::Write};
 
-/// The URL of the broker that this run shares, from `AMQP_URL`. Without one the test is skipped, which is printed, unless a
-/// broker is required: `let Some(url) = shared_broker() else { return };`.
+/// Returns the URL of the shared broker, from `AMQP_URL`.
+///
+/// If the variable is unset or empty, reports the test as skipped and returns `None`:
+/// `let Some(url) = shared_broker() else { return };`.
 ///
 /// # Panics
 ///
-/// When there is none, and `QUEUEY_BROKER_REQUIRED` is set.
+/// Panics instead of skipping if `QUEUEY_BROKER_REQUIRED` is set.
 pub fn shared_broker() -> Option<String> {
     let url = env::var("AMQP_URL").ok().filter(|url| !url.is_empty());
     if url.is_none() {
@@ -16,15 +18,15 @@ pub fn shared_broker() -> Option<String> {
     url
 }
 
-/// Says that this test is skipped.
+/// Reports the current test as skipped.
 ///
 /// # Panics
 ///
-/// Instead, when the environment has what is `required`.
+/// Panics if the environment variable named by `required` is set.
 pub(crate) fn skip(required: &str, why: &str) {
     assert!(env::var_os(required).is_none(), "{why}, and {required} is set");
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    // The macros of the standard library write to what the harness captures, and shows only of tests that fail.
+    // The test harness captures `eprintln!` and shows the output only for failed tests.
     let _ = writeln!(std::io::stderr(), "SKIPPED: {test}: {why} (scripts/test sets up a broker)");
 }

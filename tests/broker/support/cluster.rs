@@ -1,34 +1,37 @@
-//! Three brokers that are one, so that a test can take some of it away: `scripts/broker-node` runs them.
+//! A three-node cluster for tests of node failures, run by `scripts/broker-node`.
 
 use crate::node::{Node, installed_version, new_place, script, started};
 
 const MEMBERS: usize = 3;
 
-/// Two patiences of the broker are shorter than by default: of a minute, until what a lost node had handed to a consumer is
-/// handed out again (since 4.3), and of three, until a dead letter that may not have arrived is sent again.
+/// Shortens two broker timeouts: until the unacked messages of a lost node are redelivered (since 4.3,
+/// default one minute), and until an unconfirmed dead letter is republished (default three minutes).
 const PATIENCE: &str = "[{rabbit, [{consumer_disconnected_timeout, 5000}, {dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
 
-/// On 3.10 a node that is frozen holds up connects and declares on the others, until they have given it up: after a minute by default.
+/// Speeds up failure detection. On 3.10 a frozen node blocks connects and declares on the other nodes until
+/// they consider it down, which takes a minute by default.
 const TICK: &str = "net_ticktime = 10";
 
-/// A running cluster. Each of its members is a [`Node`], which can be killed, stopped and paused as any other. It ends with
-/// this value, and its folder goes.
+/// A running cluster, whose [`Node`]s can be killed, stopped and paused individually. Dropping it stops the
+/// nodes and deletes their files.
 #[derive(Debug)]
 pub struct Cluster {
     members: Vec<Node>,
 }
 
 impl Cluster {
-    /// Starts three nodes of [`broker_version`](crate::broker_version) and waits until they are one cluster; it takes 10 to
-    /// 30 seconds. Where the machine has no such broker the test is skipped, which is printed.
+    /// Starts three nodes of [`broker_version`](crate::broker_version) and waits until they form a cluster,
+    /// which takes 10 to 30 seconds.
+    ///
+    /// If that version is not installed, reports the test as skipped and returns `None`.
     ///
     /// # Panics
     ///
-    /// When it does not start, or there is no such broker and `QUEUEY_NODE_REQUIRED` is set.
+    /// Panics if the start fails, or instead of skipping if `QUEUEY_NODE_REQUIRED` is set.
     pub async fn start() -> Option<Self> {
         let version = installed_version().await?;
         let (name, folder) = new_place();
-        // Made first, so that whatever happens from here on is undone.
+        // Create the `Node`s first, so that their `Drop` cleans up after a failed start.
         let member = |member| {
             let name = format!("{name}-{member}");
             let folder = folder.join(&name);
@@ -49,30 +52,30 @@ impl Cluster {
         Some(Cluster { members })
     }
 
-    /// Its nodes.
+    /// Returns the three nodes.
     pub fn members(&self) -> &[Node] {
         &self.members
     }
 
-    /// The member that leads a quorum queue, or has a classic one. To be asked while all of them are well.
+    /// Returns the node that leads a quorum queue or hosts a classic queue. All nodes must be running.
     ///
     /// # Panics
     ///
-    /// When there is no such queue.
+    /// Panics if the queue does not exist.
     pub async fn leader_of(&self, queue: &str) -> &Node {
         self.placed(&["list_queues", "pid", "name"], &format!("\t{queue}\n")).await
     }
 
-    /// The member that a client is connected to, by the name of its connection. To be asked while all of them are well.
+    /// Returns the node that serves the connection with this name. All nodes must be running.
     ///
     /// # Panics
     ///
-    /// When there is no such connection.
+    /// Panics if the connection does not exist.
     pub async fn connected_to(&self, connection: &str) -> &Node {
         self.placed(&["list_connections", "pid", "client_properties"], connection).await
     }
 
-    /// The member that has the process in the line of a list with this text.
+    /// Runs the `rabbitmqctl` command `list`, finds the row with `text`, and returns the node of its pid.
     async fn placed(&self, list: &[&str], text: &str) -> &Node {
         let listed = self.members[0].ctl(list).await;
         let line = listed.split_inclusive('\n').find(|line| line.contains(text));

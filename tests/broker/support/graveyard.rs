@@ -1,4 +1,4 @@
-//! Dead letters to try something on.
+//! Test fixture: a queue with dead letters.
 
 use std::{
     sync::Arc,
@@ -18,25 +18,26 @@ use crate::{
     unique,
 };
 
-/// A queue with dead letters that are numbered in their payloads; every hundredth has the cause `fatal`.
+/// A queue with dead letters whose payloads are consecutive numbers. Multiples of 100 have the cause `fatal`,
+/// the others `exhausted`.
 #[derive(Debug)]
 pub struct Graveyard {
-    /// The queue that they died on.
+    /// Name of the work queue.
     pub queue: String,
-    /// What dug it.
+    /// Backend that declared the queue and publishes the dead letters.
     pub backend: Arc<RabbitMqBackend>,
-    /// Somebody who looks at it by hand.
+    /// Independent client for inspecting the queues.
     pub admin: Admin,
 }
 
 impl Graveyard {
-    /// Declares a queue with so many dead letters.
+    /// Declares a uniquely named queue and adds `letters` dead letters, numbered from 0.
     pub async fn dig(url: &str, name: &str, kind: QueueKind, letters: usize) -> Self {
         let backend = Arc::new(RabbitMqBackend::connect(url).await.expect("the broker answers"));
         Self::dig_by(backend, url, name, kind, letters).await
     }
 
-    /// The same by a backend with options of its own.
+    /// Works like [`dig`](Self::dig), but uses an existing backend.
     pub async fn dig_by(
         backend: Arc<RabbitMqBackend>,
         url: &str,
@@ -51,7 +52,7 @@ impl Graveyard {
         yard
     }
 
-    /// More of them, from this number on.
+    /// Adds `letters` dead letters, numbered from `first`.
     pub async fn bury(&self, first: usize, letters: usize) {
         let at = UNIX_EPOCH + Duration::from_secs(1_700_000_000);
         let letter = |number: usize| {
@@ -67,17 +68,17 @@ impl Graveyard {
         }
     }
 
-    /// Where they are.
+    /// Returns the name of the dead-letter queue.
     pub fn dead_queue(&self) -> String {
         dead_queue_name(&self.queue, ".dead")
     }
 
-    /// What they are handled by.
+    /// Opens the [`DeadLetters`] API for the queue.
     pub async fn letters(&self) -> DeadLetters {
         DeadLetters::open(&self.backend, &self.queue).await.expect("there are some")
     }
 
-    /// The numbers of the jobs on a queue, which is empty then.
+    /// Empties `queue` and returns the numbers of its jobs, in order.
     pub async fn take(&self, queue: &str) -> Vec<usize> {
         let number = |message: admin::Message| {
             let job = Envelope::from_bytes(&message.body).expect("it is a job");
@@ -86,8 +87,8 @@ impl Graveyard {
         self.admin.take_all(queue).await.into_iter().map(number).collect()
     }
 
-    /// Looks whether each is there once at least, the fatal ones as jobs and the others as dead letters in their order. Gives how
-    /// many are there twice.
+    /// Asserts that every `fatal` job is on the work queue, and that the others are still dead letters in
+    /// their original order. Then deletes the queues and returns the number of duplicate jobs.
     pub async fn assert_fatal_ones_were_replayed(self, letters: usize) -> usize {
         let mut jobs = self.take(&self.queue).await;
         let all = jobs.len();
@@ -101,7 +102,7 @@ impl Graveyard {
         twice
     }
 
-    /// Deletes all of it.
+    /// Closes the backend and deletes the work queue and the dead-letter queue.
     pub async fn end(self) {
         self.backend.close().await.expect("it closes");
         self.admin.delete_all(&self.queue, &[]).await;

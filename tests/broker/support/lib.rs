@@ -1,5 +1,5 @@
-//! Support for tests on RabbitMQ: the shared broker, nodes and clusters of a test's own, a network that fails on demand, and a
-//! client that inspects queues. It exports the support for the memory backend, too.
+//! Support for tests on RabbitMQ: the shared broker, dedicated nodes and clusters, a fault-injecting proxy,
+//! and a client that inspects queues. Also re-exports the support for the memory backend.
 
 #![allow(clippy::missing_panics_doc, reason = "a test support library panics where a test fails")]
 

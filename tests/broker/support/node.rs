@@ -1,4 +1,4 @@
-//! A broker of a test's own, to be killed, stopped and alarmed: `scripts/broker-node` runs it.
+//! A dedicated broker that a test can kill, stop or put into an alarm, run by `scripts/broker-node`.
 
 use std::{
     env, fs, mem,
@@ -13,15 +13,16 @@ use uuid::Uuid;
 
 use crate::broker::skip;
 
-/// The version that nodes have in this run: `QUEUEY_BROKER_VERSION`, or 3.10. `host` is whatever the machine has.
+/// Returns the RabbitMQ version for test nodes: `QUEUEY_BROKER_VERSION`, by default 3.10. The value `host`
+/// selects the system's installation.
 pub fn broker_version() -> String {
     env::var("QUEUEY_BROKER_VERSION").unwrap_or_else(|_| "3.10".to_owned())
 }
 
-/// Nodes that tests are done with: to start another takes five seconds of work.
+/// Pool of idle nodes. Tests reuse nodes because a start costs five seconds of CPU time.
 static SPARE: Mutex<Vec<(NodeOptions, Node)>> = Mutex::new(Vec::new());
 
-/// Erlang that leaves nothing of a test on its node: no connection, no queue, no user, no virtual host, no alarm.
+/// Erlang code that resets a node: removes a test's connections, queues, users, virtual hosts and alarm.
 const AS_NEW: &str = r#"
     Close = fun Close() ->
         case [catch rabbit_networking:close_connection(Each, "its test is over") || Each <- rabbit_networking:connections()] of
@@ -37,8 +38,10 @@ const AS_NEW: &str = r#"
     rabbit_vhost:add(<<"/">>, <<"tests">>),
     rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<"/">>, <<".*">>, <<".*">>, <<".*">>, <<"tests">>)."#;
 
-/// A running broker, or one that was stopped and can be restarted. When a test is done with it, the next one that wants the same
-/// options gets it as new. The last ones end with the process.
+/// A broker for the exclusive use of one test.
+///
+/// A dropped node is reset and reused by the next test with the same options. Cluster members and the nodes
+/// of failed tests are removed instead. All nodes stop when the process exits.
 #[derive(Debug)]
 pub struct Node {
     pub(crate) name: String,
@@ -47,7 +50,7 @@ pub struct Node {
     management_port: Option<u16>,
     management_tls_port: Option<u16>,
     folder: PathBuf,
-    /// The options it was started with, if another test may have it after this one.
+    /// Options under which the node returns to the pool on drop. `None` removes the node instead.
     shared_as: Option<NodeOptions>,
 }
 
@@ -56,32 +59,32 @@ pub struct Node {
 pub struct NodeOptions {
     conf: String,
     advanced: String,
-    /// The certificate and its key, both in PEM, if it takes TLS.
+    /// Certificate and private key in PEM. `None` disables TLS.
     tls: Option<(String, String)>,
     has_management: bool,
 }
 
 impl NodeOptions {
-    /// Lines for `rabbitmq.conf`, such as `heartbeat = 5`.
+    /// Sets extra lines for `rabbitmq.conf`, such as `heartbeat = 5`.
     pub fn conf(mut self, lines: &str) -> Self {
         self.conf = lines.to_owned();
         self
     }
 
-    /// The whole `advanced.config`, in Erlang's terms.
+    /// Sets the contents of `advanced.config`, as Erlang terms.
     pub fn advanced(mut self, terms: &str) -> Self {
         self.advanced = terms.to_owned();
         self
     }
 
-    /// Takes TLS as well, with this certificate and its key in PEM; see [`Node::tls_url`].
+    /// Adds a TLS listener with this PEM certificate and key; see [`Node::tls_url`].
     pub fn tls(mut self, certificate: &str, key: &str) -> Self {
         self.tls = Some((certificate.to_owned(), key.to_owned()));
         self
     }
 
-    /// Has the management API as well; see [`Node::management_url`]. With [`tls`](Self::tls) it has another port with the same certificate;
-    /// see [`Node::management_tls_url`].
+    /// Enables the management API; see [`Node::management_url`]. With [`tls`](Self::tls), the API also
+    /// listens on an HTTPS port; see [`Node::management_tls_url`].
     pub fn management(mut self) -> Self {
         self.has_management = true;
         self
@@ -92,7 +95,7 @@ impl NodeOptions {
         let (Some((certificate, key)), Some(port)) = (&self.tls, node.tls_port) else {
             return self.conf.clone();
         };
-        // A place that goes with the node's own files.
+        // This folder is deleted together with the node's data.
         let place = node.folder.join("data/tls");
         fs::create_dir_all(&place).expect("the folder is made");
         let write = |name: &str, text: &str| {
@@ -113,12 +116,14 @@ impl NodeOptions {
         )
     }
 
-    /// Returns a node that another test is done with, or starts one, which takes some seconds. Where the machine has no such
-    /// broker the test is skipped, which is printed: `let Some(node) = Node::start().await else { return };`.
+    /// Reuses an idle node with these options, or starts a new node, which takes a few seconds.
+    ///
+    /// If the broker version is not installed, reports the test as skipped and returns `None`:
+    /// `let Some(node) = Node::start().await else { return };`.
     ///
     /// # Panics
     ///
-    /// When the node does not start, or there is no such broker and `QUEUEY_NODE_REQUIRED` is set.
+    /// Panics if the start fails, or instead of skipping if `QUEUEY_NODE_REQUIRED` is set.
     pub async fn start(self) -> Option<Node> {
         while let Some(mut spare) = take_spare(&self) {
             if spare.renew().await {
@@ -128,7 +133,7 @@ impl NodeOptions {
         }
         let version = installed_version().await?;
         let (name, folder) = new_place();
-        // Made first, so that whatever happens from here on is undone.
+        // Create the `Node` first, so that its `Drop` cleans up after a failed start.
         let mut node = Node::to_be(name, folder);
         node.tls_port = self.tls.is_some().then(free_port);
         node.management_port = self.has_management.then(free_port);
@@ -145,14 +150,14 @@ impl Node {
         NodeOptions::default().start().await
     }
 
-    /// Makes it as it was when it was started, and gives whether that could be done: not where it was stopped, frozen or broken.
+    /// Resets the node for the next test. Returns false if the node is stopped, frozen or broken.
     async fn renew(&self) -> bool {
         let mut clean = script(&["ctl", &self.name, "eval", AS_NEW]);
         clean.env("CTL_TIMEOUT", "20");
         blocking(clean).await.is_ok()
     }
 
-    /// What is not started yet, and is removed with this value all the same.
+    /// Creates the handle for a node that is about to start. Dropping the handle removes the node.
     pub(crate) fn to_be(name: String, folder: PathBuf) -> Self {
         Node {
             name,
@@ -165,36 +170,36 @@ impl Node {
         }
     }
 
-    /// Ends it for good, though another test could have it.
+    /// Stops and deletes the node instead of keeping it for another test.
     pub fn remove(mut self) {
         self.shared_as = None;
     }
 
-    /// A node that is to be set up.
+    /// Returns a builder for a node with a custom configuration.
     pub fn options() -> NodeOptions {
         NodeOptions::default()
     }
 
-    /// Where to connect to. It stays the same over restarts.
+    /// Returns the AMQP URL, which is stable across restarts.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Where to connect to with TLS, under the name `localhost`.
+    /// Returns the `amqps://` URL, with the host name `localhost`.
     ///
     /// # Panics
     ///
-    /// When it was not set up for [`tls`](NodeOptions::tls).
+    /// Panics if the node was started without [`tls`](NodeOptions::tls).
     pub fn tls_url(&self) -> String {
         let port = self.tls_port.expect("the node was set up for TLS");
         format!("amqps://guest:guest@localhost:{port}/%2f")
     }
 
-    /// Where its management API is.
+    /// Returns the HTTP URL of the management API.
     ///
     /// # Panics
     ///
-    /// When it was not set up for [`management`](NodeOptions::management).
+    /// Panics if the node was started without [`management`](NodeOptions::management).
     pub fn management_url(&self) -> String {
         format!(
             "http://127.0.0.1:{}",
@@ -202,11 +207,11 @@ impl Node {
         )
     }
 
-    /// Address of its management API with TLS, under the name `localhost`.
+    /// Returns the HTTPS URL of the management API, with the host name `localhost`.
     ///
     /// # Panics
     ///
-    /// When it was not set up for [`management`](NodeOptions::management).
+    /// Panics if the node was started without [`management`](NodeOptions::management).
     pub fn management_tls_url(&self) -> String {
         format!(
             "https://localhost:{}",
@@ -214,46 +219,46 @@ impl Node {
         )
     }
 
-    /// Where it writes; its log is in `log/node.log`.
+    /// Returns the node's directory. The log is `log/node.log` inside it.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Returns the whole log of the node, with the lines that it had still buffered.
+    /// Flushes the node's log and returns all of it.
     pub async fn log(&self) -> String {
         let flush = "[catch rabbit_logger_std_h:filesync(Id) || Id <- logger:get_handler_ids()].";
         self.run("ctl", &["eval", flush]).await;
         fs::read_to_string(self.folder.join("log/node.log")).expect("the node has a log")
     }
 
-    /// Writes down which queues there are, as it does by itself within a second of quiet. One that is killed a moment after it made
-    /// a queue may forget it, with the jobs on it, though it confirmed them.
+    /// Writes the queue metadata to disk, which an idle broker does within a second. A node that is killed
+    /// right after a declare may otherwise lose the queue, including confirmed jobs.
     pub async fn flush(&self) {
         let write = "catch mnesia:dump_log(), [dets:sync(Table) || Table <- dets:all()].";
         self.run("ctl", &["eval", write]).await;
     }
 
-    /// Ends it as a crash does, with SIGKILL.
+    /// Kills the node with SIGKILL.
     pub async fn kill9(&self) {
         self.run("kill9", &[]).await;
     }
 
-    /// Stops it in order: clients are told.
+    /// Stops the node gracefully, which notifies its clients.
     pub async fn stop(&self) {
         self.run("stop", &[]).await;
     }
 
-    /// Starts it again after [`kill9`](Self::kill9) or [`stop`](Self::stop), with what it kept on disk.
+    /// Restarts the node from its data on disk, after [`kill9`](Self::kill9) or [`stop`](Self::stop).
     pub async fn restart(&self) {
         self.run("restart", &[]).await;
     }
 
-    /// Freezes it with SIGSTOP: its connections stay, and nobody answers on them.
+    /// Freezes the node with SIGSTOP. Its connections stay open but get no replies.
     pub async fn pause(&self) {
         self.run("pause", &[]).await;
     }
 
-    /// Ends a [`pause`](Self::pause).
+    /// Unfreezes the node after [`pause`](Self::pause).
     pub async fn resume(&self) {
         self.run("continue", &[]).await;
     }
@@ -267,12 +272,12 @@ impl Node {
         printed
     }
 
-    /// The names of its queues. To ask this way keeps none of them alive, and takes no second of work, as `list_queues` does.
+    /// Returns the names of the queues in `/`. Unlike a passive declare, this does not postpone their expiry.
     pub async fn queues(&self) -> Vec<String> {
         self.ctl(&["list_queues", "name"]).await.lines().map(str::to_owned).collect()
     }
 
-    /// Sets the memory alarm off, or ends it.
+    /// Raises or clears the memory alarm.
     pub async fn memory_alarm(&self, on: bool) {
         let part = if on { "0.0000001" } else { "0.4" };
         self.ctl(&["eval", &format!("vm_memory_monitor:set_vm_memory_high_watermark({part}).")]).await;
@@ -280,7 +285,7 @@ impl Node {
 
     async fn boot(&self, version: &str, options: &NodeOptions) -> String {
         let folder = self.folder.to_str().expect("a folder's name is text");
-        // Port 0 is any that is free.
+        // Port 0 selects a free port.
         let mut start = script(&["start", version, &self.name, "0", folder]);
         start.env("EXTRA_CONF", options.set_up(self)).env("ADVANCED_CONF", &options.advanced);
         if let Some(port) = self.management_port {
@@ -296,13 +301,14 @@ impl Node {
     }
 }
 
-/// Returns the commands that tests use as Erlang: `rabbitmqctl` takes two seconds of work to start, and the node takes none.
+/// Translates a `rabbitmqctl` command into Erlang, because `rabbitmqctl` takes two seconds to start. Returns
+/// `None` for a command without a translation.
 fn in_erlang(arguments: &[&str]) -> Option<String> {
     let (vhost, arguments) = match arguments {
         [command, "-p", vhost, rest @ ..] => (*vhost, [&[*command], rest].concat()),
         _ => ("/", arguments.to_vec()),
     };
-    // Its bytes, as the script takes ASCII only.
+    // Write strings as byte lists, because the script accepts only ASCII.
     let binary = |text: &str| {
         format!("<<{}>>", text.bytes().map(|byte| byte.to_string()).collect::<Vec<_>>().join(","))
     };
@@ -351,7 +357,7 @@ fn in_erlang(arguments: &[&str]) -> Option<String> {
     }
 }
 
-/// Returns Erlang that prints a list of the node as `rabbitmqctl` does, one line each with tabs between the columns.
+/// Returns Erlang code that prints `list` like `rabbitmqctl`: one row per line, separated by tabs.
 fn table(list: &str, columns: &[&str]) -> String {
     let list = list.replace("{}", &format!("[{}]", columns.join(", ")));
     format!(
@@ -369,7 +375,7 @@ fn table(list: &str, columns: &[&str]) -> String {
     )
 }
 
-/// The lock is held for this only, not while the node is made as new.
+/// Takes a node with these options from the pool, if any. Releases the lock before the caller's slow reset.
 fn take_spare(options: &NodeOptions) -> Option<Node> {
     let mut spare = SPARE.lock().unwrap_or_else(PoisonError::into_inner);
     let fits = spare.iter().position(|(of_spare, _)| of_spare == options)?;
@@ -378,7 +384,7 @@ fn take_spare(options: &NodeOptions) -> Option<Node> {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // A test that failed may have left anything.
+        // A failed test may leave its node in any state, so that node is not reused.
         if let Some(options) = self.shared_as.take()
             && !thread::panicking()
         {
@@ -392,7 +398,7 @@ impl Drop for Node {
             SPARE.lock().unwrap_or_else(PoisonError::into_inner).push((options, spare));
             return;
         }
-        // It blocks for a moment: a runtime that is ending may run no task any more.
+        // Block here, because a runtime that is shutting down may never run a spawned task.
         let removed = script(&["remove", &self.name]).status();
         if !removed.is_ok_and(|status| status.success()) {
             eprintln!("the node {} in {} could not be removed", self.name, self.folder.display());
@@ -400,13 +406,13 @@ impl Drop for Node {
     }
 }
 
-/// A port below those that the kernel gives to clients, and above those that nodes choose for themselves.
+/// Returns a free port below the ephemeral range and above the ports that nodes pick themselves.
 fn free_port() -> u16 {
     let free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     (0..1000).map(|_| fastrand::u16(20_000..25_000)).find(free).expect("a port is free")
 }
 
-/// The version that nodes have in this run, where this machine has it; else the test is skipped.
+/// Returns the broker version if it is installed. Otherwise reports a skipped test and returns `None`.
 pub(crate) async fn installed_version() -> Option<String> {
     let version = broker_version();
     if blocking(script(&["has", &version])).await.is_err() {
@@ -416,16 +422,16 @@ pub(crate) async fn installed_version() -> Option<String> {
     Some(version)
 }
 
-/// A name that no other node has, and a folder for it.
+/// Returns a unique node name and a path for the node's directory.
 pub(crate) fn new_place() -> (String, PathBuf) {
     let name = format!("test-{}", Uuid::now_v7().simple());
     let folder = env::temp_dir().join(format!("queuey-{name}"));
     (name, folder)
 }
 
-/// Starts what a command starts, and gives the URLs that it prints.
+/// Runs a command that starts nodes, and returns the AMQP URLs that it prints.
 pub(crate) async fn started(mut start: Command) -> Vec<String> {
-    // However this process ends, the nodes end with it.
+    // The nodes stop when this process exits, even if it is killed.
     start.env("OWNER", std::process::id().to_string());
     let printed = blocking(start).await.unwrap_or_else(|error| panic!("no node: {error}"));
     let urls: Vec<_> = printed.lines().filter_map(|line| line.strip_prefix("AMQP_URL=")).collect();
@@ -433,13 +439,14 @@ pub(crate) async fn started(mut start: Command) -> Vec<String> {
     urls.into_iter().map(str::to_owned).collect()
 }
 
+/// Builds a `scripts/broker-node` command.
 pub(crate) fn script(arguments: &[&str]) -> Command {
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/broker-node"));
     command.args(arguments).stdin(Stdio::null());
     command
 }
 
-/// Runs a command apart from the runtime, and gives what it printed, or its error output.
+/// Runs a command on a blocking thread. Returns its stdout, or else its stderr or the spawn error.
 async fn blocking(mut command: Command) -> Result<String, String> {
     let output = tokio::task::spawn_blocking(move || command.output());
     let output =

@@ -1,4 +1,4 @@
-//! A world on a real broker, and an operator with a connection of its own.
+//! The conformance suite's [`World`] and [`Operator`] for RabbitMQ.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -18,11 +18,11 @@ use queuey::{
 
 use queuey_tests::{DeadBody, Operator, World};
 
-/// The hold queues that the suite can come to use, in milliseconds: AMQP has no list of queues.
+/// Delays of all hold queues that the suite may use, in milliseconds. AMQP cannot list queues.
 const HOLDS: [u32; 11] =
     [1_000, 2_000, 3_000, 4_000, 5_000, 6_000, 8_000, 10_000, 20_000, 30_000, topology::MAX_DEFERRAL_MS];
 
-/// Connects to a broker.
+/// Connects to the broker at `url` and returns a test environment for it.
 pub async fn rabbit_world(url: &str) -> World {
     let backend = RabbitMqBackend::connect(url).await.expect("the broker is there");
     let operable = Arc::new(backend.clone());
@@ -32,7 +32,7 @@ pub async fn rabbit_world(url: &str) -> World {
     World { backend: recorded, operable, operator, slack: Duration::from_secs(20) }
 }
 
-/// Deletes the queues that a world declared.
+/// Closes the backend of `world` and deletes its queues, including hold and dead-letter queues.
 pub async fn clean_up(world: &World, url: &str) {
     let _ = world.backend.close().await;
     let connection = Connection::connect(url, ConnectionProperties::default()).await.expect("connected");
@@ -109,13 +109,14 @@ impl Backend for Recorded {
     }
 }
 
+/// Inspects queues over a separate connection.
 struct RabbitOperator {
     connection: Connection,
     queues: Arc<Recorded>,
 }
 
 impl RabbitOperator {
-    /// A channel of its own for each look: a queue that is missing closes it.
+    /// Opens a channel for one operation, because an operation on a missing queue closes the channel.
     async fn channel(&self) -> Channel {
         self.connection.create_channel().await.expect("the operator is connected")
     }
@@ -156,7 +157,7 @@ impl Operator for RabbitOperator {
         Box::pin(async move {
             let (channel, name) = (self.channel().await, topology::dead_queue_name(queue, ".dead"));
             let mut dead = Vec::new();
-            // What is got and not acknowledged goes back when the channel is closed.
+            // Closing the channel requeues the fetched messages.
             while let Ok(Some(got)) =
                 channel.basic_get(name.as_str().into(), BasicGetOptions::default()).await
             {

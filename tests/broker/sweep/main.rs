@@ -1,9 +1,10 @@
-//! Every frame between queuey and its broker is cut, or held up: no job is lost, none runs early, and all comes to its end.
+//! Cuts or stalls the connection at each AMQP frame, and checks that every job finishes and none runs early.
 //!
-//! A scenario is run once to see its frames, and then once for each cut. The ordinary run takes each method of each scenario
-//! once, `QUEUEY_TEST_LONG` every frame in every way. `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` runs a single point
-//! again, `QUEUEY_SWEEP=retry` those of a scenario, and with `QUEUEY_SWEEP_DONE` the points that passed are kept in that file,
-//! and are not run again.
+//! A scenario runs once to record its frames, then once per point (a frame and a fault). By default each AMQP
+//! method gets one fault. With `QUEUEY_TEST_LONG`, every frame gets every fault.
+//!
+//! `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` selects one point, and `QUEUEY_SWEEP=retry` one
+//! scenario. `QUEUEY_SWEEP_DONE` names a file that records passed points, which later runs skip.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -21,10 +22,10 @@ use crate::{
     scenario::{SCENARIOS, Scenario, WAIT},
 };
 
-/// How many runs are under way at a time. They mostly wait.
+/// Number of concurrent runs. They mostly wait.
 const AT_ONCE: usize = 24;
 
-/// How often a point is tried whose frame never comes.
+/// Maximum number of runs for a point whose frame does not occur.
 const TRIES: u32 = 3;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +98,8 @@ async fn sweep(brokers: Brokers<'_>) {
     assert!(missed.len() * 50 <= left.len(), "their frames never came: {missed:#?}");
 }
 
-/// Runs a point until its fault strikes. Gives how many jobs ended more than once; nothing where it never struck.
+/// Runs a point until its fault is injected. Returns the number of jobs that finished more than once, or
+/// `None` if the frame never occurred.
 async fn meet(brokers: Brokers<'_>, point: &Point) -> Option<usize> {
     let scenario: &Scenario = SCENARIOS.iter().find(|scenario| scenario.name == point.scenario).unwrap();
     for _ in 0..TRIES {

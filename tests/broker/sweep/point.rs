@@ -1,4 +1,4 @@
-//! What can go wrong at which frame of a scenario, and its name.
+//! Fault injection points and their text form.
 
 use std::{collections::HashSet, fmt, str::FromStr, time::Duration};
 
@@ -6,6 +6,7 @@ use queuey_broker_tests::{Fault, Frame};
 
 use crate::scenario::{Scenario, WAIT};
 
+/// One fault at one frame of a scenario.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Point {
     pub(crate) scenario: String,
@@ -13,8 +14,9 @@ pub(crate) struct Point {
     pub(crate) fault: Fault,
 }
 
-/// The points of a scenario: each frame cut before, within and after, and held up for a part of a wait and for longer than one.
-/// The sample has each method once, with another fault each time.
+/// Returns the points of a scenario. With `all`, each frame except heartbeats gets three cuts and two stalls,
+/// one shorter and one longer than `WAIT`. Otherwise the first frame of each name, connection and direction
+/// gets one of these faults, in rotation.
 pub(crate) fn points(scenario: &Scenario, frames: &[Frame], all: bool) -> Vec<Point> {
     let cuts = [Fault::CutAfter, Fault::CutBefore, Fault::CutWithin];
     let stalls = [Fault::Stall(WAIT * 3 / 5), Fault::Stall(WAIT * 13 / 10)];

@@ -1,4 +1,4 @@
-//! What is done while a frame is cut: a producer and a worker behind a proxy, and jobs that end in every way.
+//! Workloads of the sweep: a producer and a worker behind a proxy, and jobs with every outcome.
 
 use std::{
     collections::HashSet,
@@ -21,15 +21,16 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// How long a retry, a deferral or a delay waits.
+/// Delay of retries, deferrals and delayed jobs.
 pub(crate) const WAIT: Duration = Duration::from_secs(1);
 
-/// How long a run may take, whatever is cut: less than what others wait for, who know less.
+/// Timeout of a run. It is shorter than the timeouts of `until` and `eventually`, which print less detail.
 const PATIENCE: Duration = Duration::from_secs(45);
 
+/// Interval between retries of a failed operation.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Some jobs, and what becomes of them.
+/// A workload: a queue kind, the behavior of each job, and an extra condition.
 pub(crate) struct Scenario {
     pub(crate) name: &'static str,
     kind: QueueKind,
@@ -49,25 +50,25 @@ enum How {
     IsSlow,
 }
 
-/// What else happens.
+/// An extra condition of a scenario.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Beside {
     Nothing,
     /// The jobs are enqueued by one call.
     OneCall,
-    /// A message on the queue is no job.
+    /// The queue also has a malformed message.
     NoJob,
     /// There is no dead-letter queue for the first second.
     NoPlace,
-    /// Everything was handed out once, and never settled.
+    /// All jobs were delivered and requeued once before the worker starts.
     Redelivered,
-    /// The same, and alarms of the broker come and go.
+    /// Like `Redelivered`, with recurring memory alarms.
     Alarms,
-    /// The worker is stopped once a job runs; another one does the rest.
+    /// The worker stops once a job runs, and a second worker runs the rest.
     Stop,
-    /// The connections are cut once a job runs, so that what is cut next is the recovery.
+    /// The connections are cut once a job runs, so that the fault can hit the recovery.
     Loss,
-    /// All have died before, and the first and the last are replayed.
+    /// All jobs become dead letters, then the first and the last are replayed.
     Replayed,
 }
 
@@ -98,31 +99,31 @@ const fn scenario(name: &'static str, kind: QueueKind, jobs: &'static [How], bes
     Scenario { name, kind, jobs, beside }
 }
 
-/// What a run came to.
+/// Result of one run of a scenario.
 pub(crate) struct Ran {
     pub(crate) frames: Vec<Frame>,
-    /// Whether the fault came to its frame.
+    /// True if the fault was injected.
     pub(crate) struck: bool,
-    /// How many jobs ended more than once.
+    /// Number of jobs that finished more than once.
     pub(crate) twice: usize,
 }
 
 impl Scenario {
-    /// Whether its broker is to have alarms that come and go.
+    /// Returns true if the scenario needs the broker with recurring alarms.
     pub(crate) fn has_alarms(&self) -> bool {
         self.beside == Alarms
     }
 
-    /// Runs it on a queue of its own.
+    /// Runs the scenario on a new queue, and injects `fault` if given.
     pub(crate) async fn run(&self, broker: &str, fault: Option<(Frame, Fault)>) -> Ran {
         static RUNS: AtomicUsize = AtomicUsize::new(0);
         let name = format!("sweep.{}.{}", self.name, RUNS.fetch_add(1, SeqCst));
-        // A queue set is static; there are some thousand of these at most.
+        // Queue names must be `'static`. At most a few thousand are leaked.
         let queue = Queue { name: name.leak(), kind: self.kind };
         let proxy = Proxy::start(broker).await;
         if let Some((frame, fault)) = fault {
             proxy.plan(frame, fault);
-            // Of two connections that were lost together, either may be the first to be back.
+            // The two connections can reconnect in either order, so plan the fault on both.
             if let Some(other) = [0, 0, 0, 4, 3].get(frame.connection).filter(|other| **other > 0) {
                 proxy.plan(Frame { connection: *other, ..frame }, fault);
             }
@@ -174,7 +175,7 @@ impl QueueSet for Queue {
 #[derive(Serialize, Deserialize)]
 struct Task(How);
 
-/// By hand, for its queue is another one in each run.
+/// Implemented manually, because each run uses a different queue.
 impl Job for Task {
     type Queue = Queue;
     const NAME: &'static str = "task";
@@ -182,7 +183,7 @@ impl Job for Task {
 }
 
 impl Run<'_> {
-    /// Says what is where, once nothing seems to go on any more.
+    /// Sleeps until the run times out, then prints the state of the jobs, the queues and the proxy.
     async fn tell_where_it_stands(&self) {
         sleep(PATIENCE).await;
         let (admin, queue) = (Admin::new(self.broker), self.queue.name);
@@ -208,7 +209,7 @@ impl Run<'_> {
             admin.publish(self.queue.name, b"no job", Default::default()).await;
         }
         let worked_by = match self.scenario.beside {
-            // What is cut is the replay.
+            // Bypass the proxy, so that the fault hits only the replay.
             Replayed => self.connect(self.broker).await,
             _ => backend.clone(),
         };
@@ -233,7 +234,7 @@ impl Run<'_> {
     }
 
     async fn connect(&self, url: &str) -> Arc<RabbitMqBackend> {
-        // A queue that nobody declares is not there.
+        // `DeadLetters::Publish` leaves the dead-letter queue undeclared.
         let dead_letters =
             if self.scenario.beside == NoPlace { DeadLetters::Publish } else { DeadLetters::Declare };
         loop {
@@ -266,7 +267,7 @@ impl Run<'_> {
         }
     }
 
-    /// Under an id of its own, so that an enqueue that failed can be told from the next one.
+    /// Enqueues a job under a new id, so that attempts are distinguishable. Returns false on failure.
     async fn enqueue(&self, backend: &RabbitMqBackend, how: How) -> bool {
         let envelope = self.envelope(how);
         let delay = (how == How::IsDelayed).then_some(WAIT);
@@ -282,7 +283,7 @@ impl Run<'_> {
         Envelope::raw(Task::NAME, self.queue.name, to_raw_value(&how).unwrap())
     }
 
-    /// Whether a job was enqueued.
+    /// Records an enqueue result in the ledger. Returns true if the enqueue succeeded.
     fn note(&self, job: Uuid, result: &queuey::Result<()>) -> bool {
         match result {
             Ok(()) => self.ledger.enqueued(job),
@@ -291,7 +292,7 @@ impl Run<'_> {
         result.is_ok()
     }
 
-    /// Runs all jobs, whatever becomes of the worker.
+    /// Runs all jobs, using a second worker if the first leaves some unfinished.
     async fn work(&self, backend: &Arc<RabbitMqBackend>) {
         let (stop, all_ended) = (CancellationToken::new(), || self.ledger.open() == 0);
         let beside = async {
@@ -300,7 +301,7 @@ impl Run<'_> {
                 Loss => {
                     until("a job runs", || self.ledger.runs() > 0).await;
                     self.proxy.cut();
-                    // It takes both of them again.
+                    // This job needs both connections to have recovered.
                     while !self.enqueue(backend, How::FailsOnce).await {
                         sleep(PAUSE).await;
                     }
@@ -331,7 +332,7 @@ impl Run<'_> {
         }
     }
 
-    /// Replays the first and the last dead letter, as often as that fails.
+    /// Replays the first and the last dead letter, retrying until the replay succeeds.
     async fn replay(&self, backend: &Arc<RabbitMqBackend>) {
         let fatal = self.fatal.lock().unwrap().clone();
         let ([first, kept @ .., last], admin) = (&fatal[..], Admin::new(self.broker)) else {
@@ -350,7 +351,7 @@ impl Run<'_> {
         assert!(replayed >= 2, "{replayed} of 2 were replayed");
     }
 
-    /// As whoever runs it does: a worker that can't start, or ends, is started again.
+    /// Runs a worker until `stop`. Like a supervisor, restarts the worker if it fails to start or exits.
     async fn work_until(&self, backend: &Arc<RabbitMqBackend>, stop: &CancellationToken) {
         while !stop.is_cancelled() {
             let (ledger, hook) = (self.ledger.clone(), self.ledger.clone());

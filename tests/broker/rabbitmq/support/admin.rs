@@ -1,4 +1,4 @@
-//! The operator sees what is there, and changes nothing that he was not asked to.
+//! Tests of the `Admin` client.
 
 use lapin::{
     BasicProperties,
@@ -57,7 +57,7 @@ async fn a_missing_queue_is_told_from_an_empty_one() {
 
     declare(&admin, &queue).await;
     assert_eq!(admin.queue(&queue).await, Some(QueueState { ready: 0, consumers: 0 }));
-    // A refusal closes its channel and no more.
+    // A refusal closes only its channel.
     assert!(admin.declare(&queue, FieldTable::default()).await.is_err());
     admin.delete(&queue).await;
     assert!(!admin.exists(&queue).await);

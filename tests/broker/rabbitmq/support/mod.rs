@@ -1,4 +1,4 @@
-//! That the support of these tests does what they rely on.
+//! Tests of the test support library.
 
 mod admin;
 mod node;
@@ -11,14 +11,14 @@ use lapin::{
 };
 use queuey_broker_tests::Admin;
 
-/// A queue that goes by itself, should its test fail before it deletes it.
+/// Declares a queue that expires, in case its test fails before deleting it.
 async fn declare(admin: &Admin, queue: &str) {
     let mut arguments = FieldTable::default();
     arguments.insert("x-expires".into(), AMQPValue::LongInt(600_000));
     admin.declare(queue, arguments).await.unwrap();
 }
 
-/// A client as the one that is tested would be: with confirms, and no patience with errors.
+/// A minimal AMQP client with publisher confirms and without retries.
 struct Client {
     connection: Connection,
     channel: Channel,
@@ -32,7 +32,7 @@ impl Client {
         Ok(Client { connection, channel })
     }
 
-    /// Publishes and waits for the confirm.
+    /// Publishes and waits for the confirm. Returns `Ok(false)` for a nack.
     async fn publish(&self, queue: &str, body: &[u8]) -> lapin::Result<bool> {
         let properties = lapin::BasicProperties::default().with_delivery_mode(2);
         let options = BasicPublishOptions::default();

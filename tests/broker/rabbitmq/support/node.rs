@@ -1,4 +1,4 @@
-//! A node of a test's own comes back from whatever the test does to it, and goes with the test.
+//! Tests of `Node`: restarts, configuration, reuse and cleanup.
 
 use std::{
     collections::BTreeMap,
@@ -77,7 +77,7 @@ async fn nodes_run_side_by_side_and_end_with_their_test() {
     let (gone, folder) = (address(&one), one.folder().to_owned());
     assert!(folder.join("log/node.log").exists());
     one.remove();
-    // Neither the server is left nor its epmd.
+    // Both the server and its epmd have stopped.
     for port in [port(&gone), port(&gone) + 21_000] {
         assert!(TcpStream::connect(("127.0.0.1", port)).await.is_err(), "{port}");
     }
@@ -102,7 +102,7 @@ async fn one_whose_start_is_interrupted_leaves_nothing() {
         fs::read_dir("/proc").unwrap().flatten().any(is_its)
     };
     until("the server runs", runs).await;
-    // To all that belong to the command, as `timeout` does it.
+    // Signal the whole process group, as `timeout` does.
     Command::new("kill").args(["-TERM", "--", &format!("-{}", start.id())]).status().unwrap();
     assert!(!spawn_blocking(move || start.wait().unwrap()).await.unwrap().success());
     assert!(!runs() && !folder.exists());
@@ -131,7 +131,7 @@ async fn a_node_that_a_test_is_done_with_is_as_new_for_the_next() {
     node.memory_alarm(true).await;
     let url = node.url().to_owned();
     drop(node);
-    // Another test may have taken it meanwhile.
+    // This may be a different node, if another test took the first from the pool.
     let Some(node) = Node::start().await else { return };
     if node.url() == url {
         until("its connections are closed", || !client.connection.status().connected()).await;

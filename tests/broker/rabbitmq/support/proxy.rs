@@ -1,4 +1,4 @@
-//! The proxy passes everything on unharmed, and fails exactly where it is told to.
+//! Tests that `Proxy` forwards traffic unchanged and injects faults at the planned frames.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use tokio::{
 
 use super::{Client, declare};
 
-/// A proxy, an operator on the straight way, and a queue.
+/// A proxy, an admin client that bypasses it, and a queue.
 struct Setting {
     proxy: Proxy,
     admin: Admin,
@@ -96,7 +96,7 @@ async fn frames_are_named_both_ways_and_on_each_connection() {
 #[tokio::test]
 async fn a_cut_towards_the_broker_is_where_it_was_planned() {
     let Some(setting) = Setting::new("cut_there").await else { return };
-    // Many times, for a reset might overtake what was passed on before it.
+    // Repeat, because a reset might overtake the data forwarded before it.
     for round in 0..5 {
         for (frame, fault, arrives) in [
             ("basic.publish#2", Fault::CutBefore, false),
@@ -161,7 +161,7 @@ async fn a_stall_holds_all_back_and_loses_nothing() {
     setting.proxy.stall();
     let publishing = client.publish(&setting.queue, b"body");
     tokio::pin!(publishing);
-    // What goes the straight way arrives meanwhile.
+    // A publish that bypasses the proxy arrives during the stall.
     tokio::select! {
         confirmed = &mut publishing => panic!("{confirmed:?} through a stalled proxy"),
         () = setting.admin.publish(&setting.queue, b"straight", BasicProperties::default()) => {}
@@ -221,7 +221,7 @@ async fn new_connections_are_closed_or_refused_as_told() {
     setting.proxy.refuse_new().await;
     assert!(Client::connect(setting.proxy.url()).await.is_err());
     assert_eq!(setting.proxy.connections(), taken);
-    // Who is in, stays in.
+    // The existing connection stays open.
     assert!(client.publish(&setting.queue, b"body").await.unwrap());
     setting.proxy.accept_new().await;
     assert!(setting.client().await.publish(&setting.queue, b"body").await.unwrap());

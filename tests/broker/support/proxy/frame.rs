@@ -1,8 +1,8 @@
-//! AMQP 0-9-1 frames, as far as their names: what a place in the traffic is called, and where the next frame ends.
+//! A minimal AMQP 0-9-1 parser that finds the boundaries and names of frames.
 
 use std::{fmt, str::FromStr};
 
-/// Which way a frame goes.
+/// Direction in which a frame travels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Direction {
     /// From the client to the broker.
@@ -11,17 +11,18 @@ pub enum Direction {
     ToClient,
 }
 
-/// A frame of a scenario. Its ordinal is among the frames of its name on its connection in its direction, so that neither
-/// heartbeats nor batches shift it. Written, and read, as `1>basic.publish#2` or `1<basic.ack#1`.
+/// Identifies a frame in the proxied traffic. The text form is `1>basic.publish#2` or `1<basic.ack#1`.
+///
+/// Frames are counted per name, connection and direction, so heartbeats and batching don't shift ordinals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Frame {
-    /// The connection, in the order in which the proxy took them, from 1.
+    /// Number of the connection in the order of acceptance, from 1.
     pub connection: usize,
-    /// Which way it goes.
+    /// Direction in which the frame travels.
     pub direction: Direction,
     /// The method, or `content.header`, `content.body`, `heartbeat`, `protocol.header` or `other`.
     pub name: &'static str,
-    /// Which of its name, from 1.
+    /// Position among the frames with the same name, connection and direction, from 1.
     pub ordinal: usize,
 }
 
@@ -35,7 +36,7 @@ impl fmt::Display for Frame {
     }
 }
 
-/// A text that names no frame.
+/// Error for a string that cannot be parsed as a [`Frame`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoFrame(String);
 
@@ -68,24 +69,24 @@ fn parse(text: &str) -> Option<Frame> {
     })
 }
 
-/// What the bytes of one direction begin with.
+/// Result of parsing the start of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Head {
-    /// A frame of this name and this length.
+    /// A complete frame: its name and its length in bytes.
     Frame(&'static str, usize),
-    /// The beginning of one.
+    /// An incomplete frame.
     Part,
-    /// Something that is not AMQP 0-9-1, TLS for example.
+    /// Another protocol than AMQP 0-9-1, such as TLS.
     Foreign,
 }
 
-/// The octets before the payload: type, channel, size.
+/// Length of a frame header in bytes: type, channel and payload size.
 const PREFIX: usize = 7;
 const END: u8 = 0xCE;
-/// Far above every frame that a broker agrees to: a longer one is not a frame.
+/// Maximum payload size in bytes, far above any negotiated limit. A larger size means another protocol.
 const LONGEST: usize = 16 << 20;
 
-/// Looks at the head of the bytes that are not passed on yet.
+/// Parses the first frame in `bytes`.
 pub(super) fn head(bytes: &[u8]) -> Head {
     if bytes.first() == Some(&b'A') {
         return if bytes.len() < 8 { Head::Part } else { Head::Frame(PROTOCOL, 8) };

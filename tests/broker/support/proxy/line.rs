@@ -1,4 +1,4 @@
-//! One connection through the proxy: bytes are passed on frame by frame, until an end closes or somebody cuts.
+//! Forwards one proxied connection frame by frame, until it is closed or cut.
 
 use std::{
     io,
@@ -24,28 +24,28 @@ use super::{
     record::Fault,
 };
 
-/// A connection under way. It counts as open as long as this lives.
+/// A proxied connection. It counts as open until this value is dropped.
 pub(super) struct Line {
     shared: Arc<Shared>,
     number: usize,
     cuts: watch::Receiver<()>,
-    /// Whether nothing is passed on any more, since the last frame before a cut is through.
+    /// Set after the last frame before a cut. Stops forwarding in both directions.
     sealed: AtomicBool,
 }
 
 impl Line {
     pub(super) fn new(shared: Arc<Shared>, number: usize) -> Self {
         shared.open.fetch_add(1, Ordering::SeqCst);
-        // Every cut from now on is seen, though the line may not run yet.
+        // Subscribe now, to catch a cut that happens before the task first runs.
         let cuts = shared.cuts.subscribe();
         Line { shared, number, cuts, sealed: AtomicBool::new(false) }
     }
 
-    /// Joins a client with the broker until both have closed, or it is cut.
+    /// Forwards between the client and the broker until both close, an I/O error occurs or the proxy cuts.
     pub(super) async fn run(self, client: TcpStream) {
         let mut cuts = self.cuts.clone();
         tokio::select! {
-            // Why it ended is the business of the two ends.
+            // Ignore I/O errors: both peers see the reset.
             _ = self.join(client) => {}
             _ = cuts.changed() => {}
         }
@@ -70,7 +70,7 @@ impl Line {
         loop {
             way.bytes.reserve(64 << 10);
             let read = from.read_buf(&mut way.bytes).await?;
-            // What came since the stall began waits here; behind it the kernel's buffers fill, as on a network that is gone.
+            // During a stall, data waits here and the kernel's buffers fill up, as in a network outage.
             let _ = stalled.wait_for(|stalled| !stalled).await;
             if read == 0 {
                 return way.to.shutdown().await;
@@ -82,10 +82,11 @@ impl Line {
         }
     }
 
-    /// Lets the receiver of the last frame handle it. A reset makes a client forget what it has read and not looked at.
+    /// Stops forwarding and gives the receiver time to handle the last frame. A reset makes a client discard
+    /// data that it has read but not processed.
     async fn seal(&self) {
         self.sealed.store(true, Ordering::SeqCst);
-        // In steps: a process that was held up runs its other tasks between them.
+        // Sleep in steps, so that other tasks still get to run if the process was descheduled.
         for _ in 0..10 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -100,23 +101,23 @@ impl Drop for Line {
 
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    // Dropped before both ends have closed, it is reset: its peer sees a crash and no orderly end.
+    // With zero linger, dropping the stream sends a TCP reset, which looks like a crash to the peer.
     stream.set_zero_linger()
 }
 
-/// One direction of a line.
+/// One direction of a proxied connection.
 struct Way<'a> {
     line: &'a Line,
     direction: Direction,
     to: WriteHalf<'a>,
-    /// What is not passed on yet.
+    /// Bytes that were read and still have to be forwarded.
     bytes: Vec<u8>,
-    /// Whether this is not AMQP; then all is passed on as it comes.
+    /// True if the traffic is not AMQP. It is then forwarded without parsing.
     foreign: bool,
 }
 
 impl Way<'_> {
-    /// Passes all whole frames on, in one write unless a fault strikes.
+    /// Forwards all complete frames, in one write unless a fault is injected.
     async fn pass_frames(&mut self) -> io::Result<()> {
         let mut whole = 0;
         while whole < self.bytes.len() && !self.foreign {
@@ -143,7 +144,7 @@ impl Way<'_> {
         Ok(())
     }
 
-    /// An error here ends the line, and so resets both streams.
+    /// Applies `fault` to the first buffered frame. A cut returns an error, which resets both streams.
     async fn strike(&mut self, fault: Fault, length: usize) -> io::Result<()> {
         let through = match fault {
             Fault::Stall(time) => {

@@ -1,4 +1,4 @@
-//! A network that fails on demand: a TCP proxy between a client and its broker.
+//! A TCP proxy between a client and its broker that injects network faults.
 
 mod frame;
 mod record;
@@ -20,9 +20,10 @@ pub use record::Fault;
 use line::Line;
 use record::Record;
 
-/// Passes connections on to a broker. When it is dropped, so are they.
+/// A fault-injecting TCP proxy for a broker. Dropping it resets all its connections.
 ///
-/// It runs in the runtime that started it. Where no broker answers, it takes the connection and resets it.
+/// The proxy runs on the runtime that started it. If the broker is unreachable, the proxy accepts connections
+/// and resets them.
 #[derive(Debug)]
 pub struct Proxy {
     shared: Arc<Shared>,
@@ -38,7 +39,7 @@ struct Shared {
     record: Record,
     cuts: watch::Sender<()>,
     stalled: watch::Sender<bool>,
-    /// Whether connections are closed as soon as they are taken.
+    /// True while new connections are closed right after they are accepted.
     closing: AtomicBool,
     taken: AtomicUsize,
     open: AtomicUsize,
@@ -63,43 +64,43 @@ impl Proxy {
         Proxy { shared, url, port, door }
     }
 
-    /// The URL that leads through this proxy; all else in it is as in the broker's.
+    /// Returns the broker's URL with the host and port of this proxy.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// How many connections were taken so far, those that were closed at once too.
+    /// Returns the number of connections accepted so far, including those closed immediately.
     pub fn connections(&self) -> usize {
         self.shared.taken.load(Ordering::SeqCst)
     }
 
-    /// How many connections are passed on now.
+    /// Returns the number of currently open connections.
     pub fn open(&self) -> usize {
         self.shared.open.load(Ordering::SeqCst)
     }
 
-    /// Resets all connections, on both sides. New ones are taken.
+    /// Resets all open connections on both sides. Later connections are unaffected.
     pub fn cut(&self) {
         self.shared.cuts.send_replace(());
     }
 
-    /// Passes nothing on any more, in neither direction, and keeps the connections: a network that is gone. New connections
-    /// are taken, and stall as well.
+    /// Stops forwarding in both directions but keeps the connections open, like a network outage. New
+    /// connections also stall.
     pub fn stall(&self) {
         self.shared.stalled.send_replace(true);
     }
 
-    /// Passes on again, first what came during the stall: a network that is back.
+    /// Resumes forwarding, starting with the data received during the stall.
     pub fn resume(&self) {
         self.shared.stalled.send_replace(false);
     }
 
-    /// Takes new connections and closes them at once. Those that are open stay.
+    /// Closes new connections right after accepting them. Open connections are unaffected.
     pub fn close_new(&self) {
         self.shared.closing.store(true, Ordering::SeqCst);
     }
 
-    /// Does not listen any more: new connections are refused. Those that are open stay.
+    /// Stops listening, so that new connections are refused. Open connections are unaffected.
     pub async fn refuse_new(&self) {
         let door = self.door.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(door) = door {
@@ -108,7 +109,7 @@ impl Proxy {
         }
     }
 
-    /// Takes new connections again, after [`close_new`](Self::close_new) or [`refuse_new`](Self::refuse_new).
+    /// Undoes [`close_new`](Self::close_new) and [`refuse_new`](Self::refuse_new).
     pub async fn accept_new(&self) {
         self.shared.closing.store(false, Ordering::SeqCst);
         self.refuse_new().await;
@@ -118,17 +119,17 @@ impl Proxy {
         *self.door.lock().unwrap_or_else(PoisonError::into_inner) = Some(door);
     }
 
-    /// The frames so far, in the order in which they were passed on; the first hundred thousand of them.
+    /// Returns the frames seen so far, in order. Only the first 100,000 are recorded.
     pub fn frames(&self) -> Vec<Frame> {
         self.shared.record.frames()
     }
 
-    /// Lets a fault strike at a frame that is still to come, once.
+    /// Schedules `fault` to be injected once, when `frame` arrives.
     pub fn plan(&self, frame: Frame, fault: Fault) {
         self.shared.record.plan(frame, fault);
     }
 
-    /// The faults that struck so far.
+    /// Returns the faults injected so far.
     pub fn struck(&self) -> Vec<(Frame, Fault)> {
         self.shared.record.struck()
     }
@@ -143,11 +144,11 @@ impl Drop for Proxy {
     }
 }
 
-/// Takes connections for as long as it is let.
+/// Accepts connections until the task is aborted.
 async fn attend(listener: TcpListener, shared: Arc<Shared>) {
     loop {
         let Ok((client, _)) = listener.accept().await else {
-            // Out of descriptors, say: whoever has them must get a turn.
+            // Probably out of file descriptors. Yield, so that other tasks can release some.
             tokio::task::yield_now().await;
             continue;
         };
@@ -158,8 +159,8 @@ async fn attend(listener: TcpListener, shared: Arc<Shared>) {
     }
 }
 
-/// Listens below the ports that the kernel gives to clients. Of those one might take the port of a proxy that refuses, or
-/// meet itself there.
+/// Binds a port below the ephemeral range. Within that range, a client could take the port or connect to
+/// itself while the proxy is not listening.
 async fn listen() -> (TcpListener, u16) {
     for _ in 0..1000 {
         let port = fastrand::u16(10_000..20_000);
@@ -170,7 +171,7 @@ async fn listen() -> (TcpListener, u16) {
     panic!("no free port");
 }
 
-/// What is before host and port in a URL, the two, and what is behind.
+/// Splits a URL into prefix, `host:port` and suffix. A missing port is replaced by the default.
 fn split(url: &str) -> (&str, String, &str) {
     let start = url.find("://").unwrap_or_else(|| panic!("no URL: {url:?}")) + 3;
     let end = url[start..].find(['/', '?']).map_or(url.len(), |path| start + path);

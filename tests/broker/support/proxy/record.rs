@@ -1,4 +1,4 @@
-//! The frames that were seen, and the faults that wait for one.
+//! Records frames and matches them against planned faults.
 
 use std::{
     collections::HashMap,
@@ -8,23 +8,24 @@ use std::{
 
 use super::frame::{Direction, Frame};
 
-/// What happens at a frame.
+/// A network fault that the proxy injects at a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// The connection is cut, and nothing of the frame gets through.
+    /// Cuts the connection before the first byte of the frame.
     CutBefore,
-    /// The connection is cut when half of its bytes are through.
+    /// Cuts the connection after half of the frame.
     CutWithin,
-    /// All of it gets through, and nothing behind it in either direction; the connection is cut when the frame had time to
-    /// be handled.
+    /// Forwards the frame, stops all later traffic in both directions, and cuts the connection once the
+    /// receiver has had time to handle the frame.
     CutAfter,
-    /// The frame, and all behind it in its direction, wait for so long.
+    /// Delays the frame, and all later frames in its direction, by this duration.
     Stall(Duration),
 }
 
-/// How many frames are listed. Beyond, they are only counted, so that a long run can go through a proxy as well.
+/// Maximum number of recorded frames. Later frames are only counted, which bounds memory in long runs.
 const LISTED: usize = 100_000;
 
+/// Frames seen, and faults planned and injected, on all connections of a proxy.
 #[derive(Debug, Default)]
 pub(super) struct Record(Mutex<Known>);
 
@@ -49,7 +50,7 @@ impl Record {
         self.known().struck.clone()
     }
 
-    /// Counts a frame. Gives the fault that was planned for it, once.
+    /// Records a frame, and takes the fault that is planned for it, if any.
     pub(super) fn meet(&self, connection: usize, direction: Direction, name: &'static str) -> Option<Fault> {
         let mut known = self.known();
         let count = known.counts.entry((connection, direction, name)).or_default();
