@@ -20,7 +20,7 @@ use crate::load::{Fault, Which, load};
 const SECOND: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_come_to_their_end_whatever_becomes_of_their_queues_leader() {
+async fn jobs_finish_when_the_queue_leader_fails() {
     for crash in crashes(Which::Leader) {
         load(Quorum, crash).await;
     }
@@ -31,7 +31,7 @@ async fn jobs_come_to_their_end_whatever_becomes_of_their_queues_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_come_to_their_end_whatever_becomes_of_the_node_we_are_connected_to() {
+async fn jobs_finish_when_the_connected_node_fails() {
     for crash in crashes(Which::Ours) {
         load(Quorum, crash).await;
     }

@@ -13,7 +13,7 @@ use queuey_broker_tests::{Cluster, Graveyard, eventually, is_long, until};
 const TWICE: usize = 256;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_over_the_loss_of_a_node_loses_no_job() {
+async fn a_replay_during_a_node_crash_loses_no_job() {
     let Some(cluster) = Cluster::start().await else { return };
     let count = if is_long() { 100_000 } else { 10_000 };
     let [first, others @ ..] = cluster.members() else { panic!("three members") };

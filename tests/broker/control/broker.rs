@@ -79,7 +79,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
 
 /// During an alarm, the worker cannot publish to the control log.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_starts_in_an_alarm_keeps_to_a_pause_and_hears_of_its_end() {
+async fn a_worker_started_during_an_alarm_obeys_pause_and_resume() {
     let Some(node) = Node::start().await else { return };
     let place = Place::broker(node.url());
     let first = worker(node.url()).await;
@@ -101,7 +101,7 @@ async fn a_worker_that_starts_in_an_alarm_keeps_to_a_pause_and_hears_of_its_end(
 
 /// The revision must survive, because workers ignore changes with an outdated revision.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_is_deleted_while_nothing_is_paused_goes_on() {
+async fn a_control_log_deleted_while_nothing_is_paused_keeps_working() {
     let Some(node) = Node::start().await else { return };
     let (admin, place, log) = (Admin::new(node.url()), Place::broker(node.url()), log_of::<Set>());
     let worker = worker(node.url()).await;
@@ -158,7 +158,7 @@ async fn however_often_a_busy_queue_is_paused_no_job_counts_as_redelivered() {
 
 /// Up to 4.0 a quorum queue counts every requeue. This queue dead-letters a job on its third redelivery.
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_have_come_back_once_outlast_any_number_of_pauses() {
+async fn redelivered_jobs_survive_any_number_of_pauses() {
     queue_set!(Counting { Work: |queue| queue.kind(QueueKind::Quorum).prefetch(20).redelivery_limit(2) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Counting::Work, name = "waits")]
@@ -199,7 +199,7 @@ async fn jobs_that_have_come_back_once_outlast_any_number_of_pauses() {
 
 /// The log drops old messages, so every message carries the complete state.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_has_let_go_of_much_still_knows_what_holds() {
+async fn a_truncated_control_log_keeps_the_current_state() {
     queue_set!(Full { Work });
     let Some(url) = shared_broker() else { return };
     let (place, admin) = (Place::broker(&url), Admin::new(&url));
@@ -226,7 +226,7 @@ async fn a_log_that_has_let_go_of_much_still_knows_what_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_there_can_be_no_log_a_marker_pauses_a_queue() {
+async fn a_marker_pauses_a_queue_when_the_control_log_is_forbidden() {
     let Some(node) = Node::start().await else { return };
     node.ctl(&["add_user", "limited", "secret"]).await;
     node.ctl(&["set_permissions", "limited", r"Work", ".*", ".*"]).await;

@@ -28,7 +28,7 @@ async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_is_not_taken_for_empty_whose_jobs_wait_in_a_busy_worker() {
+async fn a_queue_with_prefetched_jobs_is_not_reported_as_empty() {
     let Some(url) = shared_broker() else { return };
     queue_set!(Busy { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
@@ -61,7 +61,7 @@ async fn a_queue_is_not_taken_for_empty_whose_jobs_wait_in_a_busy_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_pauses_a_queue_looks_at_its_workers_and_ends_one() {
+async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
     let Some(url) = shared_broker() else { return };
     let (place, log, queue) = (Place::broker(&url), log_of::<Set>(), Set::Work.name());
     let mut workers = Vec::new();
@@ -159,7 +159,7 @@ async fn an_operator_pauses_a_queue_looks_at_its_workers_and_ends_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pause_that_is_interrupted_says_that_it_holds() {
+async fn an_interrupted_pause_command_reports_that_the_pause_is_in_effect() {
     queue_set!(Mixed { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Mixed::Work, name = "mixed")]

@@ -43,12 +43,12 @@ macro_rules! everywhere {
 }
 
 everywhere!(
-    a_pause_reaches_all_workers_and_holds_for_new_ones,
-    a_limit_that_one_worker_meets_pauses_the_queue_for_all,
-    of_two_who_change_a_queue_at_once_one_is_told_who_was_quicker,
+    a_pause_applies_to_running_and_new_workers,
+    a_rate_limit_in_one_worker_pauses_the_queue_for_all,
+    the_loser_of_two_concurrent_changes_gets_an_error_that_names_the_winner,
     workers_report_and_one_of_them_shuts_down,
-    a_pause_of_a_queue_holds_for_those_who_drain_it,
-    whoever_was_away_when_a_worker_was_to_shut_down_hears_of_it,
+    a_pause_also_applies_to_workers_that_drain_the_queue,
+    a_member_that_joins_late_receives_a_drain_request,
     a_scheduled_job_runs_now_once_and_its_next_run_stays,
 );
 
@@ -79,7 +79,7 @@ async fn a_scheduled_job_runs_now_once_and_its_next_run_stays(place: Place) {
     place.clear::<Set>().await;
 }
 
-async fn whoever_was_away_when_a_worker_was_to_shut_down_hears_of_it(place: Place) {
+async fn a_member_that_joins_late_receives_a_drain_request(place: Place) {
     queue_set!(Set { Work });
     let mut operator = tool::<Set>(&place).await;
     operator.request(Request::Drain("4f0c9a1e".to_owned())).await.unwrap();
@@ -89,7 +89,7 @@ async fn whoever_was_away_when_a_worker_was_to_shut_down_hears_of_it(place: Plac
     place.clear::<Set>().await;
 }
 
-async fn a_pause_of_a_queue_holds_for_those_who_drain_it(place: Place) {
+async fn a_pause_also_applies_to_workers_that_drain_the_queue(place: Place) {
     queue_set!(Before { Work });
     queue_set!(After { Work: |queue| queue.drains(Before::Work.name()) });
     #[derive(Serialize, Deserialize, Job)]
@@ -121,7 +121,7 @@ async fn a_pause_of_a_queue_holds_for_those_who_drain_it(place: Place) {
     place.clear::<Before>().await;
 }
 
-async fn a_pause_reaches_all_workers_and_holds_for_new_ones(place: Place) {
+async fn a_pause_applies_to_running_and_new_workers(place: Place) {
     queue_set!(Set { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "task")]
@@ -159,7 +159,7 @@ async fn a_pause_reaches_all_workers_and_holds_for_new_ones(place: Place) {
     place.clear::<Set>().await;
 }
 
-async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
+async fn a_rate_limit_in_one_worker_pauses_the_queue_for_all(place: Place) {
     queue_set!(Set { Calls: |queue| queue.prefetch(1) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Calls, name = "call")]
@@ -208,7 +208,7 @@ async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
     place.clear::<Set>().await;
 }
 
-async fn of_two_who_change_a_queue_at_once_one_is_told_who_was_quicker(place: Place) {
+async fn the_loser_of_two_concurrent_changes_gets_an_error_that_names_the_winner(place: Place) {
     queue_set!(Set { Work, Other });
     let (mut ana, mut bob) = (tool::<Set>(&place).await, tool::<Set>(&place).await);
     ana.change(&pause(Set::Work), "ana@host").await.unwrap();

@@ -18,7 +18,7 @@ fn printed(error: &[&str]) -> String {
 }
 
 #[tokio::test]
-async fn a_broker_that_is_not_there_is_named_with_the_reason() {
+async fn an_unreachable_broker_is_named_with_the_reason() {
     let closed = ClosedPort::new();
     let broker = printed(&["no broker", &format!("amqp://ada:hunter2@{}", closed.address())]);
     let refused =

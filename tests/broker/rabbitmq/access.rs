@@ -138,7 +138,7 @@ async fn is_refused(url: &str, wanted: impl Fn(&Error) -> bool) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c12_a_changed_password_is_told_and_dialled_with_patience() {
+async fn a_changed_password_is_reported_and_retried_with_backoff() {
     let Some(node) = Node::start().await else { return };
     node.ctl(&["add_user", "mailer", "first"]).await;
     node.ctl(&["set_permissions", "mailer", ".*", ".*", ".*"]).await;
@@ -155,7 +155,7 @@ async fn c12_a_changed_password_is_told_and_dialled_with_patience() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c12_a_deleted_virtual_host_is_told_and_dialled_with_patience() {
+async fn a_deleted_virtual_host_is_reported_and_retried_with_backoff() {
     let Some(node) = Node::start().await else { return };
     let make = async || {
         node.ctl(&["add_vhost", "mails"]).await;
@@ -192,11 +192,11 @@ async fn outlasts(label: &str, fail: impl AsyncFnOnce(&Proxy)) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c12_a_broker_that_closes_at_once_is_dialled_with_patience() {
+async fn a_broker_that_closes_new_connections_is_retried_with_backoff() {
     outlasts("closes", async |proxy| proxy.close_new()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c12_a_broker_that_is_gone_is_dialled_with_patience() {
+async fn an_unreachable_broker_is_retried_with_backoff() {
     outlasts("gone", async |proxy| proxy.refuse_new().await).await;
 }

@@ -183,7 +183,7 @@ impl Hand {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn in_whatever_order_and_way_deliveries_end_each_is_settled_as_it_ended() {
+async fn deliveries_settled_in_random_order_each_get_their_own_outcome() {
     let Some(scene) = Scene::set("ways", 40, 400).await else { return };
     let (mut stream, mut hand) = (scene.consume().await, Hand::default());
     let (mut owed, mut gone) = (HashMap::<Uuid, i32>::new(), HashSet::new());
@@ -235,7 +235,7 @@ async fn a_flush_waits_for_the_last_acknowledgement_after_its_stream_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tag_of_a_channel_that_is_gone_ends_nothing_on_the_next() {
+async fn a_delivery_tag_of_a_closed_channel_settles_nothing_on_the_new_channel() {
     let Some(scene) = Scene::set("generations", 20, 40).await else { return };
     let mut stream = scene.consume().await;
     let old = take(&mut stream, 20).await;
@@ -256,7 +256,7 @@ async fn a_tag_of_a_channel_that_is_gone_ends_nothing_on_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_is_cut_no_job_is_lost_and_no_tag_is_unknown() {
+async fn connection_cuts_cause_no_lost_jobs_or_unknown_tags() {
     let Some(scene) = Scene::set("cuts", 40, 300).await else { return };
     let (mut stream, mut hand, mut gone) = (scene.consume().await, Hand::default(), HashSet::new());
     // Jobs whose settlement failed in a cut. If it still reached the broker, they are never redelivered.

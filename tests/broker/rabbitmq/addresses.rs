@@ -101,7 +101,7 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
 
 /// Covers both the initial connect and reconnects.
 #[tokio::test]
-async fn a_login_that_is_refused_is_told_without_the_password() {
+async fn a_refused_login_is_reported_without_the_password() {
     let Some(node) = node(&["ü"]).await else { return };
     let port = port(&node);
     let mut said = Said::default();

@@ -61,7 +61,7 @@ fn keys(object: &Value) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_command_answers_programs_with_the_keys_that_are_pinned() {
+async fn the_json_keys_of_each_command_match_the_snapshot() {
     let Some(node) = Node::options().management().start().await else { return };
     let yard = Graveyard::dig(node.url(), "answers", QueueKind::Classic, 300).await;
     let (queue, old) = (yard.queue.clone(), format!("{}.old", yard.queue));

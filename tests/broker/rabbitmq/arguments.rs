@@ -75,7 +75,7 @@ mod at_start {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn o01_at_start_it_is_an_error_with_both_values_and_no_loop() {
+    async fn a_mismatch_at_start_fails_with_both_values_and_is_not_retried() {
         let Some(url) = shared_broker() else { return };
         let admin = Admin::new(&url);
         let made = make(&admin).await;
@@ -108,7 +108,7 @@ mod at_start {
 
 /// The broker truncates its error text, which includes the queue name, to 255 bytes.
 #[tokio::test(flavor = "multi_thread")]
-async fn o01_what_was_wanted_is_told_however_long_the_name_is() {
+async fn a_mismatch_reports_the_wanted_value_for_long_queue_names() {
     let Some(url) = shared_broker() else { return };
     let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     for length in [100, 115, 130, 145, 160, 235] {
@@ -126,7 +126,7 @@ async fn o01_what_was_wanted_is_told_however_long_the_name_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn o01_all_that_differ_are_told_at_once() {
+async fn all_mismatched_arguments_are_reported_together() {
     let Some(url) = shared_broker() else { return };
     let (admin, (backend, events)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     let config = QueueConfig::new(unique("arguments", "several"));
@@ -162,7 +162,7 @@ mod at_a_reconnect {
     struct OnHealthy;
 
     #[tokio::test]
-    async fn o01_at_a_reconnect_it_is_loud_and_the_healthy_queue_goes_on() {
+    async fn a_mismatch_at_a_reconnect_is_logged_and_other_queues_keep_running() {
         let Some(url) = shared_broker() else { return };
         let (log, _guard) = captured();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
@@ -236,7 +236,7 @@ mod migration {
 
     /// Follows the migration steps in docs/rabbitmq.md.
     #[tokio::test(flavor = "multi_thread")]
-    async fn o01_the_documented_migration_loses_nothing() {
+    async fn the_documented_migration_loses_nothing() {
         let Some(url) = shared_broker() else { return };
         let admin = Admin::new(&url);
         let (queue, held) = (Set::Work.name(), hold(Set::Work.name(), 2 * SECOND));
@@ -273,7 +273,7 @@ mod migration {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn o01_a_queue_without_priorities_is_taken_over_with_priority_zero() {
+    async fn a_queue_without_priorities_is_taken_over_with_priority_zero() {
         let Some(url) = shared_broker() else { return };
         let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
         let config = QueueConfig::new(unique("arguments", "taken_over")).max_priority(0);

@@ -39,7 +39,7 @@ async fn declare(admin: &Admin, queue: &str, arguments: &[(&str, AMQPValue)]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_sent_is_in_doubt_when_there_will_be_no_other_connection() {
+async fn a_sent_publish_is_unconfirmed_when_reconnecting_is_off() {
     let Some(url) = shared_broker() else { return };
     let (admin, queue) = (Admin::new(&url), unique("breaking", "no_reconnect"));
     declare(&admin, &queue, &[]).await;
@@ -56,7 +56,7 @@ async fn what_was_sent_is_in_doubt_when_there_will_be_no_other_connection() {
 
 /// The queue has room for one message, so it nacks the republished copy.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_of_what_was_sent_before_leaves_it_in_doubt() {
+async fn a_nack_of_a_republished_message_is_reported_as_unconfirmed() {
     let Some(url) = shared_broker() else { return };
     let (admin, queue) = (Admin::new(&url), unique("breaking", "refused"));
     let full = [
@@ -76,7 +76,7 @@ async fn a_refusal_of_what_was_sent_before_leaves_it_in_doubt() {
 /// After a message closes its channel, the rest of its batch is republished in isolation. An isolated publish
 /// that gets no confirm must not block the next.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_sent_alone_to_a_queue_that_never_confirms_holds_no_other() {
+async fn an_isolated_publish_to_a_stalled_queue_blocks_no_other_queue() {
     let Some(node) = Node::options().conf("max_message_size = 20000").start().await else { return };
     let (backend, _) = connect(node.url(), patient()).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "alone"));
@@ -105,7 +105,7 @@ async fn what_is_sent_alone_to_a_queue_that_never_confirms_holds_no_other() {
 
 /// `publish_many` sends chunks of 1,000 jobs. A stalled queue would cause a timeout in every chunk.
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_row_that_is_not_confirmed_no_other_is_tried() {
+async fn publish_many_stops_after_an_unconfirmed_chunk() {
     let Some(node) = Node::start().await else { return };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default().publish_timeout(4 * SECOND)).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "rows"));
@@ -127,7 +127,7 @@ async fn after_a_row_that_is_not_confirmed_no_other_is_tried() {
 
 /// The broker stops reading from the whole connection if a channel has too many messages for a stalled queue.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_messages_for_a_queue_that_never_confirms_hold_no_other() {
+async fn a_thousand_publishes_to_a_stalled_queue_block_no_other_queue() {
     let Some(node) = Node::start().await else { return };
     let (backend, _) = connect(node.url(), patient()).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "thousand"));

@@ -16,7 +16,7 @@ async fn channels(node: &Node, user: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refused_publishes_use_up_no_connection_and_once_allowed_the_next_arrives() {
+async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
     let Some(node) = Node::start().await else { return };
     let work = QueueConfig::new(unique("channels", "refused"));
     node.ctl(&["add_user", "mute", "secret"]).await;
@@ -77,7 +77,7 @@ async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_without_channels_makes_room_where_the_broker_takes_no_other_beside_it() {
+async fn an_exhausted_connection_is_replaced_despite_a_limit_of_one_connection() {
     let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
     node.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-connections": 1}"#]).await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -94,7 +94,7 @@ async fn a_connection_without_channels_makes_room_where_the_broker_takes_no_othe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_question_whose_answer_nobody_waits_for_costs_no_connection() {
+async fn a_cancelled_request_keeps_the_connection() {
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
@@ -117,7 +117,7 @@ async fn a_question_whose_answer_nobody_waits_for_costs_no_connection() {
 
 /// The broker's late reply to the cancelled declare closes its channel.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_declare_that_was_given_up_does_not_fail_the_next_queue() {
+async fn a_cancelled_declare_does_not_fail_the_next_declare() {
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
@@ -133,7 +133,7 @@ async fn a_declare_that_was_given_up_does_not_fail_the_next_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_takes_the_place_of_another_is_not_spent_on_its_queues() {
+async fn redeclaring_queues_does_not_exhaust_a_replacement_connection() {
     let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let queues: Vec<_> =
@@ -159,7 +159,7 @@ queue_set!(Set { Work });
 struct Task;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_limit_on_connections_is_told_as_such_and_the_worker_begins_once_it_is_raised() {
+async fn a_connection_limit_is_reported_and_the_worker_starts_once_it_is_raised() {
     let Some(node) = Node::start().await else { return };
     node.ctl(&["add_vhost", "small"]).await;
     node.ctl(&["set_permissions", "-p", "small", "guest", ".*", ".*", ".*"]).await;
@@ -186,7 +186,7 @@ async fn a_limit_on_connections_is_told_as_such_and_the_worker_begins_once_it_is
 }
 
 #[test]
-fn a_backend_whose_runtime_has_ended_says_so_and_hangs_nowhere() {
+fn a_backend_whose_runtime_has_ended_returns_errors_without_hanging() {
     let Some(url) = shared_broker() else { return };
     let runtime = || tokio::runtime::Runtime::new().unwrap();
     let work = QueueConfig::new(unique("channels", "runtime"));

@@ -56,7 +56,7 @@ pub(crate) async fn run(url: &str, arguments: &[&str]) -> Ran {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_command_answers_programs_and_changes_nothing_unasked() {
+async fn commands_print_json_and_change_nothing_without_confirmation() {
     let Some(url) = shared_broker() else { return };
     let yard = Graveyard::dig(&url, "commands", QueueKind::Classic, 300).await;
     let queue = &*yard.queue.clone();
@@ -174,7 +174,7 @@ async fn no_password_is_shown_whatever_goes_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_import_that_is_interrupted_says_where_to_go_on() {
+async fn an_interrupted_import_prints_the_line_to_resume_from() {
     let Some(url) = shared_broker() else { return };
     let yard = Graveyard::dig(&url, "import", QueueKind::Classic, 300).await;
     let path = std::env::temp_dir().join(format!("{}.jsonl", yard.queue));
@@ -226,7 +226,7 @@ async fn a_second_signal_ends_a_replay_and_says_what_may_still_arrive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stats_tell_how_many_jobs_come_and_go_a_second_and_a_job_in_hand_is_waited_for() {
+async fn stats_reports_rates_and_queue_wait_waits_for_running_jobs() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -329,7 +329,7 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn to_list_more_letters_takes_no_more_memory() {
+async fn listing_dead_letters_uses_bounded_memory() {
     let Some(url) = shared_broker() else { return };
     // A scan buffers a few megabytes. Either many small or few large messages fill that buffer.
     let (few, many, size) = if is_long() { (150_000, 1_000_000, 10) } else { (270, 540, 200_000) };

@@ -70,7 +70,7 @@ async fn run(ledger: Arc<Ledger>, Task(how): Task, ctx: JobContext) -> JobResult
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_metric_equals_the_statistics_and_the_ledger_whatever_is_cut() {
+async fn metrics_match_the_statistics_and_the_ledger_despite_connection_cuts() {
     const CUTS: usize = 5;
     let Some(url) = shared_broker() else { return };
     Scraped::begin();

@@ -25,7 +25,7 @@ use serde_json::value::to_raw_value;
 use crate::command_line::run;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_look_that_is_killed_or_ended_keeps_the_order() {
+async fn a_dropped_or_finished_scan_keeps_the_order() {
     let Some(url) = shared_broker() else { return };
     let count = if is_long() { 100_000 } else { 3_000 };
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
@@ -52,7 +52,7 @@ async fn a_look_that_is_killed_or_ended_keeps_the_order() {
 
 /// The broker releases a scan's lock shortly after the scan's connection closes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_look_that_has_just_ended_is_in_nobodys_way() {
+async fn a_scan_that_just_ended_does_not_block_the_next() {
     let Some(url) = shared_broker() else { return };
     let yard = Graveyard::dig(&url, "ended", QueueKind::Classic, 3).await;
     let (letters, lock) = (yard.letters().await, format!("{}.scan", yard.dead_queue()));
@@ -71,7 +71,7 @@ async fn a_look_that_has_just_ended_is_in_nobodys_way() {
 
 /// On 4.3 a quorum queue requeues messages after the ack timeout, and silently ignores the late acks.
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_are_moved_more_slowly_than_workers_may_be_come_once() {
+async fn a_move_slower_than_the_ack_timeout_duplicates_no_job() {
     let Some(url) = shared_broker() else { return };
     if broker_version() == "4.0" {
         return println!("NOT RUN: RabbitMQ 4.0 heeds the limit of the queue, whatever its readers ask for");
@@ -151,7 +151,7 @@ async fn a_replay_over_cut_connections_loses_none_and_keeps_the_order_of_the_res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_waits_while_the_broker_takes_no_messages() {
+async fn a_replay_waits_while_the_broker_blocks_publishers() {
     let Some(node) = Node::start().await else { return };
     let yard = Graveyard::dig(node.url(), "alarm", QueueKind::Classic, 2_000).await;
     let letters = yard.letters().await;
@@ -171,7 +171,7 @@ async fn a_replay_waits_while_the_broker_takes_no_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_to_whom_the_broker_gives_no_answer_is_told_so() {
+async fn operations_time_out_when_the_broker_does_not_reply() {
     let Some(url) = shared_broker() else { return };
     let (proxy, config) = (Proxy::start(&url).await, QueueConfig::new(unique("dead_letters", "silent")));
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(1));
@@ -194,7 +194,7 @@ async fn an_operator_to_whom_the_broker_gives_no_answer_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn letters_that_die_meanwhile_are_left_alone_and_a_slow_replay_can_be_stopped() {
+async fn a_replay_skips_new_dead_letters_and_can_be_stopped() {
     let Some(url) = shared_broker() else { return };
     let yard = Arc::new(Graveyard::dig(&url, "slow", QueueKind::Quorum, 200).await);
     let letters = yard.letters().await;
@@ -222,7 +222,7 @@ async fn letters_that_die_meanwhile_are_left_alone_and_a_slow_replay_can_be_stop
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_broker_itself_dropped_says_why() {
+async fn jobs_dead_lettered_by_the_broker_have_a_cause() {
     let Some(url) = shared_broker() else { return };
     let (queue, backend) = (unique("dead_letters", "expired"), RabbitMqBackend::connect(&url).await.unwrap());
     let of_kind = |kind: QueueKind| {
@@ -268,7 +268,7 @@ async fn foreign(admin: &Admin, queue: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_number_of_looks_drops_nothing() {
+async fn repeated_scans_drop_no_dead_letters() {
     let Some(url) = shared_broker() else { return };
     let (admin, queue) = (Admin::new(&url), unique("looks", "many"));
     let dead = foreign(&admin, &queue).await;
@@ -285,7 +285,7 @@ async fn any_number_of_looks_drops_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_publish_is_told_before_his_looks_drop_letters() {
+async fn a_user_without_write_permission_gets_an_error_before_scans_drop_dead_letters() {
     let Some(node) = Node::start().await else { return };
     let (admin, queue) = (Admin::new(node.url()), unique("looks", "mute"));
     let dead = foreign(&admin, &queue).await;

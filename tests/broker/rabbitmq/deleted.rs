@@ -69,7 +69,7 @@ mod again_and_again {
 
     /// Runs on one thread, so that the log can be captured.
     #[tokio::test]
-    async fn a_queue_that_is_deleted_again_and_again_is_tried_with_patience_and_holds_up_no_other() {
+    async fn a_repeatedly_deleted_queue_is_retried_with_backoff_and_blocks_no_other_queue() {
         let Some(url) = shared_broker() else { return };
         let (log, _guard) = captured();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
@@ -135,7 +135,7 @@ mod paused {
     struct Task;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_queue_that_is_paused_while_somebody_else_has_it_is_not_consumed_once_it_is_back() {
+    async fn a_queue_paused_while_suspended_stays_paused_when_it_is_recreated() {
         let Some(url) = shared_broker() else { return };
         let (admin, name) = (Admin::new(&url), Set::Taken.name());
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
@@ -201,7 +201,7 @@ mod while_stopping {
     const MOMENTS: [(bool, bool); 3] = [(true, false), (false, true), (true, true)];
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_worker_whose_queue_is_deleted_while_it_stops_stops_all_the_same() {
+    async fn a_worker_stops_even_if_its_queue_is_deleted_during_shutdown() {
         let Some(url) = shared_broker() else { return };
         let admin = Admin::new(&url);
         for moment in MOMENTS {

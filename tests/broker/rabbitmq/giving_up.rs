@@ -14,7 +14,7 @@ const CUT: &str = r#"
 
 /// The job cannot reach a delay queue, so a worker that kept consuming would run it again too early.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_can_publish_no_more_ends_and_runs_no_deferred_job_early() {
+async fn a_worker_that_cannot_publish_stops_and_runs_no_deferred_job_early() {
     queue_set!(Own { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Work)]
@@ -43,7 +43,7 @@ async fn a_worker_that_can_publish_no_more_ends_and_runs_no_deferred_job_early()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_is_deleted_while_it_is_paused_takes_no_other_with_it() {
+async fn deleting_a_paused_queue_does_not_affect_other_queues() {
     let Some(url) = shared_broker() else { return };
     queue_set!(Own { Gone, Other });
     #[derive(Serialize, Deserialize, Job)]

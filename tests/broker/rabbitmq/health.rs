@@ -165,7 +165,7 @@ mod deleted {
     struct Slow;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_queue_that_somebody_took_is_named_and_a_drain_is_not_ready() {
+    async fn a_worker_is_unready_while_a_queue_is_suspended_and_while_it_drains() {
         let Some(url) = shared_broker() else { return };
         let admin = Admin::new(&url);
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;

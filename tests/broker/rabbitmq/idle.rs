@@ -100,7 +100,7 @@ mod away {
 
     /// The second call fails like the first, and a third call succeeds after the reconnect.
     #[tokio::test(flavor = "multi_thread")]
-    async fn enqueues_while_the_broker_is_away_end_alike_and_the_next_succeeds() {
+    async fn enqueues_fail_consistently_during_an_outage_and_succeed_afterwards() {
         let Some(url) = shared_broker() else { return };
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let options = RabbitMqOptions::default()

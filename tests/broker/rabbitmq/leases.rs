@@ -282,7 +282,7 @@ struct Held;
 const BUSY_DELAY: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_delayed_job_that_was_taken_arrives_whenever_it_was_made() {
+async fn every_confirmed_delayed_job_arrives_despite_random_stalls() {
     let Some(url) = shared_broker() else { return };
     let ledger = Arc::new(Ledger::default());
     let handler =

@@ -17,7 +17,7 @@ fn quorum(name: &str) -> QueueConfig {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_waits_for_its_delay_and_never_less_on_whatever_queue() {
+async fn delay_levels_never_deliver_early_to_either_queue_kind() {
     let Some(node) = Node::start().await else { return };
     let replicated = RabbitMqOptions::default().holds(Holds::Replicated);
     for (config, options) in
@@ -45,7 +45,7 @@ async fn a_job_waits_for_its_delay_and_never_less_on_whatever_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_taken_away_while_jobs_wait_is_made_again() {
+async fn queues_deleted_while_jobs_are_delayed_are_recreated() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("gone"));
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -65,7 +65,7 @@ async fn what_is_taken_away_while_jobs_wait_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_is_declared_anew_has_its_place_behind_its_levels_again() {
+async fn a_recreated_queue_is_bound_to_its_delay_levels_again() {
     let Some(url) = shared_broker() else { return };
     let (admin, config) = (Admin::new(&url), quorum("anew"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -82,7 +82,7 @@ async fn a_queue_that_is_declared_anew_has_its_place_behind_its_levels_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_quorum_queue_waits_for_a_year_and_takes_over_the_dead_letters_of_a_classic_one() {
+async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_letter_queue() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("long"));
     let classic = QueueConfig::new(&config.name);
@@ -106,7 +106,7 @@ async fn a_quorum_queue_waits_for_a_year_and_takes_over_the_dead_letters_of_a_cl
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
+async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("restarted"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -135,7 +135,7 @@ async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
 
 /// A publish to a missing exchange closes its channel.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() {
+async fn a_deleted_level_exchange_is_recreated_without_failing_other_publishes() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("exchange"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -158,7 +158,7 @@ async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_level_that_somebody_else_has_is_missed_only_by_jobs_that_would_wait_there() {
+async fn a_mismatched_level_fails_only_the_delays_that_use_it() {
     let Some(url) = shared_broker() else { return };
     let (admin, config) = (Admin::new(&url), quorum("taken"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;

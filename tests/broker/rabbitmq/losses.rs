@@ -12,7 +12,7 @@ use crate::scene::{SECOND, clear, connect, dead, drain, hold, job, next};
 const WAIT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hold_of_a_classic_queue_that_ends_while_the_queue_is_deleted_is_lost() {
+async fn a_delayed_job_is_lost_if_its_classic_queue_is_missing_when_it_is_due() {
     let Some(url) = shared_broker() else { return };
     let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("losses", "held")));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -32,7 +32,7 @@ async fn a_hold_of_a_classic_queue_that_ends_while_the_queue_is_deleted_is_lost(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_broker_itself_moves_to_a_missing_dead_letter_queue_is_lost() {
+async fn an_expired_job_is_lost_if_the_dead_letter_queue_is_missing() {
     let Some(url) = shared_broker() else { return };
     let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
@@ -55,7 +55,7 @@ async fn what_the_broker_itself_moves_to_a_missing_dead_letter_queue_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_rejected_without_a_dead_letter_route_is_lost() {
+async fn a_rejected_job_is_lost_without_a_dead_letter_route() {
     let Some(url) = shared_broker() else { return };
     let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("losses", "rejected")));
     let (backend, _) = connect(&url, RabbitMqOptions::default().dead_letters(DeadLetters::Reject)).await;
@@ -72,7 +72,7 @@ async fn what_is_rejected_without_a_dead_letter_route_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_is_not_durable_ends_with_its_broker() {
+async fn a_non_durable_queue_is_lost_in_a_broker_restart() {
     let Some(node) = Node::start().await else { return };
     let (admin, (backend, _)) =
         (Admin::new(node.url()), connect(node.url(), RabbitMqOptions::default()).await);

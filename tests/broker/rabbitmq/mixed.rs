@@ -100,17 +100,17 @@ impl Book {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_of_every_kind_come_to_their_end_over_a_restart_of_the_broker() {
-    jobs_come_to_their_end_over(1, Node::stop).await;
+async fn jobs_of_every_kind_finish_across_a_broker_restart() {
+    run_with_restarts(1, Node::stop).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_of_every_kind_come_to_their_end_over_crashes_of_the_broker() {
-    jobs_come_to_their_end_over(if is_long() { 20 } else { 2 }, Node::kill9).await;
+async fn jobs_of_every_kind_finish_across_broker_crashes() {
+    run_with_restarts(if is_long() { 20 } else { 2 }, Node::kill9).await;
 }
 
 /// Runs the workload while the broker is taken down with `end` and restarted, `ends` times.
-async fn jobs_come_to_their_end_over(ends: usize, end: impl AsyncFn(&Node)) {
+async fn run_with_restarts(ends: usize, end: impl AsyncFn(&Node)) {
     let Some(node) = Node::start().await else { return };
     let (jobs, start) = (if is_long() { 20_000 } else { 2_000 }, Instant::now());
     let (book, admin) = (Book::default(), Admin::new(node.url()));

@@ -18,7 +18,7 @@ async fn ended(mut program: std::process::Command) -> Ran {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_management_api_is_reached_as_the_broker_is() {
+async fn the_management_client_uses_system_certificates_and_ignores_http_proxies() {
     let options = Node::options().tls(include_str!("tls/broker.pem"), include_str!("tls/broker.key"));
     let Some(node) = options.management().start().await else { return };
     let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/tls/authority.pem");
@@ -83,7 +83,7 @@ async fn a_replay_that_is_stopped_in_an_alarm_names_what_may_run_and_stats_still
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn operators_see_what_is_delayed_in_hand_and_left_behind() {
+async fn commands_handle_delayed_jobs_active_consumers_and_restricted_users() {
     let Some(node) = Node::options().management().start().await else { return };
     let (url, api) = (node.url(), node.management_url());
     let backend = queuey::RabbitMqBackend::connect(url).await.unwrap();

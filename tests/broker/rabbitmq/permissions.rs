@@ -33,7 +33,7 @@ async fn holds(node: &Node) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_who_may_not_make_holds_is_told_when_the_worker_is_built() {
+async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
     let Some(node) = Node::start().await else { return };
     // The user may declare only work queues and dead-letter queues.
     let limited = user(&node, "limited", [r"(Handled|Bare)(\.dead)?$", ".*", ".*"]).await;
@@ -66,7 +66,7 @@ async fn a_user_who_may_not_make_holds_is_told_when_the_worker_is_built() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_user_may_not_do_is_an_error_that_says_so() {
+async fn a_forbidden_operation_returns_access_refused() {
     let Some(node) = Node::start().await else { return };
     let (work, other) =
         (QueueConfig::new(unique("permissions", "work")), QueueConfig::new(unique("permissions", "x")));
@@ -100,7 +100,7 @@ async fn what_a_user_may_not_do_is_an_error_that_says_so() {
 
 /// A producer needs no permission on a queue: it publishes to the default exchange.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_producer_without_permissions_on_its_queue_verifies_what_the_broker_tells() {
+async fn a_producer_in_verify_mode_needs_no_permission_on_its_queue() {
     let Some(node) = Node::start().await else { return };
     let work = QueueConfig::new(unique("permissions", "verified"));
     let (owner, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -114,7 +114,7 @@ async fn a_producer_without_permissions_on_its_queue_verifies_what_the_broker_te
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_permission_that_was_taken_and_given_back_is_asked_for_on_the_next_connection() {
+async fn a_restored_permission_takes_effect_on_the_next_connection() {
     let Some(node) = Node::start().await else { return };
     let work = QueueConfig::new(unique("permissions", "again"));
     let url = user(&node, "mailer", [".*", ".*", ".*"]).await;

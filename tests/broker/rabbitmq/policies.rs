@@ -201,7 +201,7 @@ async fn dead_letter_exchange(scene: Scene<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn o02_policies_do_what_is_documented_and_no_more() {
+async fn policies_do_what_is_documented_and_no_more() {
     let Some(node) = Node::start().await else { return };
     let ((backend, events), admin) =
         (connect(node.url(), RabbitMqOptions::default()).await, Admin::new(node.url()));

@@ -224,7 +224,7 @@ async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_f
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_producer_was_told_is_there_though_it_ends_at_once() {
+async fn confirmed_jobs_survive_an_immediate_exit_of_the_producer() {
     let Some(scene) = Scene::set("enqueued").await else { return };
     let producer = Process::start(&scene.url, &scene.queue, &["enqueue", "200"], &scene.ledger);
     assert!(producer.end().await.0.success());
@@ -267,7 +267,7 @@ async fn held_by_each(node: &Node) -> Vec<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backlog_stays_on_the_broker_and_is_shared_with_whoever_joins() {
+async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
     let Some(node) = Node::start().await else { return };
     let (scene, admin) = (Scene::on(node.url(), "shared").await, Admin::new(node.url()));
     // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.

@@ -125,7 +125,7 @@ async fn many_jobs_in_one_call_keep_their_order_and_each_has_its_own_result() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_job_published_by_many_at_once_is_told_to_each() {
+async fn concurrent_publishes_of_the_same_job_are_each_confirmed() {
     let Some(setting) = Setting::on_shared("twice").await else { return };
     let job = Arc::new(job(&setting.queue, "same"));
     let mut publishing = JoinSet::new();
@@ -139,7 +139,7 @@ async fn one_job_published_by_many_at_once_is_told_to_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn callers_that_go_away_leave_the_batch_alone() {
+async fn cancelled_publishes_do_not_affect_their_batch() {
     let Some(setting) = Setting::on_shared("vanish").await else { return };
     let missing = format!("{}.missing", setting.queue);
     let mut staying = JoinSet::new();
@@ -207,7 +207,7 @@ async fn a_message_that_kills_its_channel_fails_alone() {
 
 /// All messages arrive, and only those in flight may be duplicated.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_an_operator_closes_is_published_again() {
+async fn messages_are_republished_after_an_operator_closes_the_connection() {
     let Some(node) = Node::start().await else { return };
     let setting = Setting::new(node.url(), node.url(), "operator", RabbitMqOptions::default()).await;
     let (stop, published) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
@@ -279,7 +279,7 @@ async fn a_batch_that_is_cut_anywhere_arrives() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_never_confirms_holds_no_other() {
+async fn a_queue_that_never_confirms_blocks_no_other_queue() {
     let Some(node) = Node::start().await else { return };
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(6));
     let setting = Setting::new(node.url(), node.url(), "healthy", options).await;

@@ -210,7 +210,7 @@ async fn run(ledger: &Ledger, ctx: &JobContext) -> JobResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_falls_due_while_the_broker_is_away_runs_once_and_not_early() {
+async fn jobs_due_during_an_outage_run_once_and_not_early() {
     let Some(node) = Node::start().await else { return };
     let ledger = Arc::new(Ledger::default());
     let options = RabbitMqOptions::default().reconnect(BackoffPolicy::new(Backoff::Fixed(CAP)));
@@ -345,7 +345,7 @@ async fn reconnect_many_times() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_went_silent_is_not_the_first_to_be_dialled_again() {
+async fn a_reconnect_tries_other_nodes_before_the_unresponsive_node() {
     let Some(url) = shared_broker() else { return };
     let nodes = [Proxy::start(&url).await, Proxy::start(&url).await];
     // With this timeout, trying the unresponsive node first would outlast the test.

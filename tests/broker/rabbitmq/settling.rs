@@ -53,7 +53,7 @@ async fn on_vhost(node: &Node, name: &str) -> (String, Arc<RabbitMqBackend>, Eve
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn good_jobs_go_on_while_dead_letters_are_refused_and_no_handler_runs_twice_for_it() {
+async fn jobs_keep_running_exactly_once_while_dead_letters_are_refused() {
     // The dead-letter queue is either full, or missing without permission to recreate it.
     let Some(node) = Node::start().await else { return };
     for fault in ["full", "forbidden"] {
@@ -129,7 +129,7 @@ async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_limit_on_queues_that_is_lifted_costs_no_job() {
+async fn a_temporary_queue_limit_loses_no_job() {
     let Some(node) = Node::start().await else { return };
     let (_, backend, events) = on_vhost(&node, "limited").await;
     drop(Producer::<Set, _>::new(backend.clone()).await.unwrap());
@@ -151,7 +151,7 @@ async fn a_limit_on_queues_that_is_lifted_costs_no_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hold_queue_that_belongs_to_somebody_else_is_passed_by() {
+async fn a_retry_skips_a_mismatched_hold_queue() {
     // A retry falls back to a slightly longer delay. An enqueue returns an error instead.
     let Some(node) = Node::start().await else { return };
     let (url, backend, events) = on_vhost(&node, "foreign").await;
@@ -169,7 +169,7 @@ async fn a_hold_queue_that_belongs_to_somebody_else_is_passed_by() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_in_an_alarm_keeps_nobody_from_running() {
+async fn jobs_still_run_after_a_connection_cut_during_an_alarm() {
     // The alarm keeps the worker from republishing redelivered jobs.
     let Some(node) = Node::start().await else { return };
     let proxy = Proxy::start(node.url()).await;
@@ -206,7 +206,7 @@ async fn a_cut_in_an_alarm_keeps_nobody_from_running() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_comes_back_in_an_alarm_runs_once() {
+async fn a_job_redelivered_during_an_alarm_runs_once() {
     // A republished copy would arrive after the alarm and run the job again.
     let Some(node) = Node::start().await else { return };
     let (first, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -312,7 +312,7 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_is_consumed_on_when_its_dead_letter_queue_is_gone() {
+async fn a_queue_is_still_consumed_when_its_dead_letter_queue_is_missing() {
     let Some(url) = queuey_broker_tests::shared_broker() else { return };
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let work = QueueConfig::new(queuey_broker_tests::unique("settling", "verified"));
@@ -384,7 +384,7 @@ async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_given_up_in_an_outage_takes_no_memory() {
+async fn publishes_that_time_out_in_an_outage_release_their_memory() {
     let Some(node) = Node::start().await else { return };
     let proxy = Proxy::start(node.url()).await;
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_millis(200));

@@ -104,7 +104,7 @@ impl Trouble {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_is_over_in_time_whatever_is_wrong_with_the_broker() {
+async fn shutdown_finishes_in_time_during_any_broker_failure() {
     let Some(node) = Node::start().await else { return };
     for trouble in [Trouble::TakesNoMessages, Trouble::IsFrozen, Trouble::IsGone] {
         let ledger = Arc::default();
@@ -134,7 +134,7 @@ enum Moment {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_worker_stops_at_once_whatever_it_is_at() {
+async fn an_idle_worker_stops_promptly_in_any_connection_state() {
     let Some(url) = shared_broker() else { return };
     for moment in [Moment::Connecting, Moment::Subscribing, Moment::Pausing] {
         let proxy = Proxy::start(&url).await;
@@ -174,7 +174,7 @@ async fn an_idle_worker_stops_at_once_whatever_it_is_at() {
 
 /// Before a worker exists, a program shuts down by dropping the pending future.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_gives_up_to_connect_or_to_declare_leaves_nothing_open() {
+async fn a_cancelled_connect_or_declare_leaks_no_connection() {
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
     proxy.stall();

@@ -12,7 +12,7 @@ queue_set!(Set { Work });
 struct Task;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn good_jobs_come_in_past_a_prefetch_of_what_is_no_job_and_one_of_what_was_given_up() {
+async fn valid_jobs_run_behind_malformed_and_poison_messages_that_cannot_be_dead_lettered() {
     let Some(node) = Node::start().await else { return };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue, dead) = (Admin::new(node.url()), Set::Work.name(), dead(Set::Work.name()));

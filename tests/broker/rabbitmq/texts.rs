@@ -48,7 +48,7 @@ impl Busy {
 }
 
 #[tokio::test]
-async fn a_broker_that_is_not_there_is_named_with_every_address_that_was_tried() {
+async fn a_connect_error_names_every_address_that_was_tried() {
     let closed = [ClosedPort::new(), ClosedPort::new()].map(|port| (port.address(), port));
     let [(first, _), (second, _)] = &closed;
     let options = RabbitMqOptions::default().with_addresses([format!("amqp://ada:hunter2@{second}")]);
@@ -62,7 +62,7 @@ async fn a_broker_that_is_not_there_is_named_with_every_address_that_was_tried()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_does_not_answer_is_told_with_the_queue_it_was_asked_for() {
+async fn a_timeout_error_names_the_queue() {
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(5 * SECOND)).await;
@@ -82,7 +82,7 @@ async fn a_broker_that_does_not_answer_is_told_with_the_queue_it_was_asked_for()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_turned_reconnecting_off_is_told_so() {
+async fn errors_mention_that_reconnecting_is_off() {
     let Some(url) = shared_broker() else { return };
     let busy = Busy::start(&url, RabbitMqOptions::default().reconnect(None), &[Off]).await;
     busy.proxy.cut();
@@ -126,7 +126,7 @@ async fn a_worker_whose_reconnecting_was_given_up_ends_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_loss_is_told_once_with_the_number_of_deliveries_in_hand() {
+async fn a_lost_connection_is_logged_once_with_the_number_of_unacked_deliveries() {
     let Some(url) = shared_broker() else { return };
     let (log, _guard) = captured();
     let busy = Busy::start(&url, RabbitMqOptions::default(), &[Lost, Lost, Lost]).await;
@@ -139,7 +139,7 @@ async fn a_loss_is_told_once_with_the_number_of_deliveries_in_hand() {
 }
 
 #[tokio::test]
-async fn a_delivery_that_cannot_be_settled_says_itself_which_job_it_is() {
+async fn the_warning_for_a_blocked_settlement_names_the_job() {
     let Some(node) = Node::start().await else { return };
     let full = r#"{"max-length": 0, "overflow": "reject-publish"}"#;
     node.ctl(&["set_policy", "full", r"\.dead$", full, "--apply-to", "queues"]).await;
@@ -160,7 +160,7 @@ async fn a_delivery_that_cannot_be_settled_says_itself_which_job_it_is() {
 
 /// lapin logs an error for any operation that is in flight when its connection closes.
 #[tokio::test]
-async fn a_shutdown_in_good_order_leaves_no_error_in_the_log() {
+async fn a_graceful_shutdown_logs_no_error() {
     let Some(url) = shared_broker() else { return };
     let (log, _guard) = captured();
     for _ in 0..20 {

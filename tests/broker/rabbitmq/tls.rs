@@ -35,7 +35,7 @@ async fn refusal(url: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whom_the_system_trusts_is_trusted_and_nobody_else() {
+async fn only_certificates_that_the_system_trusts_are_accepted() {
     if let Ok(url) = std::env::var(URL) {
         return jobs_go_over_tls(&url).await;
     }
@@ -57,7 +57,7 @@ async fn whom_the_system_trusts_is_trusted_and_nobody_else() {
     // read it, so the rest runs in a child process.
     let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/tls/authority.pem");
     let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["--exact", "tls::whom_the_system_trusts_is_trusted_and_nobody_else"]);
+    child.args(["--exact", "tls::only_certificates_that_the_system_trusts_are_accepted"]);
     child.env(URL, node.tls_url()).env("SSL_CERT_FILE", authority);
     let output = tokio::task::spawn_blocking(move || child.output()).await.unwrap().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);

@@ -42,7 +42,7 @@ mod run {
     struct Short;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn c07_a_run_that_outlasts_its_acknowledgement_timeout_runs_again_and_holds_up_nobody() {
+    async fn a_job_that_exceeds_the_ack_timeout_runs_again_and_blocks_no_other_job() {
         let Some(node) = impatient().await else { return };
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
@@ -116,7 +116,7 @@ mod run {
 
     /// Up to 4.0 the broker closes the channel, which the paused worker no longer reads.
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_the_broker_takes_back_while_the_queue_is_paused_is_not_retried_beside_that() {
+    async fn a_job_that_the_broker_requeues_during_a_pause_is_not_also_retried() {
         let Some(node) = impatient().await else { return };
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
         let runs = Arc::new(AtomicUsize::new(0));
@@ -152,7 +152,7 @@ mod answer {
     struct Task;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn c02_a_network_that_is_gone_without_a_word_is_noticed_and_work_goes_on_when_it_is_back() {
+    async fn a_silent_network_outage_is_detected_and_the_worker_recovers() {
         let Some(url) = shared_broker() else { return };
         let (proxy, ledger) = (Proxy::start(&url).await, Arc::new(Ledger::default()));
         let (backend, events) = connect(proxy.url(), RabbitMqOptions::default().heartbeat(SECOND)).await;
@@ -188,7 +188,7 @@ mod answer {
 
     /// The heartbeat is ten minutes, so only the liveness probe can detect the stall.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_broker_that_does_not_answer_is_left_for_another_address_or_shown_by_health() {
+    async fn an_unresponsive_broker_causes_a_failover_or_shows_in_health() {
         let Some(url) = shared_broker() else { return };
         let options = || RabbitMqOptions::default().heartbeat(600 * SECOND);
         let alone = Proxy::start(&url).await;

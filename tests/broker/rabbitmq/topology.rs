@@ -142,7 +142,7 @@ async fn refusal(backend: &RabbitMqBackend, api: Option<&Management>, queue: &st
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_somebody_needs_is_not_retired() {
+async fn a_queue_in_use_is_not_retired() {
     let Some(node) = Node::options().management().start().await else { return };
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
@@ -232,7 +232,7 @@ async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_doctor_sees_an_alarm_though_the_broker_tells_nobody_who_is_silent() {
+async fn the_doctor_detects_an_alarm_on_an_idle_connection() {
     let Some(node) = Node::start().await else { return };
     let about = async || {
         let backend = RabbitMqBackend::connect(node.url()).await.unwrap();

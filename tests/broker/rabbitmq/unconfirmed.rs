@@ -64,7 +64,7 @@ fn next_confirm(proxy: &Proxy) -> Frame {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_question_waits_longer_than_a_publish_while_there_is_no_broker() {
+async fn requests_time_out_like_publishes_while_the_broker_is_unreachable() {
     let Some(url) = queuey_broker_tests::shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(SECOND)).await;
@@ -87,7 +87,7 @@ async fn no_question_waits_longer_than_a_publish_while_there_is_no_broker() {
 /// For each kind of failure: every call returns in time, `Ok` means the job is queued, and the producer
 /// recovers.
 #[tokio::test(flavor = "multi_thread")]
-async fn c03_every_caller_hears_when_the_broker_dies_with_confirms_outstanding() {
+async fn every_publish_returns_when_the_broker_fails_with_confirms_outstanding() {
     let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
     let proxy = Proxy::start(node.url()).await;
     let limit = 15 * SECOND;
@@ -143,7 +143,7 @@ async fn c03_every_caller_hears_when_the_broker_dies_with_confirms_outstanding()
 
 /// Each result must also match the contents of the queue, and the connection must survive.
 #[tokio::test(flavor = "multi_thread")]
-async fn c04_enqueues_in_an_alarm_are_bounded_and_say_so() {
+async fn enqueues_during_an_alarm_time_out_and_report_the_block() {
     let Some(node) = Node::start().await else { return };
     let options = RabbitMqOptions::default().publish_timeout(4 * SECOND).blocked_timeout(Some(2 * SECOND));
     let (backend, events) = connect(node.url(), options).await;
@@ -179,7 +179,7 @@ async fn c04_enqueues_in_an_alarm_are_bounded_and_say_so() {
 
 /// The error has the size and the limit. The other jobs include sizes around the frame size.
 #[tokio::test(flavor = "multi_thread")]
-async fn p04_the_large_one_fails_and_all_that_fits_arrives() {
+async fn only_the_oversized_message_of_a_batch_fails() {
     let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "large"));
@@ -204,7 +204,7 @@ async fn p04_the_large_one_fails_and_all_that_fits_arrives() {
 
 /// If a retry exceeds the size limit, the error returns the delivery, so that the worker can dead-letter it.
 #[tokio::test(flavor = "multi_thread")]
-async fn p04_a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
+async fn a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
     let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "grows"));

@@ -72,7 +72,7 @@ mod huge_reasons {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn p05_a_huge_reason_is_cut_and_costs_no_connection() {
+    async fn a_huge_reason_is_truncated_and_keeps_the_connection() {
         let Some(url) = shared_broker() else { return };
         let (admin, dead) = (Admin::new(&url), dead(Set::Work.name()));
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
@@ -190,7 +190,7 @@ mod foreign_headers {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn p08_foreign_headers_end_with_the_first_hop_and_nothing_piles_up() {
+    async fn foreign_headers_are_dropped_on_the_first_republish() {
         let Some(url) = shared_broker() else { return };
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
@@ -259,7 +259,7 @@ mod told {
 
     /// Covers the states connected, consuming, blocked, reconnecting, suspended and running a job.
     #[tokio::test]
-    async fn o12_every_trouble_can_be_told_from_every_other() {
+    async fn health_and_logs_distinguish_every_kind_of_failure() {
         let Some(node) = Node::start().await else { return };
         node.ctl(&["add_user", "mailer", "hunter2-pass"]).await;
         node.ctl(&["set_permissions", "mailer", ".*", ".*", ".*"]).await;

@@ -66,7 +66,7 @@ mod jitter {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn r04_jittered_retries_share_few_hold_queues_and_leave_none_behind() {
+    async fn jittered_retries_share_few_hold_queues_and_leave_none_behind() {
         let Some(node) = Node::start().await else { return };
         let jobs = if is_long() { 500 } else { 100 };
         let runs = Runs::default();
@@ -118,7 +118,7 @@ mod without_a_worker {
     struct Task;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn r05_a_job_that_falls_due_before_there_is_a_worker_is_kept_for_it() {
+    async fn a_job_that_falls_due_before_there_is_a_worker_is_kept_for_it() {
         let Some(url) = shared_broker() else { return };
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -146,7 +146,7 @@ mod deleted {
     struct Task;
 
     #[tokio::test]
-    async fn r05_a_queue_deleted_while_a_job_waits_is_made_again_for_it() {
+    async fn a_queue_deleted_while_a_job_is_delayed_is_recreated() {
         let Some(url) = shared_broker() else { return };
         let (log, _guard) = captured();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
@@ -211,7 +211,7 @@ mod timeout {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn r12_jobs_that_wait_are_not_in_the_workers_hands() {
+    async fn delayed_jobs_do_not_stay_unacknowledged_in_the_worker() {
         let options = Node::options()
             .conf("consumer_timeout = 5000")
             .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
@@ -316,7 +316,7 @@ mod outage {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn r14_jobs_that_wait_outlive_a_stop_of_their_broker() {
+    async fn delayed_jobs_survive_a_broker_restart() {
         let Some(node) = Node::start().await else { return };
         nine_jobs_outlive(&node, async |node| {
             node.ctl(&["stop_app"]).await;
@@ -326,7 +326,7 @@ mod outage {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn r14_jobs_that_wait_outlive_a_crash_of_their_broker() {
+    async fn delayed_jobs_survive_a_broker_crash() {
         let Some(node) = Node::start().await else { return };
         nine_jobs_outlive(&node, async |node| {
             node.flush().await;

@@ -8,7 +8,7 @@ use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_br
 use crate::scene::{Scene, for_each_kind};
 
 #[tokio::test]
-async fn a_full_queue_gets_every_tick_once_it_has_room() {
+async fn a_full_queue_gets_every_scheduled_run_once_it_has_room() {
     let Some(node) = Node::start().await else { return };
     for_each_kind(async |kind| {
         let scene = Scene::new(node.url(), "full", kind, 1_000);
@@ -30,7 +30,7 @@ async fn a_full_queue_gets_every_tick_once_it_has_room() {
 }
 
 #[tokio::test]
-async fn a_schedule_queue_that_is_deleted_is_made_again_and_goes_on_where_it_was() {
+async fn a_deleted_schedule_queue_is_recreated_and_the_schedule_continues() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "deleted", kind, 100);
@@ -49,7 +49,7 @@ async fn a_schedule_queue_that_is_deleted_is_made_again_and_goes_on_where_it_was
 }
 
 #[tokio::test]
-async fn a_queue_that_is_deleted_gets_what_is_fired_once_it_is_there_again() {
+async fn a_deleted_queue_gets_its_scheduled_runs_once_it_is_recreated() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "missing", kind, 100);
@@ -155,7 +155,7 @@ async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
 }
 
 #[tokio::test]
-async fn silence_outlasts_the_limit_of_an_acknowledgement() {
+async fn a_schedule_interval_may_exceed_the_ack_timeout() {
     // The ack timeout is five seconds, checked every second. The leader must republish its record of the last
     // run within that time, or the broker redelivers the record.
     let options = Node::options()

@@ -19,7 +19,7 @@ fn fill(scene: &Scene, keepers: &mut Vec<Keeper>, points: &[&str]) -> usize {
 }
 
 #[tokio::test]
-async fn workers_that_die_at_any_point_cost_no_tick_and_double_none() {
+async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "dying", kind, 200);
@@ -48,7 +48,7 @@ async fn workers_that_die_at_any_point_cost_no_tick_and_double_none() {
 }
 
 #[tokio::test]
-async fn a_broker_that_is_killed_costs_no_tick_and_doubles_one_at_most() {
+async fn a_broker_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
     let Some(node) = Node::start().await else { return };
     // The catch-up limit of 100 runs must cover a restart, which may take minutes on a busy machine.
     let scenes = KINDS.map(|kind| Scene::new(node.url(), "broker", kind, 3_000));
@@ -72,7 +72,7 @@ async fn a_broker_that_is_killed_costs_no_tick_and_doubles_one_at_most() {
 }
 
 #[tokio::test]
-async fn a_leader_that_freezes_past_its_heartbeat_is_followed_and_fires_nothing_when_it_wakes() {
+async fn a_frozen_leader_is_replaced_and_enqueues_nothing_when_it_wakes() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
         // The catch-up limit of 100 runs must cover the heartbeat timeout, up to ten seconds on a busy
@@ -99,7 +99,7 @@ async fn a_leader_that_freezes_past_its_heartbeat_is_followed_and_fires_nothing_
 }
 
 #[tokio::test]
-async fn a_leader_that_ends_in_order_hands_over() {
+async fn a_leader_that_stops_gracefully_hands_over() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "orderly", kind, 200);

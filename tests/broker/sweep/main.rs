@@ -29,7 +29,7 @@ const AT_ONCE: usize = 24;
 const TRIES: u32 = 3;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_is_cut_every_job_comes_to_its_end() {
+async fn every_job_finishes_despite_a_fault_at_any_frame() {
     let (Some(calm), Some(alarmed)) = (Node::start().await, Node::start().await) else { return };
     let brokers = Brokers { calm: calm.url(), alarmed: alarmed.url() };
     tokio::select! {

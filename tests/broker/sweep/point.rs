@@ -61,7 +61,7 @@ impl FromStr for Point {
 }
 
 #[test]
-fn a_point_is_read_as_it_is_written() {
+fn a_point_round_trips_through_text() {
     for text in ["retry 1>basic.publish#2 CutAfter", "a-delay 2<basic.ack#10 Stall600"] {
         assert_eq!(text.parse::<Point>().unwrap().to_string(), text);
     }

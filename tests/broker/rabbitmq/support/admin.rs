@@ -29,7 +29,7 @@ async fn a_message_is_taken_as_it_was_published() {
 }
 
 #[tokio::test]
-async fn looking_leaves_all_messages_in_their_order() {
+async fn inspecting_a_queue_keeps_its_messages_in_order() {
     let Some(url) = shared_broker() else { return };
     let (admin, queue) = (Admin::new(&url), unique("admin", "looked_at"));
     declare(&admin, &queue).await;
@@ -47,7 +47,7 @@ async fn looking_leaves_all_messages_in_their_order() {
 }
 
 #[tokio::test]
-async fn a_missing_queue_is_told_from_an_empty_one() {
+async fn a_missing_queue_is_distinguished_from_an_empty_queue() {
     let Some(url) = shared_broker() else { return };
     let (admin, queue) = (Admin::new(&url), unique("admin", "missing"));
     assert_eq!(admin.queue(&queue).await, None);

@@ -35,7 +35,7 @@ async fn a_crash_and_a_stop_keep_durable_messages_and_the_url() {
 }
 
 #[tokio::test]
-async fn it_has_the_version_and_the_configuration_that_were_asked_for() {
+async fn a_node_has_the_requested_version_and_configuration() {
     let options = Node::options().conf("consumer_timeout = 5000\nheartbeat = 7");
     let options = options.advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
     let Some(node) = options.start().await else { return };
@@ -86,7 +86,7 @@ async fn nodes_run_side_by_side_and_end_with_their_test() {
 }
 
 #[tokio::test]
-async fn one_whose_start_is_interrupted_leaves_nothing() {
+async fn an_interrupted_start_leaves_no_process_or_files() {
     let Some(_) = Node::start().await else { return };
     let name = unique("node", "interrupted").replace('.', "-");
     let folder = env::temp_dir().join(&name);
@@ -118,7 +118,7 @@ fn port(address: &str) -> u16 {
 }
 
 #[tokio::test]
-async fn a_node_that_a_test_is_done_with_is_as_new_for_the_next() {
+async fn a_reused_node_is_reset() {
     let Some(node) = Node::start().await else { return };
     let client = Client::connect(node.url()).await.unwrap();
     let admin = Admin::new(node.url());

@@ -191,7 +191,7 @@ async fn a_connection_can_be_cut_while_it_stalls() {
 }
 
 #[tokio::test]
-async fn a_frame_waits_as_long_as_planned_and_what_is_behind_it_too() {
+async fn a_planned_stall_delays_its_frame_and_later_frames() {
     let Some(setting) = Setting::new("stalled_frame").await else { return };
     let stall = Duration::from_millis(300);
     for frame in ["1>content.body#1", "2<basic.ack#1"] {
@@ -211,7 +211,7 @@ async fn a_frame_waits_as_long_as_planned_and_what_is_behind_it_too() {
 }
 
 #[tokio::test]
-async fn new_connections_are_closed_or_refused_as_told() {
+async fn new_connections_can_be_closed_or_refused() {
     let Some(setting) = Setting::new("door").await else { return };
     let client = setting.client().await;
     setting.proxy.close_new();
@@ -230,7 +230,7 @@ async fn new_connections_are_closed_or_refused_as_told() {
 }
 
 #[tokio::test]
-async fn what_is_not_amqp_passes_as_it_is() {
+async fn other_protocols_are_forwarded_unchanged() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let proxy = Proxy::start(&format!("amqps://{}", listener.local_addr().unwrap())).await;
     let echo = tokio::spawn(async move {

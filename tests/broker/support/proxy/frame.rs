@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_they_are_written() {
+    fn frame_names_round_trip_through_text() {
         for text in ["1>basic.publish#2", "12<basic.ack#1", "3>protocol.header#1", "1<heartbeat#30"] {
             assert_eq!(text.parse::<Frame>().unwrap().to_string(), text);
         }
