@@ -9,38 +9,43 @@ pub(crate) async fn a_returning_deferral_overtakes_all_but_the_prefetched(world:
         Ten: |queue| queue.prefetch(10),
     });
     macro_rules! run {
-        ($queue:ident, $name:literal, $prefetch:literal) => {async {
-            #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Set::$queue, name = $name)]
-            struct Step {
-                number: usize,
-            }
-            let order: Log<(usize, u32)> = Log::default();
-            let handler = FnHandler::<Step, _>::with(order.clone(), async |order: Log<_>, job, ctx: JobContext| {
-                note(&order, (job.number, ctx.deferrals));
-                if job.number == 0 && ctx.deferrals == 0 {
-                    return Err(JobError::deferred(Duration::from_secs(2)));
+        ($queue:ident, $name:literal, $prefetch:literal) => {
+            async {
+                #[derive(Serialize, Deserialize, Job)]
+                #[job(queue = Set::$queue, name = $name)]
+                struct Step {
+                    number: usize,
                 }
-                tokio::time::sleep(Duration::from_millis(200)).await;
-                Ok(())
-            });
-            let builder = Worker::<Set>::builder(world.backend.clone()).queues(&[Set::$queue]).concurrency(1);
-            let producer = producer::<Set>(&world).await;
-            for number in 0..30 {
-                producer.enqueue(&Step { number }).await.unwrap();
+                let order: Log<(usize, u32)> = Log::default();
+                let handler =
+                    FnHandler::<Step, _>::with(order.clone(), async |order: Log<_>, job, ctx: JobContext| {
+                        note(&order, (job.number, ctx.deferrals));
+                        if job.number == 0 && ctx.deferrals == 0 {
+                            return Err(JobError::deferred(Duration::from_secs(2)));
+                        }
+                        tokio::time::sleep(Duration::from_millis(200)).await;
+                        Ok(())
+                    });
+                let builder =
+                    Worker::<Set>::builder(world.backend.clone()).queues(&[Set::$queue]).concurrency(1);
+                let producer = producer::<Set>(&world).await;
+                for number in 0..30 {
+                    producer.enqueue(&Step { number }).await.unwrap();
+                }
+                let worker = Running::start(builder.handler(handler)).await;
+                until("it is due", || noted(&order).len() >= 2).await;
+                worker.until_ended(30).await;
+                let order = noted(&order);
+                let back = order.iter().position(|step| *step == (0, 1)).unwrap();
+                // Ten jobs run during the 2 s deferral (up to 3 s if rounded up), then the prefetched jobs.
+                let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=28 };
+                assert!(expected.contains(&back), "prefetch {}: {order:?}", $prefetch);
+                let backlog: Vec<usize> =
+                    order.iter().map(|step| step.0).filter(|number| *number > 0).collect();
+                assert!(backlog.is_sorted(), "{order:?}");
+                worker.stop().await;
             }
-            let worker = Running::start(builder.handler(handler)).await;
-            until("it is due", || noted(&order).len() >= 2).await;
-            worker.until_ended(30).await;
-            let order = noted(&order);
-            let back = order.iter().position(|step| *step == (0, 1)).unwrap();
-            // Ten jobs run during the 2 s deferral (up to 3 s if rounded up), then the prefetched jobs.
-            let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=28 };
-            assert!(expected.contains(&back), "prefetch {}: {order:?}", $prefetch);
-            let backlog: Vec<usize> = order.iter().map(|step| step.0).filter(|number| *number > 0).collect();
-            assert!(backlog.is_sorted(), "{order:?}");
-            worker.stop().await;
-        }};
+        };
     }
     tokio::join!(run!(One, "one", 1), run!(Five, "five", 5), run!(Ten, "ten", 10));
 }
