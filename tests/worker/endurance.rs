@@ -26,10 +26,21 @@ async fn jobs_that_panic_time_out_or_panic_in_their_hook_leave_nothing_behind() 
             panic!("bad hook");
         }
     });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Good;
+    let together = Arc::new(tokio::sync::Barrier::new(10));
+    let good = FnHandler::<Good, _>::with(together, async |together, _job, _ctx| {
+        together.wait().await;
+        Ok(())
+    });
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
-    let builder =
-        Worker::<Set>::builder(backend.clone()).handler(handler).on_dead_letter(hook).concurrency(10);
+    let builder = Worker::<Set>::builder(backend.clone())
+        .handler(handler)
+        .handler(good)
+        .on_dead_letter(hook)
+        .concurrency(10);
     let before = tasks();
     let worker = Running::start(builder).await;
     let jobs: u32 = if is_long() { 9_999 } else { 999 };
@@ -45,21 +56,11 @@ async fn jobs_that_panic_time_out_or_panic_in_their_hook_leave_nothing_behind() 
     );
     assert_eq!(backend.dead_letters(Set::Work.name()).len(), jobs as usize);
 
-    // No task has leaked, and a new worker can run ten jobs at once.
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
-    struct Good;
-    worker.stop().await;
-    until("no task is left behind", || tasks() == before).await;
-    let together = Arc::new(tokio::sync::Barrier::new(10));
-    let handler = FnHandler::<Good, _>::with(together, async |together, _job, _ctx| {
-        together.wait().await;
-        Ok(())
-    });
-    let worker = Running::start(Worker::<Set>::builder(backend).handler(handler).concurrency(10)).await;
+    // No slot has leaked, so ten jobs can run at once.
     for _ in 0..10 {
         producer.enqueue(&Good).await.unwrap();
     }
-    worker.until_ended(10).await;
+    worker.until_ended(u64::from(jobs) + 10).await;
     worker.stop().await;
+    until("no task is left behind", || tasks() == before).await;
 }

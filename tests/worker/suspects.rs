@@ -201,13 +201,13 @@ hangs!(a_hanging_job_loses_its_isolation_if_copying_fails_without_priorities, 0,
 #[tokio::test(start_paused = true)]
 async fn one_clean_deploy_makes_no_suspects() {
     // The deploy requeues eight waiting jobs and aborts eight running jobs.
+    static LIMIT: Mutex<u32> = Mutex::new(0);
     for limit in [1, 2, 3, 20] {
-        queue_set!(Set { Work, Other });
+        *LIMIT.lock().unwrap() = limit;
+        queue_set!(Set { Work: |queue| queue.redelivery_limit(*LIMIT.lock().unwrap()), Other });
         timed_job!(Long, Set::Work);
         timed_job!(Short, Set::Other);
         let backend = MemoryBackend::new();
-        let mut config = Set::Work.config();
-        config.redelivery_limit = Some(limit);
         let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
         for number in 0..16 {
             producer.enqueue(&Long { number, ms: 60_000 }).await.unwrap();

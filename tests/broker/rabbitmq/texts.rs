@@ -57,7 +57,7 @@ async fn a_connect_error_names_every_address_that_was_tried() {
     let text = error.to_string();
     for address in [first, second] {
         let refused = format!("could not connect to the broker at {address}: Connection refused");
-        assert!(text.contains(&refused), "{text}");
+        assert!(text.contains(&refused) && !text.contains("hunter2"), "{text}");
     }
 }
 
