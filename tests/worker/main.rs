@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod batches;
+mod blocking;
 mod build;
 mod cancelling;
 mod crashes;
