@@ -43,8 +43,10 @@ pub async fn clean_up(world: &World, url: &str) {
         for name in holds.chain([dead, queue.clone()]) {
             let _ = channel.queue_delete(name.into(), QueueDeleteOptions::default()).await;
         }
+        // A dropped channel closes in the background, which would race with the close of its connection.
+        let _ = channel.close(200, "done".into()).await;
     }
-    let _ = connection.close(200, "done".into()).await;
+    let _ = tokio::time::timeout(Duration::from_secs(10), connection.close(200, "done".into())).await;
 }
 
 /// A backend that remembers which queues were declared on it.
