@@ -1,4 +1,4 @@
-//! Functions with `#[handler]` at run time: found, given what they take, replaced, and refused.
+//! `#[handler]` functions at run time: discovery, arguments, overrides and build errors.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -8,7 +8,7 @@ use std::{
 use queuey::{BuildError, Error, prelude::*};
 use queuey_tests::Running;
 
-/// Why a worker could not be built.
+/// Asserts that the build fails, and returns its errors.
 async fn mistakes<Q: QueueSet>(builder: WorkerBuilder<Q, MemoryBackend>) -> Vec<BuildError> {
     match builder.build().await.expect_err("it was built") {
         Error::Build(mistakes) => mistakes,
@@ -20,7 +20,7 @@ fn builder<Q: QueueSet>(backend: &MemoryBackend) -> WorkerBuilder<Q, MemoryBacke
     Worker::<Q, _>::builder(Arc::new(backend.clone()))
 }
 
-/// Asserts that a text has all of these in it.
+/// Asserts that `text` contains all `parts`.
 fn assert_says(text: &str, parts: &[&str]) {
     let missing: Vec<_> = parts.iter().filter(|part| !text.contains(**part)).collect();
     assert!(missing.is_empty(), "{missing:?} is not in: {text}");
@@ -72,7 +72,7 @@ async fn a_discovered_handler_gets_its_job_its_context_and_its_states() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_explicit_handler_takes_the_place_of_a_discovered_one_whose_states_nobody_gave() {
+async fn an_explicit_handler_overrides_a_discovered_one_and_its_states() {
     let (backend, seen) = (MemoryBackend::new(), Seen::default());
     let producer = Producer::<given::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&given::Send { to: "ada".into() }).await.unwrap();
@@ -156,8 +156,7 @@ mod confused {
 }
 
 #[tokio::test]
-async fn a_missing_state_is_no_missing_handler_and_the_concrete_one_beside_it_is_named() {
-    // F07
+async fn a_missing_trait_object_state_names_the_concrete_state() {
     let backend = MemoryBackend::new();
     let log = crate::log::Log::listen();
     let receive = FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
@@ -175,8 +174,7 @@ async fn a_missing_state_is_no_missing_handler_and_the_concrete_one_beside_it_is
 }
 
 #[tokio::test]
-async fn a_function_that_was_not_to_be_discovered_is_named_where_its_job_has_no_handler() {
-    // N03
+async fn a_missing_handler_message_suggests_discover_handlers() {
     let backend = MemoryBackend::new();
     let receive = || FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
     let log = crate::log::Log::listen();
@@ -238,7 +236,6 @@ mod doubled {
 
 #[tokio::test]
 async fn two_discovered_handlers_for_a_job_are_an_error_that_names_both() {
-    // P11
     let backend = MemoryBackend::new();
     let mistakes = mistakes(builder::<doubled::Set>(&backend).discover_handlers()).await;
     let texts: Vec<_> = mistakes.iter().map(ToString::to_string).collect();
@@ -252,7 +249,6 @@ async fn two_discovered_handlers_for_a_job_are_an_error_that_names_both() {
 
 #[tokio::test]
 async fn two_explicit_handlers_for_a_job_are_an_error_with_both_places() {
-    // P11
     let backend = MemoryBackend::new();
     let send = || FnHandler::<doubled::Send, _>::new(async |_, _| Ok(()));
     let mistakes =
@@ -347,7 +343,7 @@ mod limited {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_of_the_attribute_bound_the_runs() {
+async fn handler_attributes_set_timeout_and_concurrency() {
     let (backend, most) = (MemoryBackend::new(), Arc::new(Mutex::new((0_u8, 0_u8))));
     let producer = Producer::<limited::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&limited::Slow).await.unwrap();
@@ -378,7 +374,7 @@ mod empty {
 }
 
 #[tokio::test]
-async fn to_find_no_handler_at_all_is_a_warning_that_says_what_to_write() {
+async fn discovering_no_handlers_logs_a_warning_with_the_fix() {
     let backend = MemoryBackend::new();
     let log = crate::log::Log::listen();
     drop(builder::<empty::Set>(&backend).discover_handlers().build().await.unwrap());

@@ -79,7 +79,7 @@ async fn a_delivery_lost_before_it_is_settled_is_counted() {
     });
     enqueue(&backend, false, 3).await;
     let worker = Running::start(builder(&backend)).await;
-    // The broker hands them out anew: each runs twice, the second time as a copy that counts the first.
+    // Each job runs twice, the second time as a copy with a higher redelivery count.
     worker.until_ended(3).await;
     assert_eq!((worker.stats().started, worker.stats().settle_failures), (6, 3));
     worker.stop().await;
@@ -99,7 +99,7 @@ async fn a_dead_letter_that_cannot_be_published_keeps_the_job() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_settlement_that_comes_back_becomes_a_dead_letter_with_its_reason() {
+async fn a_permanently_failed_settlement_dead_letters_the_job() {
     let backend = Faulty::new(|settlement| match settlement {
         Settlement::Ack => Fate::ComesBack,
         _ => Fate::Passes,
@@ -121,7 +121,7 @@ async fn a_settlement_that_comes_back_becomes_a_dead_letter_with_its_reason() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_whose_delivery_is_lost_is_told_and_one_that_waits_is_dropped() {
+async fn lost_deliveries_cancel_running_jobs_and_drop_waiting_ones() {
     let backend = Faulty::new(|_| Fate::Passes);
     enqueue(&backend, false, 3).await;
     let (begun, told) = (Log::<()>::default(), Log::<()>::default());
@@ -143,7 +143,7 @@ async fn a_job_whose_delivery_is_lost_is_told_and_one_that_waits_is_dropped() {
     .await;
     backend.lose_all();
     until("it was told", || !noted(&told).is_empty()).await;
-    // The two that waited were dropped unstarted; the broker hands them out anew.
+    // The two waiting jobs were dropped unstarted and are redelivered.
     until("the next one runs", || noted(&begun).len() == 2).await;
     assert_eq!(noted(&told).len(), 1);
     backend.lose_all();
@@ -152,7 +152,7 @@ async fn a_job_whose_delivery_is_lost_is_told_and_one_that_waits_is_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backend_that_ignores_the_prefetch_is_not_let_run_ahead() {
+async fn the_worker_enforces_the_prefetch_if_the_backend_ignores_it() {
     let backend = Faulty::new(|_| Fate::Passes);
     enqueue(&backend, false, 100).await;
     let most: Log<usize> = Log::default();
@@ -166,7 +166,7 @@ async fn a_backend_that_ignores_the_prefetch_is_not_let_run_ahead() {
     let builder = Worker::<Set>::builder(Arc::new(backend.clone())).handler(handler).concurrency(2);
     let worker = Running::start(builder).await;
     worker.until_ended(100).await;
-    // The prefetch is 4; one more may have come, for a stream is asked for its end while it is full.
+    // The prefetch is 4. One more may arrive, because the worker keeps polling to detect the stream's end.
     assert!(noted(&most).into_iter().max().unwrap() <= 5, "{:?}", noted(&most));
     worker.stop().await;
 }

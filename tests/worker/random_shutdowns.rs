@@ -1,4 +1,4 @@
-//! Shutdowns at random moments under a mixed load: the ledger balances, and every run is back within its limit.
+//! Shutdowns at random moments under mixed load lose no jobs and finish within their timeout.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -57,7 +57,7 @@ struct Other {
     millis: u64,
 }
 
-/// Keeps book, and makes every job end after a few runs.
+/// Handler state that records runs and makes every job succeed from its third run on.
 #[derive(Clone, Default)]
 struct Load {
     ledger: Arc<Ledger>,
@@ -142,7 +142,7 @@ async fn round(seed: u64) {
         let worker = builder(&backend, &load, &mut random).build().await.unwrap();
         let moment = Duration::from_millis(random.u64(0..1200));
         if random.u8(..5) == 0 {
-            // A program that is cut off.
+            // Drop the worker without a graceful shutdown.
             let _ = tokio::time::timeout(moment, worker.run()).await;
             continue;
         }
@@ -164,14 +164,14 @@ async fn round(seed: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_run_is_back_within_its_limit_and_nothing_is_lost() {
+async fn random_shutdowns_finish_in_time_and_lose_no_jobs() {
     for seed in 0..if is_long() { 500 } else { 60 } {
         round(seed).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nothing_is_lost_on_several_threads_either() {
+async fn random_shutdowns_lose_no_jobs_on_several_threads() {
     let rounds = (0..24).map(|seed| tokio::spawn(round(10_000 + seed)));
     for round in rounds.collect::<Vec<_>>() {
         round.await.unwrap();

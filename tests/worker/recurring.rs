@@ -23,14 +23,14 @@ fn hourly(missed: Missed) -> queuey::recurring::JobSchedule<Report> {
     Schedule::cron("0 * * * *").unwrap().missed(missed).job(|tick| Report { due: tick.at_ms() })
 }
 
-/// Resolves at half past some hour of the paused clock, so that none comes round while a worker starts.
+/// Sleeps until half past the next hour, so that no run becomes due while a worker starts.
 async fn half_past() {
     let now = Duration::from_millis(queuey::__private::now_ms() % 3_600_000);
     tokio::time::sleep(HOUR + HOUR / 2 - now).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_day_has_24_reports_whoever_fires_them() {
+async fn an_hourly_schedule_survives_worker_restarts() {
     let backend = Arc::new(MemoryBackend::new());
     for round in 1..=8 {
         let worker = Running::start(worker(&backend).schedule(hourly(Missed::All))).await;
@@ -44,7 +44,7 @@ async fn a_day_has_24_reports_whoever_fires_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_missed_over_night_is_made_up_for_as_asked() {
+async fn missed_runs_follow_the_missed_policy() {
     for (missed, expected) in [(Missed::Skip, 0), (Missed::Latest, 1), (Missed::All, 10)] {
         let backend = Arc::new(MemoryBackend::new());
         half_past().await;

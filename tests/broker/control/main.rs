@@ -1,4 +1,4 @@
-//! What all workers of a queue set are told together, in memory and on a broker.
+//! Tests of control messages, on the memory backend and on a broker.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -43,12 +43,12 @@ macro_rules! everywhere {
 }
 
 everywhere!(
-    a_pause_reaches_all_workers_and_holds_for_new_ones,
-    a_limit_that_one_worker_meets_pauses_the_queue_for_all,
-    of_two_who_change_a_queue_at_once_one_is_told_who_was_quicker,
+    a_pause_applies_to_running_and_new_workers,
+    a_rate_limit_in_one_worker_pauses_the_queue_for_all,
+    the_loser_of_two_concurrent_changes_gets_an_error_that_names_the_winner,
     workers_report_and_one_of_them_shuts_down,
-    a_pause_of_a_queue_holds_for_those_who_drain_it,
-    whoever_was_away_when_a_worker_was_to_shut_down_hears_of_it,
+    a_pause_also_applies_to_workers_that_drain_the_queue,
+    a_member_that_joins_late_receives_a_drain_request,
     a_scheduled_job_runs_now_once_and_its_next_run_stays,
 );
 
@@ -79,7 +79,7 @@ async fn a_scheduled_job_runs_now_once_and_its_next_run_stays(place: Place) {
     place.clear::<Set>().await;
 }
 
-async fn whoever_was_away_when_a_worker_was_to_shut_down_hears_of_it(place: Place) {
+async fn a_member_that_joins_late_receives_a_drain_request(place: Place) {
     queue_set!(Set { Work });
     let mut operator = tool::<Set>(&place).await;
     operator.request(Request::Drain("4f0c9a1e".to_owned())).await.unwrap();
@@ -89,7 +89,7 @@ async fn whoever_was_away_when_a_worker_was_to_shut_down_hears_of_it(place: Plac
     place.clear::<Set>().await;
 }
 
-async fn a_pause_of_a_queue_holds_for_those_who_drain_it(place: Place) {
+async fn a_pause_also_applies_to_workers_that_drain_the_queue(place: Place) {
     queue_set!(Before { Work });
     queue_set!(After { Work: |queue| queue.drains(Before::Work.name()) });
     #[derive(Serialize, Deserialize, Job)]
@@ -107,7 +107,7 @@ async fn a_pause_of_a_queue_holds_for_those_who_drain_it(place: Place) {
     let mut tool = tool::<After>(&place).await;
     change(&mut tool, pause(Before::Work)).await.unwrap();
     until("it is paused", || !worker.handle.paused().is_empty()).await;
-    // A shorter one by the new name ends nothing.
+    // A shorter pause under the new queue name must not end the first pause.
     let soon = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64 + 1_000;
     let shorter = Change::Pause(vec![After::Work.name().to_owned()], Pause::new("", "").until_ms(soon));
     change(&mut tool, shorter).await.unwrap();
@@ -121,7 +121,7 @@ async fn a_pause_of_a_queue_holds_for_those_who_drain_it(place: Place) {
     place.clear::<Before>().await;
 }
 
-async fn a_pause_reaches_all_workers_and_holds_for_new_ones(place: Place) {
+async fn a_pause_applies_to_running_and_new_workers(place: Place) {
     queue_set!(Set { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "task")]
@@ -144,7 +144,7 @@ async fn a_pause_reaches_all_workers_and_holds_for_new_ones(place: Place) {
     for _ in 0..20 {
         producer.enqueue(&Task).await.unwrap();
     }
-    // One that has gone and come again.
+    // Restart one worker.
     workers.pop().unwrap().stop().await;
     workers.push(start().await);
     until("it is paused too", || workers[9].handle.paused().len() == 1).await;
@@ -159,7 +159,7 @@ async fn a_pause_reaches_all_workers_and_holds_for_new_ones(place: Place) {
     place.clear::<Set>().await;
 }
 
-async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
+async fn a_rate_limit_in_one_worker_pauses_the_queue_for_all(place: Place) {
     queue_set!(Set { Calls: |queue| queue.prefetch(1) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Calls, name = "call")]
@@ -171,7 +171,7 @@ async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
             if is_limited.load(SeqCst) {
                 return Err(JobError::rate_limited(Duration::from_secs(600), "429"));
             }
-            // There is always another one.
+            // Requeue the job, so that the queue never runs empty.
             tokio::time::sleep(Duration::from_millis(20)).await;
             Err(JobError::requeue())
         });
@@ -187,14 +187,14 @@ async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
     let begun = Instant::now();
     until("all are paused", || workers.iter().all(|worker| worker.handle.paused().len() == 1)).await;
     eprintln!("4 workers paused after {:?}", begun.elapsed());
-    // What was under way in the moment that this took may have met the limit too.
+    // Jobs that were in flight while the pause propagated may also have hit the limit.
     let deferred = || workers.iter().map(|worker| worker.stats().deferred).sum::<u64>();
     until("its job is put off", || deferred() > 0).await;
     assert!(deferred() <= 8, "{}", deferred());
-    // An operator knows better, and all go on.
+    // An operator overrides the rate limit, and all workers resume.
     is_limited.store(false, SeqCst);
     let mut tool = tool::<Set>(&place).await;
-    // A limit that a job met just before is told after that, and pauses the queue once more.
+    // A rate limit that was hit just before the resume may be published after it, and pause the queue again.
     let resuming = async {
         while workers.iter().any(|worker| !worker.handle.paused().is_empty()) {
             let _ = change(&mut tool, resume(Set::Calls)).await;
@@ -208,11 +208,11 @@ async fn a_limit_that_one_worker_meets_pauses_the_queue_for_all(place: Place) {
     place.clear::<Set>().await;
 }
 
-async fn of_two_who_change_a_queue_at_once_one_is_told_who_was_quicker(place: Place) {
+async fn the_loser_of_two_concurrent_changes_gets_an_error_that_names_the_winner(place: Place) {
     queue_set!(Set { Work, Other });
     let (mut ana, mut bob) = (tool::<Set>(&place).await, tool::<Set>(&place).await);
     ana.change(&pause(Set::Work), "ana@host").await.unwrap();
-    // Neither has heard of the other. Only of the same queue two things can't hold.
+    // Bob has not seen Ana's change. Only changes to the same queue conflict.
     bob.change(&pause(Set::Other), "bob@host").await.unwrap();
     assert_eq!((bob.state().paused.len(), bob.state().rev), (2, 2));
     let error = ana.change(&resume(Set::Other), "ana@host").await.unwrap_err();

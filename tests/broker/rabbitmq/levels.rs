@@ -1,4 +1,4 @@
-//! Waits in replicated queues: the delay levels of a quorum queue.
+//! Tests of delay levels, the replicated delay queues of a quorum queue.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -17,7 +17,7 @@ fn quorum(name: &str) -> QueueConfig {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_waits_for_its_delay_and_never_less_on_whatever_queue() {
+async fn delay_levels_never_deliver_early_to_either_queue_kind() {
     let Some(node) = Node::start().await else { return };
     let replicated = RabbitMqOptions::default().holds(Holds::Replicated);
     for (config, options) in
@@ -45,14 +45,14 @@ async fn a_job_waits_for_its_delay_and_never_less_on_whatever_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_taken_away_while_jobs_wait_is_made_again() {
+async fn queues_deleted_while_jobs_are_delayed_are_recreated() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("gone"));
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();
     backend.publish(&job(&config, "waits"), Some(6 * SECOND)).await.unwrap();
-    // A level that nothing waits in, and the queue itself.
+    // Delete an empty level and the work queue.
     backend.publish(&job(&config, "first"), Some(SECOND)).await.unwrap();
     assert_eq!(drain(&mut stream, 1).await, ["first"]);
     admin.delete(&delay_level_name(&config.name, 0)).await;
@@ -65,12 +65,12 @@ async fn what_is_taken_away_while_jobs_wait_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_is_declared_anew_has_its_place_behind_its_levels_again() {
+async fn a_recreated_queue_is_bound_to_its_delay_levels_again() {
     let Some(url) = shared_broker() else { return };
     let (admin, config) = (Admin::new(&url), quorum("anew"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     for name in ["before", "after"] {
-        // As a worker does at the end of a pause.
+        // A worker also redeclares the queue at the end of a pause.
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         backend.publish(&job(&config, name), Some(2 * SECOND)).await.unwrap();
         eventually("it is back", || async { admin.ready(&config.name).await == 1 }).await;
@@ -82,7 +82,7 @@ async fn a_queue_that_is_declared_anew_has_its_place_behind_its_levels_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_quorum_queue_waits_for_a_year_and_takes_over_the_dead_letters_of_a_classic_one() {
+async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_letter_queue() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("long"));
     let classic = QueueConfig::new(&config.name);
@@ -91,7 +91,7 @@ async fn a_quorum_queue_waits_for_a_year_and_takes_over_the_dead_letters_of_a_cl
     let error = backend.publish(&job(&classic, "a"), Some(365 * DAY)).await.expect_err("held");
     assert!(matches!(error, Error::DelayTooLong { max: MAX_DELAY, .. }), "{error}");
     backend.close().await.unwrap();
-    // As its owner would: the queue is made anew, and its dead letters stay.
+    // Migrate like an operator: recreate the queue and keep its dead-letter queue.
     admin.delete(&config.name).await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -106,7 +106,7 @@ async fn a_quorum_queue_waits_for_a_year_and_takes_over_the_dead_letters_of_a_cl
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
+async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("restarted"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -118,14 +118,14 @@ async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
     node.stop().await;
     tokio::time::sleep(5 * SECOND).await;
     node.restart().await;
-    // A broker of the 3.x series looks again only after minutes.
+    // RabbitMQ 3.x retries dead-lettering only after minutes.
     let (start, mut there) = (Instant::now(), 0);
     while there < 200 && start.elapsed() < 400 * SECOND {
         tokio::time::sleep(SECOND / 2).await;
         there = admin.ready(&config.name).await;
     }
     println!("{there} there after {:?}", start.elapsed());
-    // What was on its way from one level to the next may be there twice.
+    // A job that was moving between two levels may be duplicated.
     let (mut stream, mut numbers) = (backend.consume(&config).await.unwrap(), HashSet::new());
     while numbers.len() < 200 {
         numbers.extend(drain(&mut stream, 1).await);
@@ -133,9 +133,9 @@ async fn what_falls_due_while_its_only_node_is_down_comes_when_it_is_up() {
     backend.close().await.unwrap();
 }
 
-/// A publish to an exchange that is not there closes its channel.
+/// A publish to a missing exchange closes its channel.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() {
+async fn a_deleted_level_exchange_is_recreated_without_failing_other_publishes() {
     let Some(node) = Node::start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("exchange"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -148,7 +148,7 @@ async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() 
     let (now, later) = tokio::join!(backend.publish(&now, None), backend.publish(&later, Some(SECOND)));
     now.unwrap();
     later.unwrap();
-    // What was under way on that channel is sent again, so it may come twice.
+    // Publishes in flight on the closed channel are republished, so they may arrive twice.
     let mut there = HashSet::new();
     while there.len() < 2 {
         there.extend(drain(&mut stream, 1).await);
@@ -158,7 +158,7 @@ async fn a_level_whose_exchange_was_deleted_is_made_again_and_holds_up_nobody() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_level_that_somebody_else_has_is_missed_only_by_jobs_that_would_wait_there() {
+async fn a_mismatched_level_fails_only_the_delays_that_use_it() {
     let Some(url) = shared_broker() else { return };
     let (admin, config) = (Admin::new(&url), quorum("taken"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Asserts that a wait that began at `start` kept its promise.
+/// Asserts that at least `delay` has passed since `start`, and at most the tolerance more.
 fn assert_on_time(world: &World, start: Instant, delay: Duration) {
     let waited = start.elapsed();
     assert!(waited >= delay, "early: {waited:?} instead of {delay:?}");
@@ -48,7 +48,7 @@ pub(crate) async fn a_deferred_job_comes_back_ahead_of_the_backlog(world: World)
     assert_eq!(drain(&mut stream, 3).await, ["deferred", "second", "third"]);
 }
 
-pub(crate) async fn r01_a_long_delay_holds_up_no_shorter_one(world: World) {
+pub(crate) async fn a_long_delay_does_not_block_shorter_ones(world: World) {
     join_all(["after", "defer", "retry"].map(|kind| delays_end_in_their_order(&world, kind))).await;
 }
 
@@ -91,7 +91,7 @@ pub(crate) async fn a_deferral_of_zero_waits_and_a_delay_of_zero_does_not(world:
 }
 
 pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
-    // B17: the ceiling is the same for all, whatever delays are rounded up to.
+    // The maximum is the same on all backends, however they round delays.
     let config = queue("ceiling");
     declared(&world, &config).await;
     world.backend.publish(&job(&config, "longest"), Some(MAX_DELAY)).await.unwrap();
@@ -107,8 +107,8 @@ pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
     assert_eq!(world.operator.held(&config.name).await, 2);
 }
 
-pub(crate) async fn a_wait_on_an_undeclared_queue_is_refused_first(world: World) {
-    // R05 (c): nothing is parked for a queue that may not be there.
+pub(crate) async fn a_delay_on_an_undeclared_queue_is_refused(world: World) {
+    // A delayed job must not be stored for a queue that may be missing.
     let config = queue("nobody-declared-it");
     for delay in [SECOND, Duration::MAX] {
         for error in [

@@ -1,4 +1,4 @@
-//! What is refused, and what that leaves untouched.
+//! Rejected operations, and their isolation from other jobs and queues.
 
 use super::*;
 use queuey::DeadLetterCause;
@@ -35,8 +35,7 @@ pub(crate) async fn bad_queues_are_refused_before_anything_is_made(world: World)
     assert!(matches!(error, Error::Unroutable { .. }), "{error}");
 }
 
-pub(crate) async fn o01_a_queue_with_other_arguments_is_a_mismatch(world: World) {
-    // O01: an existing queue with other arguments.
+pub(crate) async fn a_queue_with_other_arguments_is_a_mismatch(world: World) {
     let config = queue("mismatch");
     declared(&world, &config).await;
     let others = [
@@ -59,13 +58,13 @@ pub(crate) async fn declaring_again_changes_nothing(world: World) {
     let config = queue("again");
     declared(&world, &config).await;
     publish(&world, &job(&config, "a")).await;
-    // What only workers read may differ.
+    // Settings that only affect workers may differ.
     declared(&world, &config.clone().prefetch(3).max_deferrals(1)).await;
     assert_eq!(drain(&mut consumer(&world, &config).await, 1).await, ["a"]);
 }
 
-pub(crate) async fn p04_a_message_too_large_is_refused_and_its_neighbours_are_not(world: World) {
-    // P04: too large. 129 MiB is past the limit of every version.
+pub(crate) async fn a_message_too_large_is_refused_and_its_neighbours_are_not(world: World) {
+    // 129 MiB exceeds the default limit of every RabbitMQ version.
     let config = queue("large");
     declared(&world, &config).await;
     let mut envelopes = ["a", "too large", "b"].map(|label| job(&config, label));
@@ -92,8 +91,7 @@ pub(crate) async fn a_long_correlation_id_is_refused(world: World) {
     publish(&world, &job(&config, "a").with_correlation_id("x".repeat(255))).await;
 }
 
-pub(crate) async fn an_envelope_that_is_no_job_is_refused_where_it_enters(world: World) {
-    // N01: an attempt of 0, or a name that is empty.
+pub(crate) async fn an_invalid_envelope_is_refused_on_publish(world: World) {
     let config = queue("n01");
     declared(&world, &config).await;
     let changed = |change: fn(&mut Envelope)| {
@@ -126,8 +124,8 @@ pub(crate) async fn an_envelope_that_is_no_job_is_refused_where_it_enters(world:
     assert_eq!(drain(&mut consumer(&world, &config).await, bad.len()).await, ["good"; 3]);
 }
 
-pub(crate) async fn what_a_foreign_client_published_is_settled_whatever_it_says(world: World) {
-    // N01: what is there already gets to its end.
+pub(crate) async fn an_invalid_envelope_from_another_client_can_be_settled(world: World) {
+    // An invalid envelope that is already queued must still be settled.
     let config = queue("n01-foreign");
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;
@@ -146,7 +144,7 @@ pub(crate) async fn what_a_foreign_client_published_is_settled_whatever_it_says(
     assert_eq!(world.operator.dead(&config.name).await.len(), 1);
 }
 
-pub(crate) async fn each_of_many_has_its_own_result(world: World) {
+pub(crate) async fn publish_many_returns_a_result_per_job(world: World) {
     let (config, missing) = (queue("many"), queue("many-missing"));
     declared(&world, &config).await;
     let envelopes: Vec<Envelope> = (0..100)
@@ -166,8 +164,7 @@ pub(crate) async fn each_of_many_has_its_own_result(world: World) {
     assert!(numbers.is_sorted());
 }
 
-pub(crate) async fn p01_bodies_that_are_no_job_are_put_aside(world: World) {
-    // P01: bodies that are not a job.
+pub(crate) async fn malformed_bodies_are_dead_lettered(world: World) {
     let config = queue("p01");
     declared(&world, &config).await;
     let good = String::from_utf8(job(&config, "good").to_bytes()).unwrap();
@@ -242,8 +239,7 @@ pub(crate) async fn a_closed_backend_refuses_everything_and_ends_its_streams(wor
     assert!(!health.connected && health.consuming.is_empty());
 }
 
-pub(crate) async fn health_tells_what_is_consumed(world: World) {
-    // O12: being able to tell what it is doing.
+pub(crate) async fn health_lists_the_consumed_queues(world: World) {
     let config = queue("health");
     declared(&world, &config).await;
     let health = world.backend.health().await;

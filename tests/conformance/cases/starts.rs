@@ -1,53 +1,57 @@
-//! O05 and O08: who runs when.
+//! Order in which jobs start.
 
 use super::*;
 
-pub(crate) async fn o05_a_returning_deferral_overtakes_all_but_the_prefetched(world: World) {
-    // O05: priority meets prefetch.
+pub(crate) async fn a_returning_deferral_overtakes_all_but_the_prefetched(world: World) {
     queue_set!(Set {
         One: |queue| queue.prefetch(1),
         Five: |queue| queue.prefetch(5),
         Ten: |queue| queue.prefetch(10),
     });
     macro_rules! run {
-        ($queue:ident, $name:literal, $prefetch:literal) => {async {
-            #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Set::$queue, name = $name)]
-            struct Step {
-                number: usize,
-            }
-            let order: Log<(usize, u32)> = Log::default();
-            let handler = FnHandler::<Step, _>::with(order.clone(), async |order: Log<_>, job, ctx: JobContext| {
-                note(&order, (job.number, ctx.deferrals));
-                if job.number == 0 && ctx.deferrals == 0 {
-                    return Err(JobError::deferred(Duration::from_secs(2)));
+        ($queue:ident, $name:literal, $prefetch:literal) => {
+            async {
+                #[derive(Serialize, Deserialize, Job)]
+                #[job(queue = Set::$queue, name = $name)]
+                struct Step {
+                    number: usize,
                 }
-                tokio::time::sleep(Duration::from_millis(200)).await;
-                Ok(())
-            });
-            let builder = Worker::<Set>::builder(world.backend.clone()).queues(&[Set::$queue]).concurrency(1);
-            let producer = producer::<Set>(&world).await;
-            for number in 0..30 {
-                producer.enqueue(&Step { number }).await.unwrap();
+                let order: Log<(usize, u32)> = Log::default();
+                let handler =
+                    FnHandler::<Step, _>::with(order.clone(), async |order: Log<_>, job, ctx: JobContext| {
+                        note(&order, (job.number, ctx.deferrals));
+                        if job.number == 0 && ctx.deferrals == 0 {
+                            return Err(JobError::deferred(Duration::from_secs(2)));
+                        }
+                        tokio::time::sleep(Duration::from_millis(200)).await;
+                        Ok(())
+                    });
+                let builder =
+                    Worker::<Set>::builder(world.backend.clone()).queues(&[Set::$queue]).concurrency(1);
+                let producer = producer::<Set>(&world).await;
+                for number in 0..30 {
+                    producer.enqueue(&Step { number }).await.unwrap();
+                }
+                let worker = Running::start(builder.handler(handler)).await;
+                until("it is due", || noted(&order).len() >= 2).await;
+                worker.until_ended(30).await;
+                let order = noted(&order);
+                let back = order.iter().position(|step| *step == (0, 1)).unwrap();
+                // Ten jobs run during the 2 s deferral (up to 3 s if rounded up), then the prefetched jobs.
+                let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=28 };
+                assert!(expected.contains(&back), "prefetch {}: {order:?}", $prefetch);
+                let backlog: Vec<usize> =
+                    order.iter().map(|step| step.0).filter(|number| *number > 0).collect();
+                assert!(backlog.is_sorted(), "{order:?}");
+                worker.stop().await;
             }
-            let worker = Running::start(builder.handler(handler)).await;
-            until("it is due", || noted(&order).len() >= 2).await;
-            worker.until_ended(30).await;
-            let order = noted(&order);
-            let back = order.iter().position(|step| *step == (0, 1)).unwrap();
-            // Ten run in the two seconds, or in up to three where a broker rounds up; then the prefetched ones.
-            let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=28 };
-            assert!(expected.contains(&back), "prefetch {}: {order:?}", $prefetch);
-            let backlog: Vec<usize> = order.iter().map(|step| step.0).filter(|number| *number > 0).collect();
-            assert!(backlog.is_sorted(), "{order:?}");
-            worker.stop().await;
-        }};
+        };
     }
     tokio::join!(run!(One, "one", 1), run!(Five, "five", 5), run!(Ten, "ten", 10));
 }
 
-pub(crate) async fn o05_the_backlog_drains_beside_jobs_that_defer_for_ever(world: World) {
-    // O05: ten jobs deferring for ever every second beside the backlog; a failure after a deferral does not jump.
+pub(crate) async fn the_backlog_drains_beside_jobs_that_defer_for_ever(world: World) {
+    // Ten jobs defer repeatedly next to a backlog. Their later retries must lose the deferral priority.
     queue_set!(Set { Work: |queue| queue.prefetch(1).retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
@@ -82,8 +86,7 @@ pub(crate) async fn o05_the_backlog_drains_beside_jobs_that_defer_for_ever(world
     worker.stop().await;
 }
 
-pub(crate) async fn o08_jobs_start_in_the_order_each_producer_enqueued_them(world: World) {
-    // O08: order among equals.
+pub(crate) async fn jobs_start_in_the_order_each_producer_enqueued_them(world: World) {
     queue_set!(Set {
         One: |queue| queue.prefetch(1),
         Five: |queue| queue.prefetch(5),

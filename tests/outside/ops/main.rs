@@ -1,4 +1,4 @@
-//! What ships for operators speaks of what there is.
+//! The alerts, dashboard and guide match the metrics that queuey emits.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -11,7 +11,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(root.join(path)).unwrap()
 }
 
-/// The metrics of ours that a text names, without what an exporter appends to histograms.
+/// Returns the queuey metrics named in `text`, without histogram suffixes.
 fn named(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let ours = words.filter(|word| word.starts_with("queuey_") || word.starts_with("messaging_"));
@@ -62,7 +62,7 @@ fn every_alert_leads_to_a_section_that_says_what_to_do() {
 }
 
 #[test]
-fn nobody_is_woken_for_queues_that_no_worker_consumes() {
+fn alerts_exclude_auxiliary_queues() {
     let alerts = read("ops/alerts.yml");
     let (_, left_out) = alerts.split_once("queue!~").unwrap();
     let left_out = left_out.split_once('}').unwrap().0;
@@ -72,7 +72,7 @@ fn nobody_is_woken_for_queues_that_no_worker_consumes() {
 }
 
 #[test]
-fn a_single_dead_letter_is_told_of() {
+fn a_single_dead_letter_triggers_an_alert() {
     let alerts = read("ops/alerts.yml");
     let (_, alert) = alerts.split_once("alert: QueueyJobDied").unwrap();
     assert!(alert.lines().nth(1).unwrap().ends_with("> 0"), "{alert}");
@@ -90,16 +90,16 @@ fn the_dashboard_lists_queues_that_no_measured_process_publishes_to() {
 }
 
 #[test]
-fn the_time_that_an_alert_tells_is_nearly_right_and_the_bound_of_five_minutes_stays() {
-    // A quantile lies anywhere in its bucket.
+fn latency_buckets_are_narrow_and_include_five_minutes() {
+    // A quantile is only as precise as its bucket.
     let minutes: Vec<f64> = SECONDS.into_iter().filter(|bound| (60.0..=1800.0).contains(bound)).collect();
     assert!(minutes.windows(2).all(|pair| pair[1] <= 2.5 * pair[0]), "{minutes:?}");
-    // The rules of users name it.
+    // Users' alert rules refer to this bucket.
     assert!(minutes.contains(&300.0), "{minutes:?}");
 }
 
 #[test]
-fn names_say_what_is_measured() {
+fn exactly_the_counters_end_in_total() {
     for metric in ALL {
         assert_eq!(metric.name.ends_with("_total"), metric.kind == Kind::Counter, "{metric:?}");
     }

@@ -1,4 +1,4 @@
-//! A job is followed from its enqueue to its end.
+//! Spans of a job from enqueue to settlement.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ queue_set!(Set {
     Followed: |queue| queue.retry(RetryPolicy::fixed(2, SECOND)),
 });
 
-/// Fails, puts itself off, and is given up on.
+/// A job that fails, defers and is then dead-lettered.
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "work")]
 struct Task {
@@ -55,7 +55,7 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
     let golden = include_str!("golden/job.txt");
     assert_eq!(shown.join("\n"), golden.trim_end());
 
-    // The first run is in the trace of the request; the others are traces of their own that lead back to it.
+    // The first run joins the request's trace. Later runs start new traces that link to the enqueue.
     let (request, enqueue) = (recorded.named("request"), &spans[0]);
     assert_eq!(enqueue.parent_span_id, request.span_context.span_id());
     assert_eq!(spans[1].parent_span_id, enqueue.span_context.span_id());
@@ -69,10 +69,10 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
         assert!(!format!("{span:?}").contains("hunter2"), "{span:?}");
     }
     assert!(spans[2..].iter().all(|span| attribute(span, "queuey.queue_seconds").as_deref() == Some("0")));
-    // The dead letter leads back as well.
+    // The dead letter keeps the trace context.
     let (dead, _) = backend.dead_letters(Set::Work).remove(0);
     assert_eq!(dead.trace.unwrap().parent_id(), enqueue.span_context.span_id().to_string());
-    // Whoever reads a line of the handler finds its trace.
+    // The handler's log lines carry the trace id.
     for run in &spans[1..] {
         let trace = format!("trace_id={}", run.span_context.trace_id());
         assert_eq!(recorded.log.lines_with(&["a line of a handler", &trace]), 1, "{trace}");
@@ -84,7 +84,7 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
 struct Hangs;
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_is_cut_off_says_so_and_is_no_part_of_what_the_worker_runs_in() {
+async fn an_aborted_run_has_a_root_span_with_its_outcome() {
     let recorded = recorded();
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Hangs).await.unwrap();
@@ -134,7 +134,7 @@ async fn several_jobs_are_enqueued_in_one_span_which_says_what_went_wrong() {
 struct Fails;
 
 #[tokio::test(start_paused = true)]
-async fn what_follows_a_run_has_spans_where_they_are_asked_for() {
+async fn settlement_spans_are_recorded_when_enabled() {
     let recorded = recorded();
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Fails).await.unwrap();

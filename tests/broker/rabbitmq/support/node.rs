@@ -1,4 +1,4 @@
-//! A node of a test's own comes back from whatever the test does to it, and goes with the test.
+//! Tests of `Node`: restarts, configuration, reuse and cleanup.
 
 use std::{
     collections::BTreeMap,
@@ -35,7 +35,7 @@ async fn a_crash_and_a_stop_keep_durable_messages_and_the_url() {
 }
 
 #[tokio::test]
-async fn it_has_the_version_and_the_configuration_that_were_asked_for() {
+async fn a_node_has_the_requested_version_and_configuration() {
     let options = Node::options().conf("consumer_timeout = 5000\nheartbeat = 7");
     let options = options.advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
     let Some(node) = options.start().await else { return };
@@ -77,7 +77,7 @@ async fn nodes_run_side_by_side_and_end_with_their_test() {
     let (gone, folder) = (address(&one), one.folder().to_owned());
     assert!(folder.join("log/node.log").exists());
     one.remove();
-    // Neither the server is left nor its epmd.
+    // Both the server and its epmd have stopped.
     for port in [port(&gone), port(&gone) + 21_000] {
         assert!(TcpStream::connect(("127.0.0.1", port)).await.is_err(), "{port}");
     }
@@ -86,7 +86,7 @@ async fn nodes_run_side_by_side_and_end_with_their_test() {
 }
 
 #[tokio::test]
-async fn one_whose_start_is_interrupted_leaves_nothing() {
+async fn an_interrupted_start_leaves_no_process_or_files() {
     let Some(_) = Node::start().await else { return };
     let name = unique("node", "interrupted").replace('.', "-");
     let folder = env::temp_dir().join(&name);
@@ -102,7 +102,7 @@ async fn one_whose_start_is_interrupted_leaves_nothing() {
         fs::read_dir("/proc").unwrap().flatten().any(is_its)
     };
     until("the server runs", runs).await;
-    // To all that belong to the command, as `timeout` does it.
+    // Signal the whole process group, as `timeout` does.
     Command::new("kill").args(["-TERM", "--", &format!("-{}", start.id())]).status().unwrap();
     assert!(!spawn_blocking(move || start.wait().unwrap()).await.unwrap().success());
     assert!(!runs() && !folder.exists());
@@ -118,7 +118,7 @@ fn port(address: &str) -> u16 {
 }
 
 #[tokio::test]
-async fn a_node_that_a_test_is_done_with_is_as_new_for_the_next() {
+async fn a_reused_node_is_reset() {
     let Some(node) = Node::start().await else { return };
     let client = Client::connect(node.url()).await.unwrap();
     let admin = Admin::new(node.url());
@@ -131,7 +131,7 @@ async fn a_node_that_a_test_is_done_with_is_as_new_for_the_next() {
     node.memory_alarm(true).await;
     let url = node.url().to_owned();
     drop(node);
-    // Another test may have taken it meanwhile.
+    // This may be a different node, if another test took the first from the pool.
     let Some(node) = Node::start().await else { return };
     if node.url() == url {
         until("its connections are closed", || !client.connection.status().connected()).await;
