@@ -1,5 +1,6 @@
-# Alerts for Prometheus. Each says what is wrong for whom; the page that `runbook` names says what to do.
-# `rabbitmq_detailed_*` come from the broker: scrape /metrics/detailed?family=queue_coarse_metrics&family=queue_consumer_count
+# Prometheus alerts. `summary` describes the problem, and `runbook` links to the fix.
+# `rabbitmq_detailed_*` come from the broker: scrape
+# /metrics/detailed?family=queue_coarse_metrics&family=queue_consumer_count
 groups:
   - name: queuey
     rules:
@@ -17,7 +18,7 @@ groups:
         annotations:
           summary: 'Jobs of {{ $labels.queue }} wait and others run, and none has ended for 15 minutes'
           runbook: docs/observing.md#nothing-ends
-      # A counter begins with its first jobs, of which `increase` knows nothing: what is new counts whole.
+      # `increase` misses the first value of a new series, so a new series counts with its full value.
       - alert: QueueyJobsDie
         expr: sum by (queue, cause) ((queuey_jobs_settled_total{outcome="dead"} unless last_over_time(queuey_jobs_settled_total{outcome="dead"}[1d] offset 10m)) or increase(queuey_jobs_settled_total{outcome="dead"}[10m])) > 10
         labels: { severity: critical }

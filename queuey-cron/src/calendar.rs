@@ -1,4 +1,4 @@
-//! Days and their dates, by the algorithms of Howard Hinnant (`days_from_civil` and its reverse).
+//! Conversion from days since the epoch to dates, using Howard Hinnant's `civil_from_days` algorithm.
 
 pub(crate) const SECONDS_PER_DAY: i64 = 86_400;
 
@@ -6,18 +6,18 @@ pub(crate) const SECONDS_PER_DAY: i64 = 86_400;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Date {
     pub(crate) year: i64,
-    /// From 1.
+    /// Month, 1 to 12.
     pub(crate) month: u32,
-    /// From 1.
+    /// Day of the month, 1 to 31.
     pub(crate) day: u32,
-    /// From Sunday, which is 0.
+    /// Day of the week, 0 (Sunday) to 6.
     pub(crate) weekday: u32,
 }
 
 impl Date {
-    /// The date so many days after 1970-01-01.
+    /// Returns the date `days` days after 1970-01-01.
     pub(crate) fn from_epoch_days(days: i64) -> Self {
-        // Years begin in March here, so that the day that not every year has is the last one.
+        // The algorithm starts years in March, so that the leap day comes last.
         let shifted = days + 719_468;
         let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
         let year_of_era =

@@ -2,12 +2,12 @@
 
 use std::{fmt, ops::Range};
 
-/// What is wrong with an expression, and where in it.
+/// An error in a cron expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mistake {
-    /// The bytes of the text that can't stay as they are.
+    /// Byte range of the invalid part of the expression.
     pub at: Range<usize>,
-    /// Why, and what is allowed.
+    /// Description of the error, including the allowed values.
     pub why: String,
 }
 

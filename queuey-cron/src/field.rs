@@ -1,8 +1,8 @@
-//! The fields of an expression, each a set of small numbers.
+//! Parsing of cron fields into bit sets: bit `n` is set if the value `n` matches.
 
 use crate::{calendar::Date, error::Mistake};
 
-/// A part of an expression, and where it begins.
+/// A substring of an expression, with its byte offset.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Token<'a> {
     pub(crate) text: &'a str,
@@ -18,13 +18,14 @@ impl<'a> Token<'a> {
         Mistake { at: self.at..self.end(), why: why.into() }
     }
 
-    /// What stands before and after a sign.
+    /// Splits at the first `separator`. Returns `None` if there is no separator.
     fn split(&self, separator: char) -> Option<(Token<'a>, Token<'a>)> {
         let (before, after) = self.text.split_once(separator)?;
         let at = self.at + before.len() + separator.len_utf8();
         Some((Token { text: before, at: self.at }, Token { text: after, at }))
     }
 
+    /// Splits at commas.
     fn split_list(&self) -> impl Iterator<Item = Token<'a>> {
         let mut at = self.at;
         self.text.split(',').map(move |text| {
@@ -35,12 +36,12 @@ impl<'a> Token<'a> {
     }
 }
 
-/// What a field may hold.
+/// The allowed values of a cron field, `first..=last`.
 pub(crate) struct Field {
     label: &'static str,
     first: u32,
     last: u32,
-    /// Names of the numbers from the first on.
+    /// Names of the values, starting at `first`. Empty for numeric-only fields.
     names: &'static [&'static str],
 }
 
@@ -58,16 +59,17 @@ const WEEKDAYS: Field =
     Field { label: "weekday", first: 0, last: 7, names: &["sun", "mon", "tue", "wed", "thu", "fri", "sat"] };
 
 impl Field {
-    /// Every number that the field may hold.
+    /// Returns the bit set of all allowed values.
     pub(crate) fn full_set(&self) -> u64 {
         (self.first..=self.last).fold(0, |set, number| set | 1 << number)
     }
 
+    /// Parses a comma-separated list into a bit set.
     pub(crate) fn parse(&self, token: &Token<'_>) -> Result<u64, Mistake> {
         token.split_list().try_fold(0, |set, part| Ok(set | self.parse_part(&part)?))
     }
 
-    /// `*`, `a`, `a-b`, each perhaps with `/n`.
+    /// Parses `*`, `a` or `a-b`, each with an optional step `/n`, into a bit set.
     fn parse_part(&self, token: &Token<'_>) -> Result<u64, Mistake> {
         let (range, step) = match token.split('/') {
             Some((range, step)) => (range, Some(step)),
@@ -92,7 +94,7 @@ impl Field {
         last: &Token<'_>,
     ) -> Result<(u32, u32), Mistake> {
         let (from, mut to) = (self.parse_value(first)?, self.parse_value(last)?);
-        // A week that begins on Monday ends with a Sunday.
+        // Sunday counts as 7 at the end of a weekday range, as in `sat-sun`.
         if to == 0 && self.last == 7 && from > 0 {
             to = 7;
         }
@@ -134,10 +136,11 @@ impl Field {
     }
 }
 
-/// Which days of a month.
+/// The day-of-month field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Days {
     set: u64,
+    /// True if the field contains `L`, the last day of the month.
     last: bool,
     chosen: bool,
 }
@@ -155,7 +158,7 @@ impl Days {
         Ok(days)
     }
 
-    /// Whether it was written for its own sake, and not to fill the field.
+    /// Returns `true` unless the field starts with `*`.
     pub(crate) fn is_restricted(&self) -> bool {
         self.chosen
     }
@@ -165,13 +168,13 @@ impl Days {
     }
 }
 
-/// Which days of a week, or which of a month.
+/// The day-of-week field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Weekdays {
     set: u64,
-    /// Those that are the last of their month.
+    /// Weekdays that match on their last occurrence in a month (`friL`).
     last: u64,
-    /// Those that are the first of their month, the second…
+    /// Weekdays that match on their n-th occurrence in a month (`fri#2`), at index n - 1.
     nth: [u64; 5],
     chosen: bool,
 }
@@ -198,7 +201,7 @@ impl Weekdays {
         Ok(days)
     }
 
-    /// Whether it was written for its own sake, and not to fill the field.
+    /// Returns `true` unless the field starts with `*`.
     pub(crate) fn is_restricted(&self) -> bool {
         self.chosen
     }
@@ -210,7 +213,7 @@ impl Weekdays {
     }
 }
 
-/// Sunday is 7 as well.
+/// Moves bit 7 to bit 0, because both mean Sunday.
 fn normalize_sunday(set: u64) -> u64 {
     (set | set >> 7) & 0x7f
 }
@@ -219,13 +222,14 @@ pub(crate) fn contains(set: u64, number: u32) -> bool {
     set >> number & 1 == 1
 }
 
-/// The smallest number of a set from this one on.
+/// Returns the smallest value in `set` that is at least `from`, if any.
 pub(crate) fn next_at_or_after(set: u64, from: u32) -> Option<u32> {
     let rest = set >> from;
     (rest != 0).then(|| from + rest.trailing_zeros())
 }
 
-/// Digits alone: what else Rust reads as a number is none here.
+/// Parses ASCII digits only, whereas `str::parse` also accepts `+5`. Returns `None` on other input or
+/// overflow.
 fn parse_digits(text: &str) -> Option<u32> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }

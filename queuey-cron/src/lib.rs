@@ -1,8 +1,8 @@
-//! Cron expressions: read, checked, and asked when they match next. Without a zone, a clock or a dependency, so that the
-//! compiler can read them as the worker does.
+//! Parses cron expressions and finds their next match.
 //!
-//! Times are seconds since 1970-01-01 00:00 on the clock of the wall, whatever its zone. What becomes of them where that
-//! clock is changed is decided by whoever knows the zone.
+//! The crate has no dependencies, clock or time zones, so the macros and the worker can share one parser.
+//! Times are seconds since 1970-01-01 00:00 in local wall-clock time. The caller handles time zones and
+//! daylight saving time.
 //!
 //! ```
 //! let cron = queuey_cron::Cron::parse("30 2 * * mon-fri")?;
@@ -20,10 +20,11 @@ use calendar::{Date, SECONDS_PER_DAY};
 pub use error::Mistake;
 use field::{DAYS, Days, HOURS, MINUTES, MONTHS, SECONDS, Token, Weekdays};
 
-/// The rarest day, a fifth Monday in February, comes after forty years at the latest.
+/// Limit of the search for a match. The rarest date, such as a fifth Monday in February, recurs within 40
+/// years.
 const MAX_SEARCH_DAYS: i64 = 41 * 366;
 
-/// A cron expression that matches some day.
+/// A parsed cron expression that matches at least one date.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cron {
     seconds: u64,
@@ -36,15 +37,18 @@ pub struct Cron {
 }
 
 impl Cron {
-    /// Reads `minute hour day month weekday`, or six fields with the seconds first.
+    /// Parses `minute hour day month weekday`, or six fields with the seconds first.
     ///
-    /// A field is `*`, a number, a range `a-b`, either with a step `/n`, or a list of them. Months and weekdays have names of three
-    /// letters; Sunday is 0 and 7. `L` is the last day of the month, `friL` its last Friday, `fri#2` its second. Where
-    /// neither day begins with `*`, one of the two is enough, as in every cron.
+    /// A field is a comma-separated list of `*`, numbers and ranges `a-b`, each with an optional step `/n`.
+    /// Months and weekdays also have three-letter names. Sunday is both 0 and 7. `L` is the last day of the
+    /// month, `friL` the last Friday and `fri#2` the second Friday.
+    ///
+    /// As in standard cron, a date must match both day and weekday if either field starts with `*`. Otherwise
+    /// one match is enough.
     ///
     /// # Errors
     ///
-    /// The first mistake; an expression that matches no day is one.
+    /// Returns the first error found. An expression that never matches is an error too.
     pub fn parse(text: &str) -> Result<Self, Mistake> {
         let fields = tokenize(text);
         let (seconds, rest) = match fields.len() {
@@ -77,12 +81,14 @@ impl Cron {
         }
     }
 
-    /// Whether the hour is a wildcard, `*` or `*/2`: such a time belongs to the hour as it passes, any other to the clock.
+    /// Returns `true` if the hour field starts with `*` or lists all hours.
+    ///
+    /// Across a daylight saving change, such schedules follow elapsed time. Others follow the wall clock.
     pub fn is_every_hour(&self) -> bool {
         self.every_hour
     }
 
-    /// The first match at or after a time; `None` where there is none within forty years.
+    /// Returns the first match at or after `time`, or `None` if there is no match within 41 years.
     pub fn first_from(&self, time: i64) -> Option<i64> {
         let today = time.div_euclid(SECONDS_PER_DAY);
         let since_midnight = u32::try_from(time.rem_euclid(SECONDS_PER_DAY)).unwrap_or(0);
@@ -112,7 +118,8 @@ impl Cron {
         field::contains(self.months, date.month) && if either { day || weekday } else { day && weekday }
     }
 
-    /// The first match of a day, at or after this many seconds of it.
+    /// Returns the first matching time at or after `from`, both in seconds since midnight. Returns `None` if
+    /// the day has no match left.
     fn first_time_of_day_from(&self, from: u32) -> Option<u32> {
         let (hour, minute, second) = (from / 3600, from / 60 % 60, from % 60);
         let at = |hour, minute, second| hour * 3600 + minute * 60 + second;
@@ -132,7 +139,7 @@ impl Cron {
     }
 }
 
-/// The words of a text, each with its place.
+/// Splits `text` at whitespace.
 fn tokenize(text: &str) -> Vec<Token<'_>> {
     let start = |word: &str| word.as_ptr() as usize - text.as_ptr() as usize;
     text.split_whitespace().map(|word| Token { text: word, at: start(word) }).collect()

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The first matches after a day, as `month-day hour:minute:second`.
+/// Returns the first `count` matches from the start of `from_day`, as `month-day hour:minute:second`.
 fn matches(text: &str, from_day: i64, count: usize) -> Vec<String> {
     let cron = Cron::parse(text).unwrap();
     let mut time = from_day * SECONDS_PER_DAY;
@@ -35,7 +35,7 @@ fn expressions_match_these_times() {
         ("0 0 1,L * *", vec!["1-1 0:00:00", "1-31 0:00:00", "2-1 0:00:00"]),
         ("0 0 * * friL", vec!["1-30 0:00:00", "2-27 0:00:00"]),
         ("0 0 * * 5#2,mon#5", vec!["1-9 0:00:00", "2-13 0:00:00", "3-13 0:00:00", "3-30 0:00:00"]),
-        // One of two chosen days is enough; a day that fills its field decides nothing.
+        // Day or weekday must match. If either field starts with `*`, both must match.
         ("0 0 13 * fri", vec!["1-2 0:00:00", "1-9 0:00:00", "1-13 0:00:00"]),
         ("0 0 */2 * fri", vec!["1-9 0:00:00", "1-23 0:00:00"]),
         ("0 0 * * 0", vec!["1-4 0:00:00"]),
@@ -94,7 +94,7 @@ proptest! {
         let found = cron.first_from(from).unwrap();
         prop_assert!(found >= from);
         prop_assert_eq!(cron.first_from(found), Some(found));
-        // Nothing between them matches by itself.
+        // No earlier minute matches.
         for minute in (from.div_euclid(60) + 1..found.div_euclid(60)).take(300) {
             prop_assert_eq!(cron.first_from(minute * 60), Some(found));
         }

@@ -1,4 +1,4 @@
-//! Duration literals: `"1h 30m"`, or an integer of seconds, in quotes or without.
+//! Duration literals: `"1h 30m"`, or a number of seconds with or without quotes.
 
 use std::fmt;
 
@@ -6,17 +6,17 @@ use syn::Lit;
 
 use crate::value::Value;
 
-/// A duration as the generated code carries it.
+/// A duration in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Millis(pub(crate) u64);
 
-/// From the longest to the shortest, which is the order a duration is printed in.
+/// Units with their length in milliseconds. `Display` relies on the descending order.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 const EXPECTED: &str =
     "integers with a unit of ms, s, m, h or d such as \"30s\" or \"1h 30m\", or a bare integer of seconds";
 
-/// A duration above zero that fits `u64` milliseconds.
+/// Reads a positive duration that fits in `u64` milliseconds.
 pub(crate) fn read(value: &Value<'_>) -> syn::Result<Millis> {
     let millis = match value.literal(EXPECTED)? {
         Lit::Str(text) if text.suffix().is_empty() => parse(&text.value()),
@@ -40,12 +40,14 @@ enum ParseError {
     TooLong,
 }
 
+/// Parses a positive number of seconds into milliseconds.
 fn parse_seconds(digits: &str) -> Result<u64, ParseError> {
     let seconds: u64 = digits.parse().map_err(|_| ParseError::TooLong)?;
     require_nonzero(seconds.checked_mul(1_000).ok_or(ParseError::TooLong)?)
 }
 
-/// Integers, each with its unit, or one alone; blanks may stand around every integer and every unit.
+/// Parses integers with units, or a bare number of seconds, into milliseconds. Whitespace is allowed around
+/// integers and units.
 fn parse(text: &str) -> Result<u64, ParseError> {
     let (mut rest, mut total) = (text.trim(), 0_u64);
     if !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit()) {

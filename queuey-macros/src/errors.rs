@@ -1,11 +1,11 @@
-//! What is wrong with one item, gathered so that all of it is reported in one run of the compiler.
+//! Collects the errors of an item, so that one compiler run reports them all.
 
 use std::fmt::Display;
 
 use proc_macro2::{Span, TokenStream};
 use quote::ToTokens;
 
-/// Every error found so far, in the order of finding.
+/// The errors found so far, in order.
 #[derive(Default)]
 pub(crate) struct Errors(Vec<syn::Error>);
 
@@ -15,12 +15,12 @@ impl Errors {
         self.0.push(syn::Error::new(span, message));
     }
 
-    /// Reports `message` at everything from the first to the last of `tokens`.
+    /// Reports `message` with a span that covers all of `tokens`.
     pub(crate) fn push_spanned(&mut self, tokens: impl ToTokens, message: impl Display) {
         self.0.push(syn::Error::new_spanned(tokens, message));
     }
 
-    /// The value of `result`; its error is reported.
+    /// Returns the `Ok` value, or records the error and returns `None`.
     pub(crate) fn ok_or_push<T>(&mut self, result: syn::Result<T>) -> Option<T> {
         result.map_err(|error| self.0.extend(error)).ok()
     }
@@ -29,7 +29,7 @@ impl Errors {
         self.0.is_empty()
     }
 
-    /// One `compile_error!` for each error.
+    /// Generates one `compile_error!` per error.
     pub(crate) fn to_compile_errors(&self) -> TokenStream {
         self.0.iter().map(syn::Error::to_compile_error).collect()
     }

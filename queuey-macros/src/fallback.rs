@@ -1,4 +1,4 @@
-//! What stands in for an impl that could not be made, so that its users don't fail for want of it: one mistake is one error.
+//! Stub impls for invalid items. They prevent follow-up errors at each use of the item.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -6,9 +6,9 @@ use syn::{Data, DeriveInput};
 
 use crate::paths::{RuntimePath, generated_ident};
 
-/// A queue set without queues.
+/// Generates a `QueueSet` impl without queues.
 ///
-/// There is none for what is no enum or is generic: it would miss the supertraits, which is another error.
+/// Returns `None` for structs, unions and generic enums, whose missing supertraits would cause more errors.
 pub(crate) fn queue_set(item: &DeriveInput, rt: &RuntimePath) -> Option<TokenStream> {
     if !matches!(item.data, Data::Enum(_)) || !item.generics.params.is_empty() {
         return None;
@@ -34,9 +34,9 @@ pub(crate) fn queue_set(item: &DeriveInput, rt: &RuntimePath) -> Option<TokenStr
     })
 }
 
-/// A job of the queue that the items `queue` name.
+/// Generates a stub `Job` impl. `queue` contains the associated items `Queue` and `QUEUE`.
 ///
-/// There is none for a union or what is generic, as with queue sets.
+/// Returns `None` for unions and generic types, whose missing supertraits would cause more errors.
 pub(crate) fn job(item: &DeriveInput, queue: &TokenStream, rt: &RuntimePath) -> Option<TokenStream> {
     if matches!(item.data, Data::Union(_)) || !item.generics.params.is_empty() {
         return None;
@@ -54,8 +54,9 @@ pub(crate) fn job(item: &DeriveInput, queue: &TokenStream, rt: &RuntimePath) -> 
 
 /// Returns the stub for an item whose crate can't find the runtime.
 ///
-/// The trait can't be named then. An impl of an unresolved trait stops the compiler before it checks the uses of the
-/// item. Recent compilers omit the unresolved path beside a `compile_error!`; older ones report it instead of each use.
+/// The trait can't be named then. An impl of an unresolved trait stops the compiler before it checks the uses
+/// of the item. Recent compilers omit the unresolved path beside a `compile_error!`; older ones report it
+/// instead of each use.
 pub(crate) fn without_runtime() -> TokenStream {
     quote!(impl path_to_queuey::Missing for () {})
 }

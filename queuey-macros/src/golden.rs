@@ -1,4 +1,4 @@
-//! Expansions as text that can be compared: not formatted, but with a line for each statement, item and arm.
+//! Prints expansions for snapshot tests, with one line per statement, item and match arm.
 
 use proc_macro2::{Delimiter, Spacing, TokenStream, TokenTree};
 
@@ -28,7 +28,7 @@ fn write(tokens: &TokenStream, depth: usize, in_braces: bool, text: &mut String)
                 text.push_str(close);
             }
             TokenTree::Punct(punct) if ",;".contains(punct.as_char()) => {
-                // A semicolon after a brace goes with it.
+                // Keep a comma or semicolon on the line of the preceding brace.
                 let open_line = text.trim_end_matches([' ', '\n']).len();
                 text.truncate(open_line);
                 text.push(punct.as_char());

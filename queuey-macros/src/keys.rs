@@ -1,4 +1,4 @@
-//! Reading `#[name(key = value, key(…), …)]`: what is wrong with one key never hides what is wrong with the next.
+//! Parsing of `#[name(key = value, key(…), …)]`. After an error, parsing continues with the next key.
 
 use proc_macro2::{Ident, Span, TokenTree};
 use syn::{
@@ -9,15 +9,15 @@ use syn::{
 
 use crate::{errors::Errors, value::Value};
 
-/// What became of a key.
+/// The result of reading one key.
 pub(crate) enum Key<T> {
     Absent,
-    /// It is there, but its value was refused, which is reported already.
+    /// The key is present with an invalid value. The error is already reported.
     Invalid(Span),
     Given(Given<T>),
 }
 
-/// A value that could be read, and where.
+/// A valid value, with the spans of the key (`key`) and the value (`span`).
 #[derive(Clone, Copy)]
 pub(crate) struct Given<T> {
     pub(crate) key: Span,
@@ -37,7 +37,7 @@ impl<T> Key<T> {
         }
     }
 
-    /// Where the key itself stands.
+    /// Returns the span of the key's name, or `None` if the key is absent.
     pub(crate) fn key_span(&self) -> Option<Span> {
         match self {
             Key::Absent => None,
@@ -46,12 +46,13 @@ impl<T> Key<T> {
         }
     }
 
+    /// Returns the value, or `None` if the key is absent or invalid.
     pub(crate) fn value(&self) -> Option<&T> {
         self.given().map(|given| &given.value)
     }
 }
 
-/// Reports every `#[name]` among `attributes`, which belongs elsewhere; whether there was any.
+/// Reports `message` at each `#[name]` in `attributes`. Returns `true` if there was any.
 pub(crate) fn reject_attribute(
     attributes: &[Attribute],
     name: &str,
@@ -64,13 +65,15 @@ pub(crate) fn reject_attribute(
     any
 }
 
+/// One comma-separated element of an attribute.
 struct Entry {
     key: Ident,
     body: EntryBody,
-    /// Which of the attributes it is from.
+    /// Number of the attribute that contains the entry, starting at 1.
     attribute: usize,
 }
 
+/// The syntax after a key: nothing, `= expr`, `(…)` or an already reported syntax error.
 enum EntryBody {
     Bare,
     Expr(Expr),
@@ -78,24 +81,26 @@ enum EntryBody {
     Invalid,
 }
 
-/// The keys of one attribute, or of all attributes of one name on an item; each is taken once.
+/// The unread keys of one attribute, or of all same-named attributes on an item.
 pub(crate) struct Keys<'e> {
     pub(crate) errors: &'e mut Errors,
     entries: Vec<Entry>,
+    /// Keys requested so far, used for suggestions.
     known_keys: Vec<&'static str>,
-    /// The keys that each attribute may have for itself.
+    /// Keys that may appear once per attribute instead of once per item.
     repeated: &'static [&'static str],
     attribute_count: usize,
     has_syntax_error: bool,
 }
 
 impl<'e> Keys<'e> {
-    /// The keys of every `#[name(…)]` among `attributes`; a bare `#[name]` has none.
+    /// Parses the keys of every `#[name(…)]` in `attributes`. A bare `#[name]` has no keys.
     pub(crate) fn from_attributes(attributes: &[Attribute], name: &str, errors: &'e mut Errors) -> Self {
         Self::from_attributes_with_repeats(attributes, name, &[], errors)
     }
 
-    /// The same, where each attribute may have some keys anew; [`take_repeated`](Self::take_repeated) gives those.
+    /// Parses the keys of every `#[name(…)]`, allowing the `repeated` keys once per attribute. Read the
+    /// repeated keys with [`take_repeated`](Self::take_repeated).
     pub(crate) fn from_attributes_with_repeats(
         attributes: &[Attribute],
         name: &str,
@@ -119,7 +124,7 @@ impl<'e> Keys<'e> {
         keys
     }
 
-    /// The keys between the parentheses of `list`.
+    /// Parses the keys between the parentheses of `list`.
     pub(crate) fn from_list(list: &MetaList, errors: &'e mut Errors) -> Self {
         let mut keys = Keys::new(errors);
         keys.add(list);
@@ -137,12 +142,13 @@ impl<'e> Keys<'e> {
         }
     }
 
+    /// Parses and appends the entries of one attribute.
     fn add(&mut self, list: &MetaList) {
         self.attribute_count += 1;
         let parsed = list.parse_args_with(|input: ParseStream<'_>| {
             while !input.is_empty() {
                 self.parse_entry(input);
-                // Whatever could not be read ends at the next comma.
+                // After a syntax error, skip to the next comma.
                 while !at_entry_end(input) {
                     input.parse::<TokenTree>()?;
                 }
@@ -171,7 +177,7 @@ impl<'e> Keys<'e> {
         }
     }
 
-    /// The value of `name`, as `read` reads it.
+    /// Removes the key `name` and parses its value with `read`, reporting any error.
     pub(crate) fn take<T>(
         &mut self,
         name: &'static str,
@@ -189,7 +195,7 @@ impl<'e> Keys<'e> {
         }
     }
 
-    /// What stands in the parentheses of `name(…)`.
+    /// Removes the key `name(…)` and parses its list with `read`. Reports an error for any other syntax.
     pub(crate) fn take_list<T>(
         &mut self,
         name: &'static str,
@@ -213,7 +219,7 @@ impl<'e> Keys<'e> {
         }
     }
 
-    /// What `read` makes of the repeated keys of each attribute that has some.
+    /// Removes the repeated keys, and calls `read` once for each attribute that has any.
     pub(crate) fn take_repeated<T>(&mut self, mut read: impl FnMut(&mut Keys<'_>) -> T) -> Vec<T> {
         self.known_keys.extend(self.repeated);
         let mut all = Vec::new();
@@ -229,13 +235,14 @@ impl<'e> Keys<'e> {
         all
     }
 
+    /// Marks `name` as a known key and removes its entry, if present.
     fn remove(&mut self, name: &'static str) -> Option<Entry> {
         self.known_keys.push(name);
         let position = self.entries.iter().position(|entry| entry.key.unraw() == name)?;
         Some(self.entries.remove(position))
     }
 
-    /// Refuses every key that nothing took.
+    /// Reports all remaining keys as unknown.
     pub(crate) fn finish(self) -> UnknownKeys {
         let mut unknown = UnknownKeys { suggestions: Vec::new(), has_syntax_error: self.has_syntax_error };
         for Entry { key, .. } in &self.entries {
@@ -256,25 +263,25 @@ impl<'e> Keys<'e> {
     }
 }
 
-/// The keys that nobody knows, remembered so that a misspelt key is not missed as well.
+/// Summary of the unknown keys, used to avoid also reporting a misspelled key as missing.
 pub(crate) struct UnknownKeys {
     suggestions: Vec<&'static str>,
     has_syntax_error: bool,
 }
 
 impl UnknownKeys {
-    /// Whether `name` may be what one of the refused keys was meant to be.
+    /// Returns `true` if `name` was suggested for an unknown key, or a syntax error may have hidden it.
     pub(crate) fn may_be_misspelled(&self, name: &str) -> bool {
         self.has_syntax_error || self.suggestions.contains(&name)
     }
 }
 
-/// What follows `key`, up to the comma or the end.
+/// Parses the tokens after `key`, up to the next comma or the end.
 fn parse_body(key: &Ident, input: ParseStream<'_>) -> syn::Result<EntryBody> {
     if at_entry_end(input) {
         return Ok(EntryBody::Bare);
     }
-    // A fork forgets what it left unread when it is dropped; the stream itself would refuse the whole list for it.
+    // Parse on a fork: leftover tokens in the original stream would make syn reject the whole list.
     let ahead = input.fork();
     let body = if let Some(equals) = ahead.parse::<Option<Token![=]>>()? {
         if at_entry_end(&ahead) {
@@ -303,7 +310,7 @@ fn at_entry_end(input: ParseStream<'_>) -> bool {
     input.is_empty() || input.peek(Token![,])
 }
 
-/// Where a key is known that is unknown here.
+/// Returns the attributes that accept the key `word`, for error messages. `None` if there is no such hint.
 fn owning_attribute(word: &str) -> Option<&'static str> {
     Some(match word {
         "prefix" | "drains_prefix" => "`#[queues(…)]`",
@@ -328,7 +335,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
     })
 }
 
-/// The key that `word` most looks like, or is a part of, if any.
+/// Returns the best suggestion for `word` by similarity or substring match, or `None` if no name is close.
 fn closest_key(word: &str, names: &[&'static str]) -> Option<&'static str> {
     const MIN_SIMILARITY: f64 = 0.85;
     let word = heck::AsSnakeCase(word).to_string();

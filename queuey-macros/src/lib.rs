@@ -1,10 +1,10 @@
 //! The macros of queuey: typed queues, jobs and handlers.
 //!
-//! They are used through the crate `queuey`, which exports the derives next to the traits of the same names.
+//! Use them through the `queuey` crate, which re-exports them.
 //!
-//! Each item goes through three stages, one file each: `parse` reads its attributes, `check` holds them to the
-//! rules, `expand` writes what is generated. All errors of an item are reported at once. The generated code holds what the
-//! user wrote and calls into the runtime's hidden module `__private`: defaults are the runtime's.
+//! Each macro has three stages, one file each: `parse` reads the attributes, `check` validates them, and
+//! `expand` generates code. The generated code passes only the keys that are set to the runtime's hidden
+//! `__private` module. The runtime supplies the defaults.
 
 mod duration;
 mod errors;
@@ -25,9 +25,9 @@ mod value;
 use proc_macro::TokenStream;
 use syn::DeriveInput;
 
-/// Makes a fieldless enum a queue set: one queue for each variant.
+/// Derives `QueueSet` for a fieldless enum, with one queue per variant.
 ///
-/// It implements `QueueSet` and needs `Debug`, `Clone`, `Copy`, `PartialEq`, `Eq` and `Hash` next to it.
+/// The enum must also implement `Debug`, `Clone`, `Copy`, `PartialEq`, `Eq` and `Hash`.
 ///
 /// ```text
 /// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -44,61 +44,95 @@ use syn::DeriveInput;
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `prefix = "myapp"` | none | what all queue names begin with, joined by a dot that is added |
-/// | `drains_prefix = "old"` | none | the prefix that the names had before: workers work those queues off as well |
-/// | `crate = "path"` | found in `Cargo.toml` | where the generated code finds queuey |
+/// | `prefix = "myapp"` | none | prefix of all queue names; a dot is added after it |
+/// | `drains_prefix = "old"` | none | previous prefix; workers also drain the queues with that prefix |
+/// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// # `#[queue(…)]` on a variant
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `name = "img"` | the variant in snake_case (`IPv4` is `i_pv4`) | last part of the queue name, which as a whole has at most 235 bytes |
-/// | `prefetch = 10` | 16 | unsettled deliveries per consumer, 1 to 65535 |
-/// | `durable = false` | `true` | whether queue and messages outlive the broker's restart |
-/// | `message_ttl = "30s"` | none | how long a job may wait before the broker drops it, at most 4294967295 ms |
+/// | `name = "img"` | the variant in snake_case (`IPv4` is `i_pv4`) | queue name after the prefix |
+/// | `prefetch = 10` | 16 | unacknowledged deliveries per consumer, 1 to 65535 |
+/// | `durable = false` | `true` | the queue and its messages survive a broker restart |
+/// | `message_ttl = "30s"` | none | time until the broker drops a waiting job, at most 4294967295 ms |
 /// | `max_priority = 5` | 10 | the highest priority, 0 to 255; 0 is a queue without priorities |
-/// | `kind = "quorum"` | `"classic"` | how the broker keeps the queue |
-/// | `redelivery_limit = 5` | 20 | how often a delivery may come back unsettled; 0 is no limit |
-/// | `dead_letter_expired = true` | `false` | whether what the broker drops is kept as a dead letter |
-/// | `ack_timeout = "2h"` | the broker's, 30 min | how long a delivery may stay unsettled, on quorum queues only |
-/// | `max_deferrals = 50` | no limit | how often a job may defer itself before it is dead-lettered |
-/// | `rate = "100/s"` | no limit | how many of its jobs each process starts in a time: `/s`, `/m` or `/h` |
-/// | `drains = "img"` | none | the last part of the name that the queue had before: workers work that one off as well |
-/// | `retry(…)` | no retry | the policy of jobs that name none |
+/// | `kind = "quorum"` | `"classic"` | RabbitMQ queue type |
+/// | `redelivery_limit = 5` | 20 | maximum redeliveries of an unacknowledged job; 0 is no limit |
+/// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
+/// | `ack_timeout = "2h"` | the broker's, 30 min | time limit to acknowledge a delivery; quorum only |
+/// | `max_deferrals = 50` | no limit | maximum deferrals before a job is dead-lettered |
+/// | `rate = "100/s"` | no limit | limit on job starts in each process: `/s`, `/m` or `/h` |
+/// | `drains = "img"` | none | previous `name`; workers also drain that queue |
+/// | `retry(…)` | no retry | retry policy for jobs without their own |
 ///
 /// A quorum queue is always durable, takes no `max_priority` and needs a `redelivery_limit` of at least 1.
 ///
 /// # `retry(…)`
 ///
-/// `retry()` takes all defaults. The k-th wait is min(`max`, `base` · `factor`^(k-1)) where the backoff is exponential.
+/// `retry()` uses all defaults. With exponential backoff, the k-th delay is min(`max`, `base` ·
+/// `factor`^(k-1)).
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `max_attempts = 5` | 3 | runs in all, at least 1 |
-/// | `backoff = "fixed"` | `"exponential"` | how waits go on: `"none"`, `"fixed"`, `"exponential"` or `"steps"` |
-/// | `delay = "30s"` | required | fixed only: every wait |
-/// | `base = "1s"` | `"1s"` | exponential only: the first wait |
-/// | `factor = 2.0` | 2.0 | exponential only: what each wait multiplies the one before by, above 0 |
-/// | `max = "5m"` | `"5m"`, or `base` if longer | exponential only: the longest wait, at least `base` |
-/// | `delays = ["1s", "1m"]` | required | steps only: the waits in turn, the last of which repeats |
-/// | `jitter = 0.2` | `true` if exponential, else `false` | `true`: any part of the wait; a fraction from 0.0 to 1.0: that much more or less |
-/// | `give_up_after = "30m"` | none | the age of a job from which on a failure is final |
+/// | `max_attempts = 5` | 3 | total attempts including the first, at least 1 |
+/// | `backoff = "fixed"` | `"exponential"` | `"none"`, `"fixed"`, `"exponential"` or `"steps"` |
+/// | `delay = "30s"` | required | fixed only: delay before each retry |
+/// | `base = "1s"` | `"1s"` | exponential only: first delay |
+/// | `factor = 2.0` | 2.0 | exponential only: multiplier from one delay to the next, above 0 |
+/// | `max = "5m"` | `"5m"`, or `base` if longer | exponential only: longest delay, at least `base` |
+/// | `delays = ["1s", "1m"]` | required | steps only: delays in order; the last delay repeats |
+/// | `jitter = 0.2` | `true` if exponential, else `false` | `true`, `false` or a fraction from 0.0 to 1.0 |
+/// | `give_up_after = "30m"` | none | job age after which a failure is final |
 ///
-/// No wait is longer than 2147483647 ms (24d 20h 31m 23s 647ms).
+/// `jitter = true` picks a random time between zero and the delay. `jitter = 0.2` varies the delay by up to
+/// 20% in either direction. The maximum delay, including jitter, is 2147483647 ms (24d 20h 31m 23s 647ms).
 ///
 /// # Durations
 ///
-/// A string of integers with a unit of `ms`, `s`, `m`, `h` or `d` (`"500ms"`, `"2 m"`, `"1h 30m"`), or a bare integer
-/// of seconds; above zero.
+/// A duration is a string of integers with a unit of `ms`, `s`, `m`, `h` or `d` (`"500ms"`, `"2 m"`,
+/// `"1h 30m"`), or a bare number of seconds. It must be above zero.
+///
+/// # Compile errors
+///
+/// Each error points at the invalid token and suggests a fix. All errors of an item are reported in one run,
+/// without follow-up errors at the uses of the item. All three macros reject:
+///
+/// - unknown keys, with the likely spelling or the attribute that accepts the key
+/// - duplicate keys, keys without a value, and values of the wrong type or out of range
+/// - durations of zero or with an unknown unit
+/// - misplaced attributes
+///
+/// `Queues` also rejects:
+///
+/// - structs, unions, and enums with fields, with generic parameters or without variants
+/// - a name or prefix that is blank, contains a control character or starts with `amq.`
+/// - a prefix that ends in a dot, and a full queue name longer than 235 bytes
+/// - a name that collides with another queue of the set, or with its dead-letter, hold, schedule or pause
+///   marker queue
+/// - `ack_timeout` on a classic queue
+/// - `durable = false`, `max_priority` or `redelivery_limit = 0` on a quorum queue
+/// - in `retry(…)`: a `base` longer than `max`, a key of another backoff, `"fixed"` without `delay`, and
+///   `"steps"` without `delays`
+///
+/// # Generated code
+///
+/// All three macros refer to the library by one absolute path, which they find in `Cargo.toml`. The
+/// dependency may be renamed, inherited from the workspace, target-specific or a dev-dependency. A dependency
+/// on `queuey-jobs-core` (the library `queuey_core`) is enough. If you use queuey only through another crate,
+/// set `crate = "other::queuey"` on each macro.
+///
+/// The generated code compiles without a prelude, under strict lints, and if your crate shadows `Result`,
+/// `Option`, `String` or `u8`. It supports variants under `#[cfg]`, items generated by `macro_rules!` and raw
+/// identifiers. The `r#` is removed from names.
 #[proc_macro_derive(Queues, attributes(queues, queue))]
 pub fn derive_queues(item: TokenStream) -> TokenStream {
     expand_with(item, queues::derive)
 }
 
-/// Makes a struct or an enum a job: a message of one queue, with a name of its own.
+/// Derives `Job` for a struct or an enum, and registers the type under its job name.
 ///
-/// It implements `Job`, registers the type under its name, and needs `Serialize` and `Deserialize` next to it.
-/// The type has no generic parameters.
+/// The type must also implement `Serialize` and `Deserialize`.
 ///
 /// ```text
 /// #[derive(Serialize, Deserialize, Job)]
@@ -111,35 +145,49 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | key | default | meaning |
 /// |---|---|---|
 /// | `queue = AppQueues::Emails` | required | the queue set and its variant |
-/// | `name = "emails.send"` | `module::path::Type` | what travels in the message; workers find the handler by it |
-/// | `retry(…)` | the queue's | what becomes of a failure; keys as in `Queues` |
-/// | `timeout = "30s"` | none | how long one run may take |
-/// | `max_deferrals = 10` | the queue's | how often the job may defer itself before it is dead-lettered |
-/// | `crate = "path"` | found in `Cargo.toml` | where the generated code finds queuey |
+/// | `name = "emails.send"` | `module::path::Type` | job name in the message; selects the handler |
+/// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
+/// | `timeout = "30s"` | the worker's | time limit of one attempt |
+/// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
+/// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
-/// Durations are written as for `Queues`.
+/// See [`Queues`] for the syntax of durations and for details of the generated code.
 ///
 /// # Recurring jobs
 ///
-/// Each `#[job(…)]` may hold one schedule, which fires the default of the type: it needs `Default`.
+/// Each `#[job(…)]` may contain one schedule. A schedule enqueues the type's default value, so the type must
+/// implement `Default`.
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `every = "15m"` | | comes round at each multiple of that time |
-/// | `cron = "30 2 * * mon-fri"` | | minute, hour, day, month and weekday; or six fields, with the seconds first |
-/// | `zone = "Europe/Berlin"` | `"UTC"` | whose clocks `cron` is read by |
-/// | `missed = "skip"` | `"latest"` | what is made up for when no worker was there: nothing, the latest, or `"all"` |
-/// | `catch_up = "1h"` | no limit | how late that may be |
+/// | `every = "15m"` | | runs at each multiple of this interval |
+/// | `cron = "30 2 * * mon-fri"` | | minute, hour, day, month, weekday; optionally seconds first |
+/// | `zone = "Europe/Berlin"` | `"UTC"` | time zone of `cron` |
+/// | `missed = "skip"` | `"latest"` | missed runs to catch up: `"skip"` (none), `"latest"` or `"all"` |
+/// | `catch_up = "1h"` | no limit | maximum age of a missed run that is caught up |
+///
+/// # Compile errors
+///
+/// In addition to the invalid keys listed for [`Queues`], the macro rejects:
+///
+/// - unions and generic types
+/// - a missing `queue`, or a variant without its queue set
+/// - a `name` that is blank or contains a control character
+/// - an invalid cron expression or time zone, and conflicting schedule keys
+///
+/// The compiler reports an unknown variant, and a job that is used with another queue set. It reports
+/// `can't leak private type` if the job is more visible than its queue set. Make the set as visible as the
+/// job to fix that error.
 #[proc_macro_derive(Job, attributes(job))]
 pub fn derive_job(item: TokenStream) -> TokenStream {
     expand_with(item, job::derive)
 }
 
-/// Makes an async function the handler of a job, which workers find with `WorkerBuilder::discover_handlers`.
+/// Registers an async function as a job handler, for `WorkerBuilder::discover_handlers`.
 ///
-/// The first parameter is the job. The others are, in any order and number, `JobContext` or `State<T>`: what
-/// `WorkerBuilder::state` was given, of which each run gets a clone. The function stays as it was written and can
-/// be called as such.
+/// The first parameter is the job. Any number of `JobContext` and `State<T>` parameters may follow, in any
+/// order. Each attempt gets a clone of the value passed to `WorkerBuilder::state`. The function is unchanged,
+/// so you can still call it directly.
 ///
 /// ```text
 /// #[handler(concurrency = 4, timeout = "30s")]
@@ -149,16 +197,31 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 /// }
 /// ```
 ///
-/// It answers with `()`, `Result<(), JobError>` or `Result<(), E>`, where `E` is an error or can be boxed as one, such
-/// as `anyhow::Error`: a retryable failure, or a fatal one where it holds a `Fatal`.
+/// The function returns `()`, `Result<(), JobError>` or `Result<(), E>`. `E` must convert to a boxed error,
+/// as `anyhow::Error` does. Such an error is retryable unless its source chain contains a `Fatal`.
 ///
-/// A crate of handlers must be named once in the program (`use my_jobs as _;`), or the linker never sees it.
+/// If the handlers are in another crate, reference it once (`use my_jobs as _;`). Otherwise the crate isn't
+/// linked.
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `concurrency = 4` | the worker's | how many of these jobs run at once in a process, at least 1 |
-/// | `timeout = "30s"` | the job's, then the worker's | how long one run may take; durations are written as for `Queues` |
-/// | `crate = "path"` | found in `Cargo.toml` | where the generated code finds queuey |
+/// | `concurrency = 4` | the worker's | maximum concurrent jobs of this type per process, at least 1 |
+/// | `timeout = "30s"` | the job's, then the worker's | time limit of one attempt |
+/// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
+///
+/// See [`Queues`] for the syntax of durations and for details of the generated code.
+///
+/// # Compile errors
+///
+/// In addition to the invalid keys listed for [`Queues`], the macro rejects:
+///
+/// - items other than async functions
+/// - `unsafe`, `extern` and generic functions
+/// - a function without a job as its first parameter
+/// - `self`, `impl Trait`, references and `#[cfg]` in parameters
+///
+/// The compiler reports further parameters other than `JobContext` and `State<T>`, an unsupported return
+/// type, and a future that isn't `Send`.
 #[proc_macro_attribute]
 pub fn handler(keys: TokenStream, item: TokenStream) -> TokenStream {
     handler::attribute(keys.into(), &item.into()).into()

@@ -1,4 +1,4 @@
-//! Where the runtime is: the one path that generated code calls into.
+//! Resolves the path through which generated code calls the queuey runtime.
 
 use proc_macro_crate::{FoundCrate, crate_name};
 use proc_macro2::{Ident, Span, TokenStream, TokenTree};
@@ -10,27 +10,28 @@ use crate::{duration::Millis, errors::Errors, keys::Key, value::Value};
 /// Packages that contain the runtime, each with the name of its library.
 const PACKAGES: [(&str, &str); 2] = [("queuey", "queuey"), ("queuey-jobs-core", "queuey_core")];
 
-/// The hidden module with all that an expansion may name.
+/// Path to the hidden `__private` module, which exports everything that generated code uses.
 #[derive(Clone)]
 pub(crate) struct RuntimePath(TokenStream);
 
 impl RuntimePath {
-    /// The runtime of the crate at `found`.
+    /// Appends `::__private` to the crate path `found`.
     pub(crate) fn new(found: impl ToTokens) -> Self {
         RuntimePath(quote!(#found::__private))
     }
 
-    /// The same path, laid to `span`: an error at what it leads to then stands there and nowhere else.
+    /// Returns a copy with `span` on every token, so that compiler errors point only at `span`.
     pub(crate) fn with_span(&self, span: Span) -> Self {
         RuntimePath(self.0.clone().into_iter().map(|token| respanned(token, span)).collect())
     }
 
-    /// An expression of type `Duration`.
+    /// Generates a `Duration` expression.
     pub(crate) fn duration_expr(&self, Millis(millis): Millis) -> TokenStream {
         quote!(#self::ms(#millis))
     }
 
-    /// An expression of type `f64`, without a literal that a lint could take for a constant: 3.14 is one to clippy.
+    /// Generates an `f64` expression from its bits, because a literal such as 3.14 would trigger a clippy
+    /// lint.
     pub(crate) fn f64_expr(&self, number: f64) -> TokenStream {
         let bits = number.to_bits();
         quote!(#self::f64::from_bits(#bits))
@@ -43,7 +44,7 @@ impl ToTokens for RuntimePath {
     }
 }
 
-/// The value of `crate = "…"`.
+/// Reads the value of `crate = "…"`.
 pub(crate) fn read_crate_path(value: &Value<'_>) -> syn::Result<Path> {
     const EXPECTED: &str = "a path in quotes such as \"::queuey\"";
     match value.literal(EXPECTED)? {
@@ -52,7 +53,9 @@ pub(crate) fn read_crate_path(value: &Value<'_>) -> syn::Result<Path> {
     }
 }
 
-/// The runtime at `crate_key`, which is the value of `crate` on `#[attribute(…)]`, or else the one in `Cargo.toml`.
+/// Returns the runtime path from the `crate` key, falling back to `Cargo.toml`.
+///
+/// `None` means that both failed and an error is reported. `attribute` is the name shown in that error.
 pub(crate) fn find_runtime(
     crate_key: &Key<Path>,
     attribute: &str,
@@ -79,12 +82,13 @@ fn runtime_in_package(package: &str, library: &str) -> Option<RuntimePath> {
     Some(RuntimePath::new(quote!(::#ident)))
 }
 
-/// Returns the name that code uses for `package`. That is the name in the manifest for a renamed dependency, otherwise
-/// the name of its library.
+/// Returns the name that code uses for `package`. That is the name in the manifest for a renamed dependency,
+/// otherwise the name of its library.
 fn name_in_code(found: FoundCrate, package: &str, library: &str) -> String {
     match found {
         FoundCrate::Name(name) if name != package.replace('-', "_") => name,
-        // `Itself` stands for the examples, tests and doctests of the package. They use the name of the library, too.
+        // `Itself` stands for the examples, tests and doctests of the package. They use the name of the
+        // library, too.
         FoundCrate::Name(_) | FoundCrate::Itself => library.to_owned(),
     }
 }
@@ -94,13 +98,13 @@ fn respanned(mut token: TokenTree, span: Span) -> TokenTree {
     token
 }
 
-/// The place of `span`, for tokens that the user did not write.
+/// Returns a span with the location of `span` that the compiler treats as macro-generated.
 pub(crate) fn generated_span(span: Span) -> Span {
     span.resolved_at(Span::call_site())
 }
 
-/// `ident` where it was written, but seen as generated, so that no lint on its use (`deprecated`, say) is laid to
-/// the user's declaration.
+/// Marks `ident` as macro-generated, so that using it triggers no lint (such as `deprecated`) at the user's
+/// declaration.
 pub(crate) fn generated_ident(ident: &Ident) -> Ident {
     let mut ident = ident.clone();
     ident.set_span(generated_span(ident.span()));

@@ -4,13 +4,13 @@ use syn::Lit;
 
 use crate::value::Value;
 
-/// A rate as the generated code carries it.
+/// A rate limit of `count` jobs per `unit`, which is `s`, `m` or `h`.
 pub(crate) struct Rate {
     pub(crate) count: u32,
     pub(crate) unit: char,
 }
 
-/// How many a second, a minute or an hour, one at least.
+/// Reads a rate of at least 1 per second, minute or hour.
 pub(crate) fn read(value: &Value<'_>) -> syn::Result<Rate> {
     const EXPECTED: &str = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
     match value.literal(EXPECTED)? {

@@ -1,4 +1,4 @@
-//! How large expansions are: the user's compiler reads them each time.
+//! Tests that limit the size of expansions, which affects users' compile times.
 
 use std::{
     io::Write,
@@ -8,7 +8,7 @@ use std::{
 use proc_macro2::{TokenStream, TokenTree};
 use quote::quote;
 
-/// Lines as rustfmt writes them, and tokens.
+/// Size of an expansion, in lines after rustfmt and in tokens.
 #[derive(Debug)]
 struct Size {
     lines: usize,
@@ -30,7 +30,7 @@ fn tokens(stream: TokenStream) -> usize {
 }
 
 fn formatted(source: &str) -> String {
-    // rustfmt leaves what is in the braces of a macro as it is.
+    // rustfmt doesn't format the body of a macro call with braces.
     let source = source.replace(":: queuey :: __private :: inventory :: submit !", "");
     let mut rustfmt = Command::new("rustfmt")
         .args(["--edition", "2024"])

@@ -1,6 +1,6 @@
-//! Reading the literal that stands behind a key.
+//! Typed readers for the value of a key.
 //!
-//! What a `macro_rules!` fragment brings in arrives in an invisible group, so every reader looks through those.
+//! The readers ignore the invisible groups that wrap `macro_rules!` fragments.
 
 use std::{
     fmt::{self, Display},
@@ -12,11 +12,11 @@ use proc_macro2::{Ident, Span};
 use quote::ToTokens;
 use syn::{Expr, ExprArray, ExprLit, ExprPath, ExprUnary, Lit, UnOp, ext::IdentExt};
 
-/// A value together with the key it belongs to, so that whatever refuses it can name both.
+/// A value with its key, so that error messages can name both.
 #[derive(Clone, Copy)]
 pub(crate) struct Value<'a> {
     key: &'a Ident,
-    /// `None` for a key that stands alone or has parentheses instead of `= …`.
+    /// The expression after `=`. `None` for a bare `key` and for `key(…)`.
     expr: Option<&'a Expr>,
 }
 
@@ -25,12 +25,12 @@ impl<'a> Value<'a> {
         Value { key, expr: expr.map(ungrouped) }
     }
 
-    /// Where the value is, or its key if there is none.
+    /// Returns the span of the value, or of the key if the value is missing.
     pub(crate) fn span(&self) -> Span {
         self.expr.map_or_else(|| self.key.span(), syn::spanned::Spanned::span)
     }
 
-    /// The error that says what was wanted instead of this value.
+    /// Creates an "expected …" error for this value.
     pub(crate) fn expected_error(&self, expected: impl Display) -> syn::Error {
         let key = self.key.unraw();
         match self.expr {
@@ -45,7 +45,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The same for a zero, with what to write instead.
+    /// Creates an "expected …" error for a zero, with a hint if the key has one.
     pub(crate) fn zero_error(&self, expected: impl Display) -> syn::Error {
         let hint = match self.key.unraw().to_string().as_str() {
             "prefetch" => "0 is AMQP's word for no limit, and one worker would take the whole queue",
@@ -67,7 +67,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// One of the words of `table`.
+    /// Reads a string and returns its entry in `table`.
     pub(crate) fn one_of<T: Copy>(&self, table: &[(&str, T)]) -> syn::Result<T> {
         let words: Vec<_> = table.iter().map(|(word, _)| format!("{word:?}")).collect();
         let expected = words.join(" or ");
@@ -87,9 +87,9 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// A whole number within `range`, in any base and with underscores.
+    /// Reads an integer within `range`. Any base and underscores are allowed.
     ///
-    /// A suffix is refused: it can contradict the range, and says nothing the key does not say.
+    /// A type suffix is rejected, because it is redundant and may contradict the range.
     pub(crate) fn integer_in<T>(&self, range: RangeInclusive<T>) -> syn::Result<T>
     where
         T: Display + FromStr + PartialOrd,
@@ -106,7 +106,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// A finite number above zero.
+    /// Reads a finite number above zero.
     pub(crate) fn positive_number(&self) -> syn::Result<f64> {
         const EXPECTED: &str = "a number above 0 such as 2.0, without a suffix";
         let number: Option<f64> = match self.literal(EXPECTED)? {
@@ -119,7 +119,7 @@ impl<'a> Value<'a> {
             .ok_or_else(|| self.expected_error(EXPECTED))
     }
 
-    /// A path that is no associated item of a type written in angle brackets.
+    /// Reads a path. Qualified paths such as `<T>::A` are rejected.
     pub(crate) fn path(&self, expected: impl Display) -> syn::Result<&'a ExprPath> {
         match self.expr {
             Some(Expr::Path(path)) if path.attrs.is_empty() && path.qself.is_none() => Ok(path),
@@ -127,7 +127,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The elements of an array, each as a value of the same key.
+    /// Reads a non-empty array. Each element keeps the array's key.
     pub(crate) fn elements(&self, expected: impl Display) -> syn::Result<Vec<Value<'a>>> {
         match self.expr {
             Some(Expr::Array(ExprArray { attrs, elems, .. })) if attrs.is_empty() && !elems.is_empty() => {
@@ -137,7 +137,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The literal, of whatever type.
+    /// Reads a literal of any type.
     pub(crate) fn literal(&self, expected: impl Display) -> syn::Result<&'a Lit> {
         match self.expr {
             Some(Expr::Lit(ExprLit { attrs, lit })) if attrs.is_empty() => Ok(lit),
@@ -146,6 +146,7 @@ impl<'a> Value<'a> {
     }
 }
 
+/// Strips the invisible groups of `macro_rules!` fragments.
 fn ungrouped(mut expr: &Expr) -> &Expr {
     while let Expr::Group(group) = expr {
         expr = &group.expr;
@@ -153,14 +154,14 @@ fn ungrouped(mut expr: &Expr) -> &Expr {
     expr
 }
 
-/// An expression as it reads in a message.
+/// Formatter for an expression in an error message. A long expression prints as "something else".
 struct DisplayExpr<'a>(&'a Expr);
 
 impl Display for DisplayExpr<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const MAX_DISPLAY_CHARS: usize = 60;
         let text = match self.0 {
-            // Printed tokens are spaced, and `- 1` is not what was written.
+            // Token streams would print `-1` as `- 1`.
             Expr::Unary(ExprUnary { op: UnOp::Neg(_), expr, .. }) => format!("-{}", expr.to_token_stream()),
             other => other.to_token_stream().to_string(),
         };

@@ -1,9 +1,9 @@
-//! What spans say of jobs. Nothing of a payload is among it.
+//! Span attributes. They never include payload data.
 
 use opentelemetry::KeyValue;
 use queuey_core::{Envelope, propagator::Starting};
 
-/// What every span says: where, and what is done there.
+/// Returns the `messaging.*` attributes that every span has.
 pub(crate) fn messaging(
     system: &'static str,
     queue: &str,
@@ -20,7 +20,7 @@ pub(crate) fn messaging(
     attributes
 }
 
-/// Of an enqueue. What is the same for all of several jobs is said of them together.
+/// Returns the attributes of an enqueue span. A batch gets a message count instead of job IDs.
 pub(crate) fn for_enqueue(system: &'static str, first: &Envelope, jobs: usize) -> Vec<KeyValue> {
     let mut attributes = messaging(system, &first.queue, "enqueue", "send");
     attributes.push(KeyValue::new("queuey.job.type", first.job_type.clone()));
@@ -34,7 +34,7 @@ pub(crate) fn for_enqueue(system: &'static str, first: &Envelope, jobs: usize) -
     attributes
 }
 
-/// Of a run.
+/// Returns the attributes of the span of one attempt.
 pub(crate) fn for_run(system: &'static str, starting: &Starting<'_>) -> Vec<KeyValue> {
     let Starting { job, envelope, max_attempts, redeliveries, .. } = *starting;
     let mut attributes = messaging(system, job.queue, "process", "process");
@@ -51,7 +51,7 @@ pub(crate) fn for_run(system: &'static str, starting: &Starting<'_>) -> Vec<KeyV
     attributes
 }
 
-/// Which job it is, and what that is tied to.
+/// Appends the job ID and, if set, the correlation ID.
 fn push_ids(envelope: &Envelope, attributes: &mut Vec<KeyValue>) {
     attributes.push(KeyValue::new("messaging.message.id", envelope.job_id.to_string()));
     if let Some(id) = &envelope.correlation_id {

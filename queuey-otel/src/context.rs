@@ -1,9 +1,9 @@
-//! The context of a job, as OpenTelemetry has it and as it travels.
+//! Conversion between OpenTelemetry's `SpanContext` and the `TraceContext` of an envelope.
 
 use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState};
 use queuey_core::TraceContext;
 
-/// What a job carries of a span; `None` for a span that nobody records, for it has no id.
+/// Converts a span context for an envelope. Returns `None` if it is invalid, as it is without a tracer.
 pub(crate) fn to_trace_context(span: &SpanContext) -> Option<TraceContext> {
     if !span.is_valid() {
         return None;
@@ -13,12 +13,12 @@ pub(crate) fn to_trace_context(span: &SpanContext) -> Option<TraceContext> {
     TraceContext::new(&parent, Some(&span.trace_state().header()))
 }
 
-/// The span that a job was enqueued in.
+/// Returns the remote context of the job's enqueue span, or `None` if an ID is malformed.
 pub(crate) fn to_span_context(job: &TraceContext) -> Option<SpanContext> {
     let trace = TraceId::from_hex(job.trace_id()).ok()?;
     let span = SpanId::from_hex(job.parent_id()).ok()?;
     let flags = TraceFlags::new(job.flags()) & TraceFlags::SAMPLED;
-    // One that can't be read is left out: the trace holds without it.
+    // Drop a malformed `tracestate`, because the trace works without it.
     let state = job.tracestate().and_then(|state| state.parse::<TraceState>().ok()).unwrap_or_default();
     Some(SpanContext::new(trace, span, flags, true, state))
 }

@@ -1,9 +1,9 @@
-//! Every instrument there is, made once.
+//! Definitions of the metric instruments.
 
 use opentelemetry::metrics::{Counter, Gauge, Histogram, Meter, UpDownCounter};
 
-/// Bounds of the histograms. They equal `queuey::metrics::SECONDS`, so that both kinds of metrics return the same
-/// quantiles.
+/// Bounds of the histograms. They equal `queuey::metrics::SECONDS`, so that both kinds of metrics return the
+/// same quantiles.
 const DURATION_BUCKETS: [f64; 20] = [
     0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1_200.0,
     1_800.0, 7_200.0, 86_400.0,
@@ -11,7 +11,8 @@ const DURATION_BUCKETS: [f64; 20] = [
 
 const ATTEMPT_BUCKETS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 
-/// The names are those of the `metrics` facade with dots, without their suffixes: exporters to Prometheus put those back.
+/// All metric instruments. Their names equal the names in `queuey::metrics` once a Prometheus exporter has
+/// replaced the dots and added the suffixes.
 pub(crate) struct Instruments {
     pub(crate) sent: Counter<u64>,
     pub(crate) operation_duration: Histogram<f64>,
@@ -51,7 +52,7 @@ impl Instruments {
             histogram.with_boundaries(DURATION_BUCKETS.to_vec()).build()
         };
         let up_down_counter = |name, help| meter.i64_up_down_counter(name).with_description(help).build();
-        // Without a unit: with `1` exporters would call them ratios.
+        // Gauges have no unit, because exporters add the suffix `_ratio` for the unit `1`.
         let gauge = |name, help| meter.u64_gauge(name).with_description(help).build();
         let attempts = meter.u64_histogram("queuey.job.attempts").with_unit("{attempt}");
         Instruments {

@@ -1,7 +1,8 @@
-//! [OpenTelemetry](https://opentelemetry.io) for queuey: [`Traces`] has jobs run in the trace they were enqueued in, or linked
-//! to it; [`Metrics`] counts and times all that happens.
+//! [OpenTelemetry](https://opentelemetry.io) support for queuey.
 //!
-//! It depends on no exporter and no SDK: those are the application's, and so is the layer of `tracing-opentelemetry`.
+//! [`Traces`] connects each job to the trace that enqueued it. [`Metrics`] records metrics of producers,
+//! workers and backends. Your application provides the SDK, the exporter and the `tracing-opentelemetry`
+//! layer.
 //!
 //! ```
 //! use opentelemetry::{global, trace::TracerProvider};
@@ -13,7 +14,7 @@
 //! # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 //! # enum Shop { Orders }
 //! #[derive(Serialize, Deserialize, Job)]
-//! #[job(queue = Shop::Orders)]
+//! #[job(queue = Shop::Orders, name = "orders.charge")]
 //! struct Charge;
 //!
 //! # #[tokio::main(flavor = "current_thread")]
@@ -47,10 +48,12 @@
 //!
 //! # Versions
 //!
-//! It has a version line of its own, for the crates of OpenTelemetry change theirs together and often. This one is for
-//! `opentelemetry` 0.33 and `tracing-opentelemetry` 0.34: an application that has others gets no spans.
+//! This crate is versioned separately, because the OpenTelemetry crates often have breaking releases. It
+//! requires `opentelemetry` 0.33 and `tracing-opentelemetry` 0.34. With other versions, no spans are
+//! exported.
 //!
-//! Attributes and metrics under `messaging.` follow the semantic conventions for messaging, version 1.42, still in development.
+//! Attributes and metrics under `messaging.` follow the semantic conventions for messaging, version 1.42,
+//! still in development.
 
 mod attributes;
 mod relation;

@@ -1,4 +1,4 @@
-//! All that happens, as OpenTelemetry counts it.
+//! The observer that records OpenTelemetry metrics.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -7,14 +7,15 @@ use queuey_core::observe::{ConnectionState, JobOutcome, Observation, Observer, R
 
 use crate::instruments::Instruments;
 
-/// The name under which jobs are counted that have no handler: anybody could make up names.
+/// The `job_type` label of jobs without a handler. Their real names would make the cardinality unbounded.
 const UNHANDLED_JOB_TYPE: &str = "_OTHER";
 
-/// Records all that happens in the instruments of a meter. Give a clone to each worker, with
-/// [`observer`](queuey_core::WorkerBuilder::observer), to each producer, with
+/// An observer that records OpenTelemetry metrics.
+///
+/// Pass a clone to each worker with [`observer`](queuey_core::WorkerBuilder::observer), to each producer with
 /// [`with_observer`](queuey_core::Producer::with_observer), and to the options of the backend.
 ///
-/// The labels are bounded: queues that were declared, jobs that have a handler, and `_OTHER` for the rest.
+/// Label values are bounded to declared queues and job types with a handler. Other jobs count as `_OTHER`.
 ///
 /// ```
 /// use opentelemetry::global;
@@ -27,22 +28,23 @@ const UNHANDLED_JOB_TYPE: &str = "_OTHER";
 pub struct Metrics {
     instruments: Arc<Instruments>,
     system: &'static str,
-    /// What this one hears of alone; nothing for the worker as a whole, and for backends.
+    /// Labels of the observed queue or job type. `None` when observing a whole worker or a backend.
     labels: Option<Labels>,
 }
 
+/// Cached metric attributes of one queue and job type.
 #[derive(Clone)]
 struct Labels {
     system: KeyValue,
     destination: KeyValue,
     queue: KeyValue,
     job_type: KeyValue,
-    /// Whether it has a handler. How old a job was that nobody knows says nothing.
+    /// False for `_OTHER`. Total duration and attempts are meaningless for such jobs, and are skipped.
     has_handler: bool,
 }
 
 impl Metrics {
-    /// Makes the instruments. Those of the global meter record nothing until its provider is set.
+    /// Creates the instruments on `meter`. If you use the global meter, set its provider first.
     pub fn new(meter: &Meter) -> Self {
         Metrics { instruments: Arc::new(Instruments::new(meter)), system: "rabbitmq", labels: None }
     }
@@ -53,8 +55,9 @@ impl Metrics {
         Metrics { system, ..self }
     }
 
+    /// Returns an observer for one job type on `queue`. `None` stands for jobs without a handler.
     fn scoped(&self, queue: &str, job_type: Option<&str>) -> Self {
-        // Shared, so that no measurement copies a text.
+        // `Arc<str>` avoids copying strings for each measurement.
         let shared = |text: &str| Arc::<str>::from(text);
         let queue = shared(queue);
         let labels = Labels {
@@ -78,7 +81,7 @@ impl Observer for Metrics {
 
     fn within(&self, scope: Scope<'_>) -> Option<Arc<dyn Observer>> {
         match scope {
-            // A job without a handler is told of to those who hear of its queue.
+            // The queue's observer also receives the events of jobs without a handler.
             Scope::Queue(queue) => Some(Arc::new(self.scoped(queue, None))),
             Scope::Job { queue, job_type } => Some(Arc::new(self.scoped(queue, Some(job_type)))),
             _ => None,
@@ -93,7 +96,7 @@ impl fmt::Debug for Metrics {
 }
 
 impl Instruments {
-    /// What is about no queue, or told by a backend.
+    /// Records a worker-wide event or a backend event.
     fn observe(&self, observation: &Observation<'_>) {
         let slots = |slots: usize| i64::try_from(slots).unwrap_or(i64::MAX);
         match *observation {
@@ -136,7 +139,7 @@ impl Instruments {
 }
 
 impl Labels {
-    /// What is about a queue, or a job on it.
+    /// Records an event of a queue or job.
     fn observe(&self, instruments: &Instruments, observation: &Observation<'_>) {
         let queue = std::slice::from_ref(&self.queue);
         match *observation {
@@ -231,7 +234,7 @@ impl Labels {
         instruments.settled.add(1, &labels);
     }
 
-    /// A delivery in hand goes from one state to the next.
+    /// Moves a delivery between states of `queuey.worker.jobs`. `None` means outside the worker.
     fn record_transition(
         &self,
         instruments: &Instruments,
@@ -247,7 +250,8 @@ impl Labels {
 }
 
 struct JobDurations {
+    /// Run time of the handler. `None` if it never started.
     ran: Option<Duration>,
-    /// Since the job was to run first.
+    /// Time since the job was first due.
     age: Duration,
 }

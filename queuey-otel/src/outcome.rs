@@ -1,4 +1,4 @@
-//! What the span of a run says of its end.
+//! Records the outcome of an attempt on its span.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use opentelemetry::{
 };
 use queuey_core::observe::{Failure, JobOutcome};
 
-/// Writes down what became of a delivery.
+/// Sets the outcome attributes on `span`, plus an event and an error status if the outcome has them.
 pub(crate) fn record(
     span: &SpanRef<'_>,
     outcome: JobOutcome,
@@ -30,7 +30,7 @@ pub(crate) fn record(
     }
 }
 
-/// What followed the run, where something was published for it.
+/// Returns the span event for a retry, deferral or dead letter, and `None` for other outcomes.
 fn event_name(outcome: JobOutcome) -> Option<&'static str> {
     match outcome {
         JobOutcome::Retried => Some("retry"),
@@ -40,7 +40,8 @@ fn event_name(outcome: JobOutcome) -> Option<&'static str> {
     }
 }
 
-/// What is wrong, where something is: a job that puts itself off, or hands itself back, has done as it should.
+/// Returns the `error.type` of a retried, dead or lost job. Other outcomes count as intended and return
+/// `None`.
 fn error_type(outcome: JobOutcome, failure: Option<Failure>) -> Option<&'static str> {
     let failure_type = failure.map(Failure::as_str);
     match outcome {

@@ -1,29 +1,30 @@
-//! How a run is tied to the enqueue that its job comes from.
+//! The choice between a child span and a span link.
 
 use std::time::Duration;
 
 use queuey_core::Envelope;
 
-/// A run that starts within this time belongs to what asked for it.
+/// Maximum job age at which `Relation::Auto` creates a child span.
 const MAX_CHILD_AGE: Duration = Duration::from_secs(60);
 
-/// How the span of a run is tied to the one in which its job was enqueued.
+/// The relation between the span of an attempt and the span that enqueued the job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum Relation {
-    /// The first attempt of a job without a delay, if it starts within 60 s, is a child. Everything else is a trace of its own with
-    /// a link: a child that comes hours later is lost to what samples whole traces, and a link to something a second old is no trace
-    /// to a person.
+    /// A child span for the first attempt of an undelayed job that starts within 60 s. Otherwise a new trace
+    /// with a link.
+    ///
+    /// One trace is easier to read than two linked traces, but tail sampling loses children that arrive late.
     #[default]
     Auto,
-    /// Every run is a child, however late.
+    /// Every attempt is a child span, however late it starts.
     Parent,
-    /// Every run is a trace of its own, with a link.
+    /// Every attempt starts a new trace with a link to the enqueue span.
     Link,
 }
 
 impl Relation {
-    /// Whether the run of this job is a child, if it starts now.
+    /// Returns `true` if an attempt that starts now gets a child span, and `false` if it gets a link.
     pub(crate) fn is_child(self, envelope: &Envelope) -> bool {
         let is_first = envelope.attempt == 1 && envelope.deferrals == 0 && envelope.due_at_ms.is_none();
         match self {

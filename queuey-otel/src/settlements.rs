@@ -1,4 +1,4 @@
-//! Spans for what follows a run.
+//! Spans for the publishes that settle a job, such as retries and dead letters.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,10 +10,10 @@ use queuey_core::{Error, observe::Operation};
 
 use crate::attributes::messaging;
 
-/// Records one span within that of a run.
+/// Callback that records a publish as a child of the attempt's span.
 pub(crate) type SettlementRecorder = Arc<dyn Fn(&Context, &SettlementPublish<'_>) + Send + Sync>;
 
-/// A message that followed a run.
+/// A finished publish, successful or failed, that was part of settling a job.
 pub(crate) struct SettlementPublish<'a> {
     pub(crate) system: &'static str,
     pub(crate) queue: &'a str,
@@ -22,7 +22,8 @@ pub(crate) struct SettlementPublish<'a> {
     pub(crate) error: Option<&'a Error>,
 }
 
-/// Records them with this tracer. They are told of when they are over, so they begin in the past.
+/// Creates a recorder that uses `tracer`. Spans are backdated, because publishes are observed after they
+/// finish.
 pub(crate) fn recorder<T: Tracer + Send + Sync + 'static>(tracer: T) -> SettlementRecorder {
     Arc::new(move |run, &SettlementPublish { system, queue, operation, took, error }| {
         let now = opentelemetry::time::now();

@@ -1,15 +1,15 @@
-//! The spans of `tracing` that are those of OpenTelemetry: how they are opened, and found again.
+//! Creates the `tracing` spans of jobs and finds their OpenTelemetry contexts.
 
 use opentelemetry::{Context, trace::TraceContextExt};
 use queuey_core::observe::Subject;
 use tracing::{Span, field::Empty, info_span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-// As if the runtime had opened them, so that a filter for `queuey_core` has them with the lines in them.
+// The runtime's targets, so that a filter for `queuey_core` enables the spans along with their log lines.
 const RUN_TARGET: &str = "queuey_core::worker";
 const ENQUEUE_TARGET: &str = "queuey_core::producer";
 
-/// The span of a run, not started yet.
+/// Creates the span of an attempt, without starting it.
 pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>) -> Span {
     info_span!(
         target: RUN_TARGET,
@@ -24,7 +24,7 @@ pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>)
     )
 }
 
-/// The span of an enqueue, not started yet.
+/// Creates the span of an enqueue, without starting it.
 pub(crate) fn enqueue(job_type: &str, queue: &str) -> Span {
     info_span!(
         target: ENQUEUE_TARGET,
@@ -36,19 +36,21 @@ pub(crate) fn enqueue(job_type: &str, queue: &str) -> Span {
     )
 }
 
-/// The context of the run that goes on here, where somebody records it.
+/// Returns the context of the current span if it is a recording attempt span, otherwise `None`.
 pub(crate) fn current_run() -> Option<Context> {
     current(RUN_TARGET)
 }
 
-/// The context of the enqueue that goes on here, where somebody records it.
+/// Returns the context of the current span if it is a recording enqueue span, otherwise `None`.
 pub(crate) fn current_enqueue() -> Option<Context> {
     current(ENQUEUE_TARGET)
 }
 
-/// What has not started has no span of ours: then the current one, if any, is the application's.
+/// Returns the context of the current span if it is recording and has `target`, otherwise `None`.
+///
+/// A job that never started has no span, so the current span may belong to the application.
 fn current(target: &str) -> Option<Context> {
-    // Most traces are not sampled, and this costs next to nothing. A layer that does not activate its contexts has none here.
+    // Fast path for unsampled traces, the common case. It applies only if the layer activates its contexts.
     if Context::map_current(|context| context.has_active_span() && !context.span().is_recording()) {
         return None;
     }

@@ -1,4 +1,4 @@
-//! Jobs in the traces that they were enqueued in.
+//! Trace propagation from producers to workers.
 
 use std::fmt;
 
@@ -21,11 +21,14 @@ use crate::{
     spans,
 };
 
-/// Ties jobs to traces. Give a clone to each producer, with [`with_propagator`](queuey_core::Producer::with_propagator), and to
-/// each worker, with [`propagator`](queuey_core::WorkerBuilder::propagator).
+/// A propagator that connects each job to the trace that enqueued it.
 ///
-/// The spans are those of `tracing`, so they go wherever the layer of `tracing-opentelemetry` sends them. Without that layer
-/// there are none, and jobs carry the context that is current in OpenTelemetry itself, if any.
+/// Pass a clone to each producer with [`with_propagator`](queuey_core::Producer::with_propagator), and to
+/// each worker with [`propagator`](queuey_core::WorkerBuilder::propagator). The [crate docs](crate) have an
+/// example.
+///
+/// The spans are `tracing` spans, which the `tracing-opentelemetry` layer exports. Without that layer, jobs
+/// only carry the current OpenTelemetry context, if any.
 #[derive(Clone)]
 pub struct Traces {
     relation: Relation,
@@ -40,12 +43,12 @@ impl Default for Traces {
 }
 
 impl Traces {
-    /// With [`Relation::Auto`], on RabbitMQ, without spans of settlements.
+    /// Creates a propagator with [`Relation::Auto`], the system `rabbitmq` and no settlement spans.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets how runs are tied to the enqueue that their job comes from. Default: [`Relation::Auto`].
+    /// Sets the relation between attempt spans and the enqueue span. Default: [`Relation::Auto`].
     #[must_use]
     pub fn relation(self, relation: Relation) -> Self {
         Traces { relation, ..self }
@@ -57,15 +60,19 @@ impl Traces {
         Traces { system, ..self }
     }
 
-    /// Gives whatever is published after a run (a retry, a deferral, a dead letter, a copy) a span of its own within that of the run,
-    /// from this tracer: the one that the layer has. Default: none; that of the run has an event for it in any case.
+    /// Records a child span for each publish after an attempt: a retry, deferral, dead letter or republished
+    /// copy. Default: off.
+    ///
+    /// Pass the tracer that the layer uses. Retries, deferrals and dead letters always add an event to the
+    /// attempt's span.
     #[must_use]
     pub fn settlement_spans<T: Tracer + Send + Sync + 'static>(self, tracer: T) -> Self {
         Traces { settlements: Some(settlements::recorder(tracer)), ..self }
     }
 
-    /// Ties the span of a run to the enqueue that its job comes from. Whatever span the worker itself runs in is no parent: it
-    /// would be that of every job.
+    /// Makes the job's enqueue span, if any, the parent or a link of `span`.
+    ///
+    /// The span around the worker is never the parent, because all jobs would then share one trace.
     fn set_parent_or_link(&self, span: &Span, envelope: &Envelope) {
         let mut parent = Context::new();
         match envelope.trace.as_ref().and_then(context::to_span_context) {
@@ -75,7 +82,7 @@ impl Traces {
             Some(enqueue) => span.add_link(enqueue),
             None => {}
         }
-        // It fails where no layer records the span.
+        // This fails, harmlessly, if no layer records the span.
         let _ = span.set_parent(parent);
     }
 }
@@ -88,7 +95,7 @@ impl Propagator for Traces {
         if context.span().is_recording() {
             context.span().set_attributes(attributes::for_enqueue(self.system, first, jobs.len()));
         }
-        // Where a filter keeps the span from being, the caller's is the next best.
+        // If a filter disabled the span, propagate the caller's context.
         let carried = context::to_trace_context(context.span().span_context())
             .or_else(|| context::to_trace_context(Context::current().span().span_context()));
         (span, carried)
@@ -109,7 +116,7 @@ impl Propagator for Traces {
     }
 }
 
-/// What is told of an enqueue or a run is told within its span.
+/// Annotates the current span. The runtime reports the events of an enqueue or attempt inside its span.
 impl Observer for Traces {
     fn observe(&self, observation: &Observation<'_>) {
         match *observation {

@@ -1,4 +1,4 @@
-//! From an address to a backend.
+//! Connects to a backend by URL.
 
 use std::{
     collections::HashMap,
@@ -7,20 +7,23 @@ use std::{
 
 use crate::{__private::bare_address, Backend, Error, MemoryBackend, Result};
 
-/// The memory backends of this process by name. They live as long as it does, so that a producer and a worker that
-/// connect one after the other find the same jobs.
+/// Memory backends by name. They live as long as the process, so that a worker finds the jobs of a producer
+/// that connected earlier.
 static MEMORY_BACKENDS: LazyLock<Mutex<HashMap<String, MemoryBackend>>> = LazyLock::new(Mutex::default);
 
-/// Connects to the backend that an address names.
+/// Connects to the backend at `url`.
 ///
-/// - `memory://name`: a backend within the process, one per name. After a `close` the name stands for a new one.
-/// - `amqp://user:password@host:port/vhost`, or `amqps://`: RabbitMQ, with the defaults of `RabbitMqOptions` (feature
-///   `rabbitmq`, on by default). Special characters in it must be percent-encoded.
+/// - `memory://name`: an in-process backend, one per name. Connecting after `close` creates a new backend.
+/// - `amqp://user:password@host:port/vhost` or `amqps://…`: RabbitMQ with the default `RabbitMqOptions`
+///   (feature `rabbitmq`, on by default). Special characters must be percent-encoded.
 ///
 /// # Errors
 ///
-/// [`Error::InvalidAddress`] for an address of any other scheme. It never shows the address, for that may hold a
-/// password. For RabbitMQ also what keeps it from connecting: the first connect is not tried again.
+/// Returns [`Error::InvalidAddress`] for a malformed URL or an unsupported scheme. The error omits the URL,
+/// because it may contain a password. Also fails if connecting to RabbitMQ fails. The initial connection
+/// isn't retried.
+///
+/// # Examples
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -45,6 +48,7 @@ pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
     }
 }
 
+/// Returns the backend called `name`, creating it if it is missing or closed.
 fn memory_backend(name: &str) -> MemoryBackend {
     let mut backends = MEMORY_BACKENDS.lock().unwrap_or_else(PoisonError::into_inner);
     let backend = backends.entry(name.to_owned()).or_default();

@@ -11,7 +11,7 @@
 //! }
 //!
 //! #[derive(Serialize, Deserialize, Job)]
-//! #[job(queue = AppQueues::Emails)]
+//! #[job(queue = AppQueues::Emails, name = "emails.send")]
 //! struct SendEmail {
 //!     to: String,
 //! }
@@ -29,30 +29,32 @@
 //! producer.enqueue(&SendEmail { to: "ada".into() }).await?;
 //!
 //! let worker = Worker::<AppQueues>::builder(backend).discover_handlers().build().await?;
-//! let stop = std::future::ready(()); // a program that serves uses `run_until_signal()`
+//! let stop = std::future::ready(()); // a real service calls `run_until_signal()`
 //! worker.run_until(stop).await?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! # Where to go on
+//! # Overview
 //!
-//! In the order in which a program needs them: [`Queues`](macro@Queues) and [`Job`](macro@Job) say what there is;
-//! a [`Producer`] enqueues, with [`EnqueueOptions`] where a job is to wait; a [`handler`](macro@handler) runs it, and its
-//! [`JobError`] says whether another attempt makes sense; a [`WorkerBuilder`] puts the worker together. [`MemoryBackend`] is for
-//! tests, and [`observe`] for all who want to see what happens.
+//! - [`Queues`](macro@Queues) and [`Job`](macro@Job) define queues and jobs.
+//! - [`Producer`] enqueues jobs. [`EnqueueOptions`] sets options such as a delay.
+//! - A [`handler`](macro@handler) runs a job. Its [`JobError`] decides whether the job can be retried.
+//! - [`WorkerBuilder`] configures a worker.
+//! - [`MemoryBackend`] replaces the broker in tests.
+//! - [`observe`] reports events for monitoring.
 //!
 //! # Features
 //!
-//! | feature | gives |
+//! | feature | provides |
 //! |---|---|
 //! | `rabbitmq` (default) | `RabbitMqBackend`, and `amqp://…` for [`connect`] |
 //! | `rustls` (default), `native-tls` | `amqps://…`, with the TLS of rustls or of the system |
-//! | `testing` | `testing`: what a test asks of a handler and of jobs |
+//! | `testing` | `testing`: helpers and assertions for testing handlers and jobs |
 //! | `metrics` | `metrics::Metrics`, which writes to the `metrics` facade |
 //! | `http` | `ops::router`: `/live`, `/ready` and `/metrics` for probes |
-//! | `ops` | `ops::DeadLetters`, and what else operators do, as a library |
-//! | `cli` | `ops::main`: the command line `queuey` in your own program, which knows your queues |
+//! | `ops` | `ops::DeadLetters` and other operator tools, as a library |
+//! | `cli` | `ops::main`: the `queuey` command line in your program, with your queue definitions |
 
 mod connect;
 #[cfg(feature = "metrics")]

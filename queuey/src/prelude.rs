@@ -1,4 +1,4 @@
-//! What a program that uses queuey needs at hand: `use queuey::prelude::*`.
+//! Common imports: `use queuey::prelude::*`.
 
 pub use std::sync::Arc;
 

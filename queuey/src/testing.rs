@@ -1,8 +1,8 @@
-//! Helps to test what uses queuey, on a [`MemoryBackend`]. Feature `testing`.
+//! Helpers for testing jobs and handlers on a [`MemoryBackend`]. Requires the feature `testing`.
 //!
-//! Unit tests run one job against its handler with [`run_one`]; tests of a whole service drive a worker until nothing is
-//! left to do with [`drain`]; both look at the backend with [`assert_enqueued!`](crate::assert_enqueued) and
-//! [`assert_settled!`](crate::assert_settled). With `#[tokio::test(start_paused = true)]` no wait takes time.
+//! [`run_one`] runs one job with its handler. [`drain`] runs a worker until its queues are idle.
+//! [`assert_enqueued!`](crate::assert_enqueued) and [`assert_settled!`](crate::assert_settled) check the
+//! backend. Use `#[tokio::test(start_paused = true)]` to skip delays.
 
 use std::time::Duration;
 
@@ -23,34 +23,41 @@ use crate::{
     Stats, Worker,
 };
 
-/// How long [`drain`] waits for the queues to be idle, in the time of the runtime: longer than any one delay.
+/// Time limit of [`drain`] on tokio's clock. It exceeds the longest single delay.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// How often a job may have deferred itself before [`drain`] takes it for one that does so for ever.
+/// Number of deferrals after which [`drain`] assumes that a job defers itself forever.
 const DEFERRAL_LIMIT: u32 = 10_000;
 
-/// The first pause between two looks of [`drain`].
+/// Initial interval between the idle checks of [`drain`].
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Runs one job against a handler, as its first attempt under the policy that the handler, the job or the queue give.
+/// Runs the first attempt of a job, with the retry policy of the handler, the job or the queue, in that
+/// order.
 ///
-/// The handler is a [`JobHandler`], or an async function of the job, or of the job and its [`JobContext`], with `#[handler]` or
-/// without. One that takes a [`State`](crate::State) is called in a closure:
+/// `handler` is a [`JobHandler`], or an async function that takes the job and optionally a [`JobContext`].
+/// `#[handler]` is optional. Wrap a function that takes a [`State`](crate::State) in a closure:
 /// `run_one(&|job, ctx| send_mail(job, ctx, State(mailer.clone())), &job)`.
 ///
-/// The job goes through JSON first, as it does in production. The time limit is that of the handler or the job; what
-/// `#[handler(timeout = …)]` says, only a worker knows.
+/// The job is serialized to JSON and back, as in production. The timeout of the [`JobHandler`] or the job
+/// applies. `#[handler(timeout = …)]` applies only in a worker.
+///
+/// # Errors
+///
+/// Returns the handler's error, or a timeout error.
 ///
 /// # Panics
 ///
-/// When the job does not survive JSON, and when the handler panics.
+/// Panics if the job fails to serialize or deserialize, or if the handler panics.
+///
+/// # Examples
 ///
 /// ```
 /// # use queuey::prelude::*;
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 /// # enum AppQueues { Emails }
 /// # #[derive(Serialize, Deserialize, Job)]
-/// # #[job(queue = AppQueues::Emails)]
+/// # #[job(queue = AppQueues::Emails, name = "emails.send")]
 /// # struct SendEmail { to: String }
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() {
@@ -68,11 +75,15 @@ pub async fn run_one<H: Runs<Args>, Args>(handler: &H, job: &H::Job) -> JobResul
     run_one_with(handler, job, JobContext::new::<H::Job>(1, policy.max_attempts)).await
 }
 
-/// [`run_one`] with a context of one's own, for a later attempt or a job that was deferred.
+/// Runs a job like [`run_one`] with a custom context, for example to test a later attempt.
+///
+/// # Errors
+///
+/// Returns the handler's error, or a timeout error.
 ///
 /// # Panics
 ///
-/// As [`run_one`].
+/// Panics if the job fails to serialize or deserialize, or if the handler panics.
 pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: JobContext) -> JobResult {
     let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
     let job =
@@ -83,26 +94,27 @@ pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: J
     }
 }
 
-/// What [`run_one`] runs. `Args` tells handlers from functions, and is always inferred.
+/// A handler or async function that [`run_one`] can run. `Args` distinguishes the impls and is always
+/// inferred.
 #[diagnostic::on_unimplemented(
     message = "`run_one` can't run `{Self}`",
     label = "expected a `JobHandler`, or an async function of a job, or of a job and its `JobContext`",
     note = "call a function that takes more in a closure: `&|job, ctx| send_mail(job, ctx, State(mailer.clone()))`"
 )]
 pub trait Runs<Args> {
-    /// The job it runs.
+    /// The type of the handled job.
     type Job: Job;
 
     /// Runs one attempt.
     fn run(&self, job: Self::Job, ctx: JobContext) -> impl Future<Output = JobResult>;
 
-    /// The policy of this very job.
+    /// Returns the retry policy for `job`. `None`, the default, uses the policy of the job type or the queue.
     fn retry_policy(&self, job: &Self::Job) -> Option<RetryPolicy> {
         let _ = job;
         None
     }
 
-    /// The longest the run may take.
+    /// Returns the time limit of one attempt. `None`, the default, uses the limit of the job type.
     fn timeout(&self) -> Option<Duration> {
         None
     }
@@ -150,25 +162,27 @@ where
     }
 }
 
-/// Runs a worker until its queues are idle: nothing is ready, held or in hand. Gives what it did.
+/// Runs a worker until its queues have no ready, delayed or in-flight jobs, and returns its statistics.
 ///
-/// Jobs that are held are waited for, so use a paused clock where delays are long.
+/// This function waits for delayed jobs, so pause tokio's clock if delays are long.
 ///
 /// # Errors
 ///
-/// What [`Worker::run`] gives.
+/// Returns the errors of [`Worker::run`].
 ///
 /// # Panics
 ///
-/// When a queue is still not idle after 30 days of the runtime's time, or a job has deferred itself more than 10,000 times:
-/// it would never end.
+/// Panics if a queue is still busy after 30 days on tokio's clock, or if a job keeps deferring itself (more
+/// than 10,000 times).
+///
+/// # Examples
 ///
 /// ```
 /// # use queuey::prelude::*;
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 /// # enum AppQueues { Emails }
 /// # #[derive(Debug, Serialize, Deserialize, Job)]
-/// # #[job(queue = AppQueues::Emails)]
+/// # #[job(queue = AppQueues::Emails, name = "emails.send")]
 /// # struct SendEmail { to: String }
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> queuey::Result<()> {
@@ -216,13 +230,13 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
             tokio::time::sleep(pause).await;
             let now = handle.stats();
             if now.deferred > deferral_threshold {
-                // Many jobs may have done so a few times each. To look at them all takes time.
+                // The total may come from many jobs. Checking each job is slow, so the threshold doubles.
                 let is_endless = consumed.iter().any(|queue| defers_for_ever(backend, queue));
                 assert!(!is_endless, "a job defers itself for ever; there is {}", BackendDump(backend));
                 deferral_threshold *= 2;
             }
             if now == seen {
-                // It looks less often, for weeks may have to pass, and ends late by a thousandth of them at most.
+                // Back off, because delays can last weeks. The overshoot is at most 1 s or 0.1% of the wait.
                 pause = (pause * 2).min((since.elapsed() / 1000).max(Duration::from_secs(1)));
             } else {
                 (pause, seen, since) = (MIN_POLL_INTERVAL, now, Instant::now());

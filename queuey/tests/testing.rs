@@ -1,4 +1,4 @@
-//! The helpers for users' tests, used as a user would.
+//! Tests of `queuey::testing` through its public API.
 
 use std::{panic::AssertUnwindSafe, time::Duration};
 
@@ -33,7 +33,7 @@ async fn send(job: SendEmail, ctx: JobContext) -> JobResult {
     }
 }
 
-/// The message that an assertion fails with.
+/// Returns the panic message of `assertion`.
 fn failure(assertion: impl FnOnce()) -> String {
     let panic = std::panic::catch_unwind(AssertUnwindSafe(assertion)).expect_err("it held");
     *panic.downcast::<String>().expect("a message")
@@ -59,7 +59,7 @@ async fn send_from(job: SendEmail, ctx: JobContext, State(from): State<&'static 
 
 #[tokio::test]
 async fn one_job_runs_against_a_function() {
-    // N06: with `#[handler]` or without, whatever it answers, and with a state in a closure.
+    // Covers functions with and without `#[handler]`, different return types, and state passed in a closure.
     assert!(run_one(&send_plainly, &mail("ada")).await.is_ok());
     assert_eq!(run_one(&send_plainly, &mail("")).await.unwrap_err().reason(), "nobody");
     assert!(run_one(&send, &mail("flaky")).await.is_err());
@@ -70,7 +70,7 @@ async fn one_job_runs_against_a_function() {
 
 #[tokio::test(start_paused = true)]
 async fn one_job_has_the_time_that_its_handler_gives_it() {
-    // N06: cut off, and told before that.
+    // The first handler is aborted at the timeout. The second returns on the earlier cancellation signal.
     let slow = FnHandler::<SendEmail, _>::new(async |_, _| {
         tokio::time::sleep(Duration::from_secs(60)).await;
         Ok(())
@@ -181,7 +181,7 @@ async fn a_failed_assertion_shows_what_is_there_instead() {
 
 #[tokio::test]
 async fn a_look_at_a_queue_that_was_never_declared_fails() {
-    // N05: looks by a wrong name are silently empty.
+    // Otherwise an assertion of zero jobs would silently pass for the wrong queue.
     let backend = Arc::new(MemoryBackend::new());
     let nothing =
         "queue `emails` was never declared on this backend, so there is nothing to look at; declared: none";

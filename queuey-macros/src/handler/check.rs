@@ -1,4 +1,4 @@
-//! What a handler may look like.
+//! Validation of handler signatures.
 
 use quote::ToTokens;
 use syn::{PathArguments, ReturnType, Safety, Type, ext::IdentExt};
@@ -17,7 +17,7 @@ impl Handler {
         self.check_output(errors);
     }
 
-    /// `const` goes unsaid: rustc refuses it on an async function, and one that is not async is refused as such.
+    /// Requires `async`, and rejects `unsafe` and `extern`. rustc itself rejects `const async`.
     fn check_qualifiers(&self, errors: &mut Errors) {
         let signature = &self.signature;
         if signature.asyncness.is_none() {
@@ -45,6 +45,7 @@ impl Handler {
         }
     }
 
+    /// Checks that the first parameter exists and can be a job.
     fn check_job(&self, errors: &mut Errors) {
         let signature = &self.signature;
         let name = signature.ident.unraw();
@@ -68,6 +69,7 @@ impl Handler {
         }
     }
 
+    /// Rejects references, `impl Trait` and `#[cfg]` in parameters.
     fn check_parameters(&self, errors: &mut Errors) {
         for parameter in self.parameters() {
             if let Type::Reference(reference) = ungrouped(&parameter.ty) {
@@ -94,6 +96,7 @@ impl Handler {
         }
     }
 
+    /// Rejects `!` and `impl Trait` in the return type.
     fn check_output(&self, errors: &mut Errors) {
         const EXPECTED: &str =
             "a handler answers with `()`, `Result<(), JobError>` or `Result<(), E>`: write it out";
@@ -101,7 +104,7 @@ impl Handler {
         if let Type::Never(never) = ungrouped(output) {
             errors.push_at(never.bang_token.span, EXPECTED);
         }
-        // `-> impl Future` goes with the `async` that is missing.
+        // For `fn … -> impl Future`, the missing `async` is already reported.
         if self.signature.asyncness.is_some()
             && let Some(span) = find_keyword("impl", output.to_token_stream())
         {
@@ -110,7 +113,7 @@ impl Handler {
     }
 }
 
-/// Whether a type is, by its name, one that a handler takes beside its job.
+/// Returns `true` if the type is named `JobContext` or `State<…>`.
 fn is_extractor(ty: &Type) -> bool {
     let Type::Path(path) = ungrouped(ty) else { return false };
     path.path.segments.last().is_some_and(|last| {
@@ -119,7 +122,7 @@ fn is_extractor(ty: &Type) -> bool {
     })
 }
 
-/// The type as it was written, if it may be a job.
+/// Returns the type's path for error messages, or `None` for extractors and non-path types.
 fn job_type_name(ty: &Type) -> Option<String> {
     match ungrouped(ty) {
         Type::Path(path) if !is_extractor(ty) => Some(path.to_token_stream().to_string().replace(' ', "")),
@@ -127,6 +130,7 @@ fn job_type_name(ty: &Type) -> Option<String> {
     }
 }
 
+/// Strips parentheses and the invisible groups of `macro_rules!` fragments.
 fn ungrouped(mut ty: &Type) -> &Type {
     loop {
         ty = match ty {

@@ -1,7 +1,7 @@
-//! The registration of the function.
+//! Generates the registration of a handler.
 //!
-//! It names none of the function's types: they are inferred from the call, so that a type which does not exist, is
-//! deprecated or is no job is told of once.
+//! The generated code infers all types from the call instead of naming them. The compiler therefore reports
+//! an unknown, deprecated or non-job type only once.
 
 use proc_macro2::{Ident, Literal, Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -14,13 +14,13 @@ use super::parse::Handler;
 impl Handler {
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let path = self.signature.ident.unraw().to_string();
-        // Spanned like this the two macros tell where the function is written.
+        // With this span, `file!` and `line!` return the location of the function.
         let (file, line) = {
             let span = self.signature.ident.span();
             (quote_spanned!(span=> #rt::file!()), quote_spanned!(span=> #rt::line!()))
         };
         let factory = self.expand_factory(rt);
-        // A deprecated function is still a handler. For others it would be an error where the lint is forbidden.
+        // Only deprecated handlers get the `allow`, because it is an error under `forbid(deprecated)`.
         let allowed = self.is_deprecated.then(|| quote!(#[allow(deprecated)]));
         quote! {
             #allowed
@@ -34,7 +34,7 @@ impl Handler {
         }
     }
 
-    /// Asks for the arguments, then hands over the function.
+    /// Generates the closure that resolves the extractors and builds the handler.
     fn expand_factory(&self, rt: &RuntimePath) -> TokenStream {
         let mut parameters = self.parameters();
         let job = parameters.next().map_or_else(Span::call_site, type_span);
@@ -43,7 +43,7 @@ impl Handler {
             (0..spans.len()).map(|index| hygienic_ident(&format!("__arg{index}"))).collect();
         let (wanted, job_arg, ctx) =
             (hygienic_ident("__wanted"), hygienic_ident("__job"), hygienic_ident("__ctx"));
-        // What a type can't do is told of where the type stands.
+        // Trait errors should point at the parameter's type.
         let extractors =
             args.iter().zip(spans).map(|(arg, span)| quote_spanned!(span=> let #arg = #wanted.arg();));
         let options = self.expand_options(rt);
@@ -70,6 +70,7 @@ impl Handler {
         quote!(#timeout #concurrency)
     }
 
+    /// Generates the future that calls the function and converts its return value to a `JobResult`.
     fn expand_run(&self, job: &Ident, args: &[Ident], rt: &RuntimePath) -> TokenStream {
         let function = &self.signature.ident;
         let output = match &self.signature.output {
@@ -78,19 +79,19 @@ impl Handler {
         };
         let in_output = rt.with_span(output);
         let answer = quote_spanned!(output=> #in_output::answer(#function(#job #(, #args)*).await));
-        // Laid to the function, as the reason for what can't go between threads is somewhere in its body.
+        // A `Send` error should point at the function, because the cause is in its body.
         let span = generated_span(function.span());
         let in_name = rt.with_span(span);
         quote_spanned!(span=> #in_name::run(async move { #answer }))
     }
 }
 
-/// Where the type of a parameter stands.
+/// Returns a span for generated code, located at the parameter's type.
 fn type_span(parameter: &PatType) -> Span {
     generated_span(parameter.ty.span())
 }
 
-/// A variable that no token of the user can mean.
+/// Creates a variable name that cannot collide with the user's variables.
 fn hygienic_ident(name: &str) -> Ident {
     Ident::new(name, Span::mixed_site())
 }

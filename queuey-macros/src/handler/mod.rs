@@ -13,15 +13,16 @@ use crate::{errors::Errors, paths};
 
 use parse::Handler;
 
-/// The function as it was written and its registration, or every error.
+/// Expands to the unchanged function, followed by its registration or by all errors.
 pub(crate) fn attribute(keys: TokenStream, item: &TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let registration = registration(keys, item, &mut errors);
     let errors = errors.to_compile_errors();
-    // The function stays whatever is wrong with it, so that its callers don't fail for want of it.
+    // Emit the function even if it is invalid, to avoid follow-up errors in its callers.
     quote!(#item #errors #registration)
 }
 
+/// Generates the registration. Returns `None` if errors were reported.
 fn registration(keys: TokenStream, item: &TokenStream, errors: &mut Errors) -> Option<TokenStream> {
     let handler = Handler::parse(keys, item, errors)?;
     handler.check(errors);

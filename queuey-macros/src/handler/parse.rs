@@ -1,4 +1,4 @@
-//! The function's signature and the attribute's keys.
+//! Parsing of the function signature and the `#[handler]` keys.
 
 use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::ToTokens;
@@ -14,7 +14,7 @@ use crate::{
     paths,
 };
 
-/// A function with `#[handler]`, with the keys as they were written.
+/// A parsed `#[handler]` function and its keys.
 pub(super) struct Handler {
     pub(super) is_deprecated: bool,
     pub(super) signature: Signature,
@@ -24,7 +24,8 @@ pub(super) struct Handler {
 }
 
 impl Handler {
-    /// Reads the keys in any case, and the function if it is one.
+    /// Parses the keys and the signature, and reports errors in both. Returns `None` unless `item` is a
+    /// function.
     pub(super) fn parse(keys: TokenStream, item: &TokenStream, errors: &mut Errors) -> Option<Self> {
         let list = MetaList {
             path: Ident::new("handler", Span::call_site()).into(),
@@ -40,7 +41,7 @@ impl Handler {
         Some(Handler { is_deprecated, signature, concurrency, timeout, runtime })
     }
 
-    /// The parameters, without `self`.
+    /// Returns the parameters except `self`.
     pub(super) fn parameters(&self) -> impl Iterator<Item = &PatType> {
         self.signature.inputs.iter().filter_map(|parameter| match parameter {
             FnArg::Typed(parameter) => Some(parameter),
@@ -49,7 +50,7 @@ impl Handler {
     }
 }
 
-/// The first word like this one, however deep.
+/// Returns the span of the first identifier `word`, if any. Searches nested groups too.
 pub(super) fn find_keyword(word: &str, tokens: TokenStream) -> Option<Span> {
     tokens.into_iter().find_map(|token| match token {
         TokenTree::Ident(ident) if ident == word => Some(ident.span()),
@@ -58,7 +59,7 @@ pub(super) fn find_keyword(word: &str, tokens: TokenStream) -> Option<Span> {
     })
 }
 
-/// A function without its body, which is nobody's business here.
+/// A function header. The body is skipped without being parsed.
 struct Function {
     is_deprecated: bool,
     signature: Signature,
@@ -67,7 +68,7 @@ struct Function {
 impl Parse for Function {
     fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
         let attributes = input.call(Attribute::parse_outer)?;
-        // It may stand in a `cfg_attr`.
+        // `deprecated` may be nested in a `cfg_attr`.
         let is_deprecated = attributes
             .iter()
             .any(|attribute| find_keyword("deprecated", attribute.to_token_stream()).is_some());

@@ -1,4 +1,4 @@
-//! What a job may look like.
+//! Validation of job types and their keys.
 
 use syn::{Attribute, Data, Fields, ext::IdentExt};
 
@@ -10,7 +10,7 @@ impl Job<'_> {
     /// Reports every rule that the job breaks.
     pub(super) fn check(&self, errors: &mut Errors) {
         self.check_item(errors);
-        // A queue given in the wrong place is not missed as well.
+        // A misplaced attribute may contain the queue, so don't also report the queue as missing.
         if !self.reject_inner_attributes(errors) {
             self.check_queue(errors);
         }
@@ -39,7 +39,7 @@ impl Job<'_> {
         }
     }
 
-    /// Refuses each `#[job]` inside the type, where nothing would read it; whether there is any.
+    /// Reports each `#[job]` on a field or variant. Returns `true` if there was any.
     fn reject_inner_attributes(&self, errors: &mut Errors) -> bool {
         let in_fields =
             |fields: &Fields| fields.iter().flat_map(|field| field.attrs.clone()).collect::<Vec<_>>();

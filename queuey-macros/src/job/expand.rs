@@ -1,4 +1,4 @@
-//! The impl of `Job` and its registration.
+//! Generates the `Job` impl and its registration.
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
@@ -15,12 +15,12 @@ impl Job<'_> {
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let ident = generated_ident(&self.item.ident);
         let where_clause = &self.item.generics.where_clause;
-        // What is allowed on the type is allowed where it names its queue, such as a deprecated one.
+        // Copy the type's `#[allow]` attributes, so that they also cover a deprecated queue.
         let allowed = self.item.attrs.iter().filter(|attribute| attribute.path().is_ident("allow"));
         let name = self.expand_name(rt);
         let queue = self.queue.value().map(|queue| queue.expand());
         let options = self.expand_options(rt);
-        // Spanned like this the two macros tell where the job is declared.
+        // With this span, `file!` and `line!` return the location of the job type.
         let (file, line) = {
             let span = self.item.ident.span();
             (quote_spanned!(span=> #rt::file!()), quote_spanned!(span=> #rt::line!()))
@@ -58,7 +58,7 @@ impl Job<'_> {
         }
     }
 
-    /// The methods that answer `None` unless the user gave their key.
+    /// Generates the optional `Job` methods whose keys are set.
     fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
         let retry = self.retry.value().map(|retry| {
             let policy = retry.expand(rt);
@@ -86,8 +86,8 @@ impl Job<'_> {
         quote!(#retry #timeout #max_deferrals)
     }
 
-    /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at each use of
-    /// the job.
+    /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at
+    /// each use of the job.
     pub(super) fn stub(&self, rt: &RuntimePath, errors: TokenStream) -> TokenStream {
         if let Some(queue) = self.queue.value() {
             let stub = fallback::job(self.item, &queue.expand(), rt);
@@ -103,14 +103,14 @@ impl Job<'_> {
 }
 
 impl QueuePath {
-    /// The two items of a `Job` that name its queue.
+    /// Generates the associated items `Queue` and `QUEUE`.
     ///
-    /// The set is named as a type each time, so that one which does not exist is one error. All of the path is laid to
-    /// the user's variant, so that a deprecated one is warned of.
+    /// The set always appears as a type, so that an unknown set causes only one error. The path has the span
+    /// of the user's variant, so that a deprecated variant causes a warning.
     fn expand(&self) -> TokenStream {
         let QueuePath { set, variant } = self;
         let queue = quote_spanned!(variant.ident.span()=> <#set>::#variant);
-        // rustc lays a set that is less visible than its job to the whole of this.
+        // If the set is less visible than the job, rustc reports the error at the span of this whole item.
         let item = quote_spanned!(generated_span(set.span())=> type Queue = #set;);
         quote! {
             #item

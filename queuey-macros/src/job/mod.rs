@@ -14,7 +14,7 @@ use crate::{errors::Errors, fallback, paths};
 
 use parse::Job;
 
-/// The impl of `Job` and its registration, or every error of `item` and a stub.
+/// Expands to the `Job` impl and its registration, or to all errors and a stub.
 pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
     let mut errors = Errors::default();
     let job = Job::parse(item, &mut errors);

@@ -1,4 +1,4 @@
-//! The type and its attributes.
+//! Parsing of `#[job(…)]` attributes.
 
 use syn::{DeriveInput, Path, PathSegment};
 
@@ -12,7 +12,7 @@ use crate::{
     value::Value,
 };
 
-/// What derives `Job`, with its keys as they were written.
+/// A type that derives `Job`, with its parsed keys.
 pub(super) struct Job<'a> {
     pub(super) item: &'a DeriveInput,
     pub(super) queue: Key<QueuePath>,
@@ -25,7 +25,7 @@ pub(super) struct Job<'a> {
     pub(super) unknown: UnknownKeys,
 }
 
-/// `set::variant`, in the user's own tokens.
+/// The value of `queue = Set::Variant`, with the original spans.
 pub(super) struct QueuePath {
     pub(super) set: Path,
     pub(super) variant: PathSegment,
@@ -52,7 +52,7 @@ fn read_queue(value: &Value<'_>) -> syn::Result<QueuePath> {
     let mut set = value.path("a queue set and its variant such as `AppQueues::Emails`")?.path.clone();
     let variant = set.segments.pop();
     set.segments.pop_punct();
-    // `crate::Emails` is a variant brought in by a `use`: its set is not told.
+    // `crate::Emails` is an imported variant, so the path lacks the queue set.
     let keyword = |segment: &PathSegment| ["crate", "self", "super"].iter().any(|word| segment.ident == word);
     match (variant, set.segments.last()) {
         (Some(variant), Some(last)) if !keyword(last) => Ok(QueuePath { set, variant }),

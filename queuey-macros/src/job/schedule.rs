@@ -1,4 +1,4 @@
-//! The keys that make a job come round. Each `#[job(…)]` may hold one schedule.
+//! The keys of recurring jobs. Each `#[job(…)]` may contain one schedule.
 
 use std::ops::Range;
 
@@ -15,10 +15,10 @@ use crate::{
     value::Value,
 };
 
-/// What each `#[job(…)]` may have for itself.
+/// Schedule keys, which may appear once in each `#[job(…)]`.
 pub(super) const KEYS: [&str; 5] = ["every", "cron", "zone", "missed", "catch_up"];
 
-/// The schedule of one attribute, with its keys as they were written.
+/// The parsed schedule keys of one attribute.
 pub(super) struct Schedule {
     every: Key<Millis>,
     cron: Key<String>,
@@ -27,6 +27,7 @@ pub(super) struct Schedule {
     catch_up: Key<Millis>,
 }
 
+/// The policy for missed scheduled runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Missed {
     Skip,
@@ -108,11 +109,12 @@ fn read_cron(value: &Value<'_>) -> syn::Result<String> {
     }
 }
 
-/// Where a part of a text stands. The compiler tells it on nightly only; else it is the whole text.
+/// Returns the span of `range` within a string literal. Falls back to the whole literal, as it always does on
+/// stable Rust.
 fn subspan(value: &Value<'_>, text: &str, range: &Range<usize>) -> Span {
     let part = |literal: &LitStr| {
         let token = literal.token();
-        // What is escaped is longer than it reads.
+        // Escapes shift the offsets, so the source must contain `text` verbatim.
         let start = token.to_string().find(text)?;
         token.subspan(start + range.start..start + range.end)
     };

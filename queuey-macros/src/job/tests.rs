@@ -220,7 +220,7 @@ fn fragments_of_a_macro_are_looked_through() {
     }
 }
 
-/// What `macro_rules!` makes of a fragment.
+/// Wraps `tokens` in an invisible group, as `macro_rules!` does with fragments.
 fn invisible(tokens: impl ToTokens) -> Group {
     Group::new(Delimiter::None, tokens.into_token_stream())
 }

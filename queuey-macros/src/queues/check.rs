@@ -1,4 +1,4 @@
-//! What a queue set may look like, and which keys of a queue go together.
+//! Validation of queue sets and of the key combinations of each queue.
 
 use quote::ToTokens;
 use syn::{Data, Fields, ext::IdentExt};
@@ -73,6 +73,7 @@ impl Queue<'_> {
         reject_attribute(&variant.attrs, "queues", hint, errors);
     }
 
+    /// Checks the keys that depend on the queue kind. Does nothing if `kind` is invalid or may be misspelled.
     fn check_kind(&self, errors: &mut Errors) {
         match self.kind.value() {
             Some(Kind::Quorum) => self.check_quorum(errors),
@@ -84,7 +85,7 @@ impl Queue<'_> {
         }
     }
 
-    /// Quorum queues are always replicated to disk, know no priorities of this kind and need a limit.
+    /// Rejects settings that quorum queues lack: non-durability, `max_priority` and unlimited redeliveries.
     fn check_quorum(&self, errors: &mut Errors) {
         if let Key::Given(durable) = &self.durable
             && !durable.value

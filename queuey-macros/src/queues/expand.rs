@@ -1,4 +1,4 @@
-//! The impl of `QueueSet`.
+//! Generates the `QueueSet` impl.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -22,7 +22,7 @@ impl QueueSet<'_> {
             let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
             quote!(#config #drains)
         });
-        // A constant of the user's could be called `name`, and would then be taken for the parameter.
+        // The parameter is `__name`, because a user's constant called `name` would turn it into a pattern.
         quote! {
             #[automatically_derived]
             impl #rt::QueueSet for #ident #where_clause {
@@ -48,9 +48,9 @@ impl QueueSet<'_> {
 }
 
 impl Queue<'_> {
-    /// An expression of type `QueueConfig`.
+    /// Generates the `QueueConfig` expression.
     fn expand(&self, name: &str, rt: &RuntimePath) -> TokenStream {
-        // First, since it clears what a queue of that kind can't have.
+        // `kind` must come first, because it resets the settings that the kind doesn't support.
         let kind = self.kind.value().map(|kind| match kind {
             Kind::Classic => quote!(.kind(#rt::QueueKind::Classic)),
             Kind::Quorum => quote!(.kind(#rt::QueueKind::Quorum)),

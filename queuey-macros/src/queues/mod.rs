@@ -15,7 +15,7 @@ use crate::{errors::Errors, fallback, paths};
 
 use parse::QueueSet;
 
-/// The impl of `QueueSet`, or every error of `item` and a stub.
+/// Expands to the `QueueSet` impl, or to all errors and a stub.
 pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
     let mut errors = Errors::default();
     let set = QueueSet::parse(item, &mut errors);

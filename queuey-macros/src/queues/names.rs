@@ -1,4 +1,4 @@
-//! The broker names of the queues, and which of them are refused.
+//! Construction and validation of queue names.
 
 use std::collections::HashMap;
 
@@ -10,11 +10,11 @@ use crate::{errors::Errors, keys::Key};
 
 use super::parse::{Queue, QueueSet};
 
-/// AMQP's 255 bytes for a name, less what the longest hold queue adds: `.deferred.` and ten digits.
+/// Maximum length of a queue name: AMQP's 255 bytes minus the longest hold queue suffix.
 const MAX_NAME_BYTES: usize = 255 - ".deferred.".len() - 10;
 
 impl QueueSet<'_> {
-    /// The name of `queue` on the broker.
+    /// Returns the full name of `queue`, including the prefix.
     pub(super) fn broker_name(&self, queue: &Queue<'_>) -> String {
         let last = queue.unprefixed_name();
         match self.prefix.value() {
@@ -23,7 +23,8 @@ impl QueueSet<'_> {
         }
     }
 
-    /// The name that the queue had before, where workers are to work that one off too: what has not changed is as it is now.
+    /// Returns the queue's previous full name, from `drains_prefix` and `drains`. An absent key defaults to
+    /// the current prefix or name. Returns `None` if both are absent.
     pub(super) fn drained_name(&self, queue: &Queue<'_>) -> Option<String> {
         if self.drains_prefix.is_absent() && queue.drains.is_absent() {
             return None;
@@ -36,7 +37,8 @@ impl QueueSet<'_> {
         })
     }
 
-    /// Reports names from before that are none, or are those of queues of now.
+    /// Reports drained names that are invalid, drained twice, or used by a current queue or its companion
+    /// queues.
     fn check_drained_names(&self, names: &[ValidName], errors: &mut Errors) {
         let prefix = self.drains_prefix.given();
         if let Some(prefix) = prefix.filter(|prefix| !prefix.value.is_empty())
@@ -111,7 +113,8 @@ impl Queue<'_> {
         self.name.value().cloned().unwrap_or_else(|| self.variant.ident.unraw().to_string().to_snake_case())
     }
 
-    /// Where the name comes from; nowhere if it is there and could not be read.
+    /// Returns the span of the `name` value, or of the variant if the key is absent. `None` if the value is
+    /// invalid.
     fn name_span(&self) -> Option<Span> {
         match &self.name {
             Key::Absent => Some(self.variant.ident.span()),
@@ -121,14 +124,14 @@ impl Queue<'_> {
     }
 }
 
-/// A name that is sound by itself.
+/// A well-formed queue name that may still collide with others.
 struct ValidName {
     span: Span,
     variant: String,
     broker_name: String,
 }
 
-/// Reports `error`; whether there was none.
+/// Reports `error`, if any. Returns `true` if there was no error.
 fn accept_or_report(span: Span, error: Option<String>, errors: &mut Errors) -> bool {
     error.map(|error| errors.push_at(span, error)).is_none()
 }
@@ -141,7 +144,7 @@ fn prefix_error(prefix: &str) -> Option<String> {
     } else if prefix == "amq" || prefix.starts_with("amq.") {
         Some("`prefix` makes names that begin with `amq.`, which the broker keeps for itself".to_owned())
     } else {
-        // The shortest queue below it takes a dot and a letter.
+        // The shortest full name adds a dot and one letter to the prefix.
         control_character_error("prefix", prefix).or_else(|| length_error(&format!("{prefix}.q")))
     }
 }
@@ -183,7 +186,7 @@ fn reject_duplicates(names: &[ValidName], errors: &mut Errors) {
     }
 }
 
-/// Refuses names that the library uses for what belongs to another queue.
+/// Reports names that collide with another queue's dead-letter, schedule, pause marker or hold queue.
 fn reject_companion_names(names: &[ValidName], errors: &mut Errors) {
     for ValidName { span, broker_name, .. } in names {
         for other in names {
@@ -199,7 +202,8 @@ fn reject_companion_names(names: &[ValidName], errors: &mut Errors) {
     }
 }
 
-/// What a queue is to another that it belongs to, by its name.
+/// Returns the role, such as "dead letter", that the queue `name` has for `owner`. `None` if they are
+/// unrelated.
 fn companion_role(name: &str, owner: &str) -> Option<&'static str> {
     match name.strip_prefix(owner)? {
         ".dead" => Some("dead letter"),

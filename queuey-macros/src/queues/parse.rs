@@ -1,4 +1,4 @@
-//! The enum and its attributes.
+//! Parsing of `#[queues(…)]` and `#[queue(…)]` attributes.
 
 use syn::{Attribute, Data, DeriveInput, Path, Variant};
 
@@ -11,7 +11,7 @@ use crate::{
     retry::Retry,
 };
 
-/// What derives `Queues`; without queues where it is no enum.
+/// A type that derives `Queues`, with its parsed keys. `queues` is empty for a struct or union.
 pub(super) struct QueueSet<'a> {
     pub(super) item: &'a DeriveInput,
     pub(super) prefix: Key<String>,
@@ -20,7 +20,7 @@ pub(super) struct QueueSet<'a> {
     pub(super) queues: Vec<Queue<'a>>,
 }
 
-/// A variant with its keys as they were written; an absent key means the runtime's default.
+/// A variant with its parsed keys. The runtime supplies defaults for absent keys.
 pub(super) struct Queue<'a> {
     pub(super) variant: &'a Variant,
     pub(super) name: Key<String>,
@@ -67,7 +67,7 @@ impl<'a> Queue<'a> {
         Queue {
             variant,
             name: keys.take("name", |value| value.string()),
-            // 0 is AMQP's word for no limit.
+            // 0 is excluded, because it means unlimited in AMQP.
             prefetch: keys.take("prefetch", |value| value.integer_in(1..=u16::MAX)),
             durable: keys.take("durable", |value| value.boolean()),
             message_ttl: keys.take("message_ttl", duration::read),

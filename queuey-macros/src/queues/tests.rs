@@ -12,7 +12,7 @@ fn errors(source: &str) -> Vec<String> {
     errors.messages()
 }
 
-/// The errors of a set with this `#[queue(…)]` on one of its variants.
+/// Returns the errors of a set whose only variant has `#[queue(keys)]`.
 fn errors_of_queue(keys: &str) -> Vec<String> {
     errors(&format!("enum Set {{ #[queue({keys})] Mails }}"))
 }
@@ -136,7 +136,7 @@ fn all_errors_of_an_item_are_reported_at_once() {
     for word in parsed.iter().chain(&checked) {
         assert_eq!(found.iter().filter(|error| error.contains(word)).count(), 1, "{word}: {found:#?}");
     }
-    // The clash of names is an error at each of the two.
+    // A name collision is reported at both variants.
     assert_eq!(
         found.iter().filter(|error| error.contains("queue name \"p..a\" is that of")).count(),
         2,

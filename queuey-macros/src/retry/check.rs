@@ -1,7 +1,7 @@
-//! Whether the keys of `retry(…)` go together.
+//! Validation of key combinations in `retry(…)`.
 //!
-//! What a key that is absent stands for is the runtime's to say. Three of its defaults take part in a rule and
-//! are known here for that, never to be written into the expansion.
+//! The runtime owns the defaults. Three of them are duplicated here for validation only, and never appear in
+//! generated code.
 
 use proc_macro2::Span;
 
@@ -13,20 +13,20 @@ use crate::{
 
 use super::parse::{Backoff, Jitter, Retry};
 
-/// The longest a job can wait: a broker keeps the life of a hold queue, twice this, in 32 bits.
+/// Maximum delay of a job. The expiry of a hold queue is twice its delay and must fit in 32 bits.
 const MAX_DELAY: Millis = Millis(u32::MAX as u64 / 2);
 
-/// The part by which a wait without jitter can be longer.
+/// Jitter fraction of a delay that jitter never lengthens.
 const NO_JITTER: f64 = 0.0;
 
 const DEFAULT_BACKOFF: Backoff = Backoff::Exponential;
 const DEFAULT_BASE: Millis = Millis(1_000);
 
 impl Retry {
-    /// Checks the keys behind the `retry` at `span`.
+    /// Reports missing, conflicting and out-of-range keys. `span` is the span of the word `retry`.
     pub(crate) fn check(&self, span: Span, errors: &mut Errors) {
         match self.backoff {
-            // Which keys belong and what they mean can't be told.
+            // The other keys can only be checked against a known backoff.
             Key::Invalid(_) => {}
             Key::Absent => self.check_backoff(DEFAULT_BACKOFF, span, errors),
             Key::Given(given) => self.check_backoff(given.value, given.span, errors),
@@ -84,6 +84,7 @@ impl Retry {
         }
     }
 
+    /// Returns `true` if the key is absent, unless it may have been misspelled.
     fn is_missing<T>(&self, key: &Key<T>, name: &str) -> bool {
         key.is_absent() && !self.unknown.may_be_misspelled(name)
     }
@@ -109,7 +110,7 @@ impl Retry {
         reject_long_delays("max", self.max.given(), NO_JITTER, errors);
     }
 
-    /// The part by which jitter can make a wait longer.
+    /// Returns the largest fraction by which jitter can lengthen a delay.
     fn jitter_fraction(&self) -> f64 {
         match self.jitter.value() {
             Some(Jitter::Fraction(fraction)) => *fraction,
@@ -118,7 +119,7 @@ impl Retry {
     }
 }
 
-/// Refuses waits that could be longer than any queue may hold a job.
+/// Reports delays that can exceed `MAX_DELAY`, including jitter.
 fn reject_long_delays<'a>(
     key: &str,
     delays: impl IntoIterator<Item = &'a Given<Millis>>,

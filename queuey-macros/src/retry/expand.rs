@@ -1,4 +1,4 @@
-//! `retry(…)` as calls into the runtime.
+//! Code generation for `retry(…)`.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -8,7 +8,7 @@ use crate::paths::RuntimePath;
 use super::parse::{Jitter, Retry};
 
 impl Retry {
-    /// An expression of type `RetryPolicy`.
+    /// Generates the `RetryPolicy` expression.
     pub(crate) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let max_attempts = self.max_attempts.value().map(|attempts| quote!(.max_attempts(#attempts)));
         let backoff =

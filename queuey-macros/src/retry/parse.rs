@@ -1,4 +1,4 @@
-//! What stands in `retry(…)`.
+//! Parsing of `retry(…)`.
 
 use syn::{Lit, MetaList};
 
@@ -9,7 +9,7 @@ use crate::{
     value::Value,
 };
 
-/// The keys as they were written; an absent key means the runtime's default.
+/// The parsed keys of `retry(…)`. The runtime supplies defaults for absent keys.
 pub(crate) struct Retry {
     pub(super) max_attempts: Key<u32>,
     pub(super) backoff: Key<Backoff>,
@@ -51,9 +51,9 @@ impl Backoff {
 
 #[derive(Clone, Copy)]
 pub(super) enum Jitter {
-    /// Uniform in [0, wait], or none.
+    /// Full jitter, uniform in `0..=delay`, if `true`. No jitter if `false`.
     Full(bool),
-    /// ± this part of the wait.
+    /// Jitter of up to this fraction of the delay, in either direction.
     Fraction(f64),
 }
 
@@ -95,7 +95,7 @@ fn read_jitter(value: &Value<'_>) -> syn::Result<Jitter> {
         "`true` (any part of the wait), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
     match value.literal(EXPECTED)? {
         Lit::Bool(full) => Ok(Jitter::Full(full.value)),
-        // An integer is refused: `1` could as well be meant as `true`.
+        // Integers are rejected, because `1` could mean `1.0` or `true`.
         Lit::Float(fraction) if fraction.suffix().is_empty() => {
             let fraction = fraction.base10_parse().ok().filter(|fraction| (0.0..=1.0).contains(fraction));
             fraction.map(Jitter::Fraction).ok_or_else(|| value.expected_error(EXPECTED))

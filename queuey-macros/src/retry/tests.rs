@@ -71,7 +71,7 @@ fn each_mistake_is_one_error() {
 #[test]
 fn several_mistakes_are_several_errors() {
     for (keys, count) in [
-        // Two of the delays; `max`, which is malformed and of another backoff.
+        // Two errors for the delays, and two for `max`: it is malformed and belongs to another backoff.
         ("backoff = \"steps\", delays = [\"x\", 1, \"y\"], max = \"z\"", 4),
         ("base = \"26d\", max = \"25d\"", 2),
         ("base = \"25d\", max = \"26d\"", 2),

@@ -1,4 +1,4 @@
-//! What is counted of connections.
+//! Connection metrics.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -10,7 +10,7 @@ use queuey_core::observe::{ConnectionState, Role};
 
 use super::names;
 
-/// The handles of the connections of one role, made once.
+/// Cached metric handles for the connections of one role.
 pub(super) struct ConnectionMetrics {
     up: Gauge,
     blocked: Gauge,
@@ -19,7 +19,7 @@ pub(super) struct ConnectionMetrics {
     blocked_seconds: SecondsCounter,
 }
 
-/// Counts whole seconds, and keeps what is left of them for the next time.
+/// A counter of whole seconds that carries the remainder over to the next addition.
 struct SecondsCounter {
     counter: Counter,
     remainder_nanos: AtomicU64,

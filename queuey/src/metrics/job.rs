@@ -1,4 +1,4 @@
-//! What is counted of the jobs of one type.
+//! Metrics per job type.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -13,13 +13,13 @@ use queuey_core::{
 
 use super::{names, queue::QueueMetrics};
 
-/// How many outcomes there are, each cause of a dead letter for itself.
+/// Number of outcomes, counting each dead-letter cause separately.
 const OUTCOME_COUNT: usize = 8 + DeadLetterCause::ALL.len();
 
-/// The name under which jobs are counted that have no handler: anybody could make up names.
+/// The `job_type` label of jobs without a handler. Their real names would make the cardinality unbounded.
 const UNHANDLED_JOB_TYPE: &str = "_OTHER";
 
-/// The handles of a job type, made once.
+/// Cached metric handles for one job type on one queue.
 pub(super) struct JobMetrics {
     queue: QueueMetrics,
     job_type: Arc<str>,
@@ -28,20 +28,22 @@ pub(super) struct JobMetrics {
     outcomes: [OnceLock<OutcomeMetrics>; OUTCOME_COUNT],
 }
 
+/// Cached metric handles for one outcome of a job type.
 struct OutcomeMetrics {
     settled: Counter,
     ran: Histogram,
-    /// Of those that end a job.
+    /// `None` unless the outcome is final and the job has a handler.
     final_metrics: Option<FinalMetrics>,
 }
 
+/// Histograms recorded once per job, at its final outcome: total duration and number of attempts.
 struct FinalMetrics {
     total: Histogram,
     attempts: Histogram,
 }
 
 impl JobMetrics {
-    /// Of the jobs that have no handler.
+    /// Creates the metrics for the jobs on `queue` that have no handler.
     pub(super) fn for_unhandled(queue: &str) -> Self {
         Self::new(queue, UNHANDLED_JOB_TYPE)
     }
@@ -66,7 +68,7 @@ impl JobMetrics {
                 ("outcome", outcome.as_str().to_owned()),
             ];
             let ran = histogram!(names::PROCESS_DURATION, &labels);
-            // How old a job was that nobody knows says nothing.
+            // Total duration and attempts are meaningless for jobs without a handler.
             let final_metrics =
                 (outcome.is_final() && *self.job_type != *UNHANDLED_JOB_TYPE).then(|| FinalMetrics {
                     total: histogram!(names::TOTAL_DURATION, &labels),
@@ -105,12 +107,14 @@ impl JobMetrics {
 }
 
 struct JobDurations {
+    /// Run time of the handler. `None` if it never started.
     ran: Option<Duration>,
     settling: Duration,
+    /// Time since the job was first due.
     age: Duration,
 }
 
-/// The place of an outcome among all.
+/// Returns the index of `outcome` in `JobMetrics::outcomes`.
 fn outcome_index(outcome: JobOutcome) -> usize {
     match outcome {
         JobOutcome::Succeeded => 0,

@@ -1,4 +1,4 @@
-//! Metrics for the `metrics` facade, which most exporters of Rust programs read.
+//! Metrics for the `metrics` facade and its exporters.
 
 mod names;
 mod queue;
@@ -18,21 +18,23 @@ pub use names::{ALL, Kind, Metric};
 use connection::ConnectionMetrics;
 use job::JobMetrics;
 
-/// Bounds for the histograms of seconds, from 5 ms to a day, for the exporter: it knows none of its own that suit jobs.
+/// Bucket bounds for duration histograms, in seconds, from 5 ms to a day.
 ///
-/// From one minute to half an hour each bound is at most two and a half times the one before, because a quantile can't be more exact than its bucket.
+/// Configure them in your exporter, because its defaults don't suit jobs. From one minute to half an hour,
+/// each bound is at most 2.5 times the previous bound, because bucket width limits the accuracy of quantiles.
 pub const SECONDS: [f64; 20] = [
     0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1_200.0,
     1_800.0, 7_200.0, 86_400.0,
 ];
 
-/// Bounds for [`queuey_job_attempts`](ALL).
+/// Bucket bounds for the histogram [`queuey_job_attempts`](ALL).
 pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 
-/// Writes all that happens to the recorder of the `metrics` crate. Give one to each worker, producer and backend.
+/// An observer that writes to the recorder of the `metrics` crate. Pass one to each worker, producer and
+/// backend.
 ///
-/// The recorder must be there before: handles are made once, here and when a worker or a producer is built. [`ALL`] lists what is
-/// written. The labels are bounded: queues that were declared, jobs that have a handler, and `_OTHER` for the rest.
+/// Install the recorder first, because metric handles are created once and cached. [`ALL`] lists the metrics.
+/// Label values are bounded to declared queues and job types with a handler. Other jobs count as `_OTHER`.
 ///
 /// ```
 /// use queuey::{metrics::Metrics, prelude::*};
@@ -40,7 +42,7 @@ pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 /// # enum Shop { Orders }
 /// # #[derive(Serialize, Deserialize, Job)]
-/// # #[job(queue = Shop::Orders)]
+/// # #[job(queue = Shop::Orders, name = "orders.charge")]
 /// # struct Charge;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> queuey::Result<()> {
@@ -57,14 +59,14 @@ pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 /// ```
 #[derive(Default)]
 pub struct Metrics {
-    // Made when they are first needed: a worker hears of no connection, and must not say that there is none.
+    // Created lazily: a worker's observer gets no connection events, and would report the connection as down.
     slots: OnceLock<Gauge>,
     publish: OnceLock<ConnectionMetrics>,
     consume: OnceLock<ConnectionMetrics>,
 }
 
 impl Metrics {
-    /// Writes to the recorder that is installed now.
+    /// Creates the observer and registers the metric descriptions with the installed recorder.
     pub fn new() -> Self {
         names::describe();
         Metrics::default()
@@ -98,7 +100,7 @@ impl Observer for Metrics {
 
     fn within(&self, scope: Scope<'_>) -> Option<Arc<dyn Observer>> {
         match scope {
-            // A job without a handler is told of to those who hear of its queue.
+            // The queue's observer also receives the events of jobs without a handler.
             Scope::Queue(queue) => Some(Arc::new(JobMetrics::for_unhandled(queue))),
             Scope::Job { queue, job_type } => Some(Arc::new(JobMetrics::new(queue, job_type))),
             _ => None,

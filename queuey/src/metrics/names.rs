@@ -1,15 +1,15 @@
-//! Every metric there is: its name, its kind and what it says.
+//! Names, types, labels and help texts of all metrics.
 
 use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 
-/// What a metric is.
+/// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Only grows.
+    /// A value that only increases.
     Counter,
-    /// Goes up and down.
+    /// A value that can increase and decrease.
     Gauge,
-    /// How values are spread.
+    /// A distribution of values.
     Histogram,
 }
 
@@ -17,13 +17,13 @@ pub enum Kind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metric {
-    /// Its name.
+    /// The exported name, such as `queuey_jobs_settled_total`.
     pub name: &'static str,
-    /// What it is.
+    /// The metric type.
     pub kind: Kind,
-    /// Its labels beside `queue`; or all of them, where it is about no queue.
+    /// The label names other than `queue`, which all per-queue metrics also have.
     pub labels: &'static [&'static str],
-    /// What it says.
+    /// The description that exporters show.
     pub help: &'static str,
 }
 
@@ -31,7 +31,7 @@ macro_rules! metrics {
     ($($constant:ident = $name:literal, $kind:ident, [$($label:literal),*], $help:literal;)+) => {
         $(pub(super) const $constant: &str = $name;)+
 
-        /// Every metric there is.
+        /// All metrics that queuey writes.
         pub const ALL: &[Metric] = &[
             $(Metric { name: $name, kind: Kind::$kind, labels: &[$($label),*], help: $help },)+
         ];
@@ -76,7 +76,7 @@ metrics! {
         "What was done so that hold queues outlive what waits in them; of no queue";
 }
 
-/// Tells the recorder what each metric is.
+/// Registers the unit and help text of each metric with the recorder.
 pub(super) fn describe() {
     for Metric { name, kind, help, .. } in ALL {
         let unit = if name.ends_with("_seconds") || name.ends_with("_seconds_total") {

@@ -1,4 +1,4 @@
-//! What is counted of a queue.
+//! Metrics per queue.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -10,7 +10,7 @@ use queuey_core::observe::{Observation, Observer, Operation};
 
 use super::names;
 
-/// The handles of a queue, made once.
+/// Cached metric handles for one queue.
 pub(super) struct QueueMetrics {
     pub(super) queue: Arc<str>,
     consumed: Counter,
@@ -19,9 +19,9 @@ pub(super) struct QueueMetrics {
     pub(super) waiting: Gauge,
     pub(super) running: Gauge,
     pub(super) settling: Gauge,
-    /// By the place of the operation among all.
+    /// Metrics of successful publishes, indexed by `Operation`.
     published: [OnceLock<PublishMetrics>; Operation::ALL.len()],
-    /// By the place of what was waited for among all operations.
+    /// Lateness of delayed jobs, indexed by the `Operation` that delayed them.
     late: [OnceLock<Histogram>; Operation::ALL.len()],
 }
 
@@ -57,7 +57,7 @@ impl QueueMetrics {
         })
     }
 
-    /// It happens seldom, so that nothing is kept for it.
+    /// Records a scheduled run. These are rare, so the handles aren't cached.
     fn record_fired(&self, schedule: &str, late: Duration, caught_up: bool) {
         let (queue, schedule) = (self.queue.clone(), schedule.to_owned());
         let caught_up = if caught_up { "true" } else { "false" };

@@ -1,11 +1,12 @@
-//! The command line within a program of the user.
+//! Embeds the `queuey` command line in an application.
 
 use std::{ffi::OsString, process::ExitCode};
 
 use crate::QueueSets;
 
-/// The command line `queuey`, which knows the queues of these sets: `queuey dead` tells of each of them, and `topology print`
-/// writes them down. It reads the arguments of this process, and gives the code to end with.
+/// Runs the `queuey` command line with the process's arguments, and returns the exit code.
+///
+/// Commands such as `queuey dead` and `queuey topology print` use the queues of `Sets`.
 ///
 /// ```no_run
 /// use queuey::prelude::*;
@@ -22,8 +23,10 @@ pub async fn main<Sets: QueueSets>() -> ExitCode {
     run::<Sets>(std::env::args_os()).await
 }
 
-/// The same with other arguments, for a program that has commands of its own: `shop ops dead ls` passes on all from `ops`. The
-/// first one is the name that usage errors show.
+/// Runs the `queuey` command line with `arguments`, and returns the exit code.
+///
+/// Use this function in a program with its own commands: for `shop ops dead ls`, pass `ops dead ls`. The
+/// first argument is the program name in usage errors.
 pub async fn run<Sets: QueueSets>(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     queuey_cli::run(arguments, Sets::configs()).await
 }

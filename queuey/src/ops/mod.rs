@@ -1,17 +1,18 @@
-//! Operating a service: what probes ask for, dead letters in hand, and the command line within your program.
+//! Tools for operating a service: health probes, dead letters, queues and an embedded command line.
 //!
 //! # Probes
 //!
-//! Feature `http`: whether a worker is alive and ready, and why not.
+//! The feature `http` reports the liveness and readiness of a worker.
 //!
-//! | path | answers |
+//! | path | response |
 //! |---|---|
-//! | `/live` | 200, or 503 where the process should be started anew |
-//! | `/ready` | 200, or 503 while it does not do its work |
-//! | `/health` | the checks behind both, as JSON, with the code of `/ready` |
-//! | `/metrics` | what `Probed::metrics` gives; 404 without it |
+//! | `/live` | 200, or 503 if the process should be restarted |
+//! | `/ready` | 200, or 503 while the process can't do its work |
+//! | `/health` | all checks as JSON, with the status code of `/ready` |
+//! | `/metrics` | the text from `Probed::metrics`, or 404 if that is unset |
 //!
-//! `serve` answers on a port of its own, `router` is to be nested into an application that has one. Neither logs anything.
+//! `serve` listens on a separate port. `router` can be nested in an existing axum application. Neither logs
+//! anything.
 //!
 #![cfg_attr(feature = "http", doc = "```")]
 #![cfg_attr(not(feature = "http"), doc = "```ignore")]
@@ -19,7 +20,7 @@
 //! # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 //! # enum Shop { Mails }
 //! # #[derive(Serialize, Deserialize, Job)]
-//! # #[job(queue = Shop::Mails)]
+//! # #[job(queue = Shop::Mails, name = "mails.send")]
 //! # struct SendMail { to: String }
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> queuey::Result<()> {
@@ -27,11 +28,11 @@
 //! let send = FnHandler::<SendMail, _>::new(async |_, _| Ok(()));
 //! let worker = Worker::<Shop>::builder(backend).handler(send).build().await?;
 //!
-//! // A service has a port that its platform knows, such as 0.0.0.0:9000.
+//! // In production, use a fixed address such as 0.0.0.0:9000.
 //! let probes = queuey::ops::serve("127.0.0.1:0", &worker.handle()).await?;
 //! println!("probes: http://{}/ready", probes.address());
 //!
-//! let stop = std::future::ready(()); // a program that serves uses `run_until_signal()`
+//! let stop = std::future::ready(()); // a real service calls `run_until_signal()`
 //! worker.run_until(stop).await?;
 //! # Ok(())
 //! # }
@@ -39,20 +40,22 @@
 //!
 //! # Dead letters
 //!
-//! Feature `ops`: `DeadLetters` looks at them, replays, exports and removes them, on RabbitMQ and on the memory backend.
+//! Feature `ops`: `DeadLetters` lists, replays, exports and removes dead letters, on RabbitMQ and on the
+//! memory backend.
 //!
 //! # Queues
 //!
-//! Feature `ops`: `plan` compares queues with their declaration, `declare` makes those that are missing, `relocate` moves jobs from one to
-//! another, and `retire` deletes one that nobody needs.
+//! Feature `ops`: `plan` compares queues with their declaration, and `declare` creates missing queues.
+//! `relocate` moves jobs between queues, and `retire` deletes an unused queue.
 //!
 //! # All workers
 //!
-//! Feature `ops`: `Fleet` pauses queues for all workers that have `control` on, lists them and ends one.
+//! Feature `ops`: `Fleet` pauses queues, lists workers and stops a worker. It reaches all workers that have
+//! `control` enabled.
 //!
 //! # The command line
 //!
-//! Feature `cli`: `main` is the whole command line `queuey` within a program of yours, which then knows your queues.
+//! Feature `cli`: `main` runs the `queuey` command line in your program, with your queue definitions.
 
 #[cfg(feature = "http")]
 mod probes;

@@ -1,11 +1,13 @@
-//! What is probed.
+//! The target of health probes.
 
 use std::{fmt, sync::Arc};
 
 use crate::{Backend, BackendProbe, BoxFuture, WorkerHandle, WorkerHealth};
 
-/// What is probed: a worker by its handle, or, in a process that only enqueues, a backend. Both become one by `into()`, which
-/// [`serve`](super::serve) and [`router`](super::router) do for themselves.
+/// The target of health probes: a worker, or the backend of a process that only enqueues.
+///
+/// Create it from a `&WorkerHandle` or a reference to a backend's `Arc`. [`serve`](super::serve) and
+/// [`router`](super::router) also accept both directly.
 #[derive(Clone)]
 pub struct Probed {
     pub(super) health: Arc<dyn Fn() -> WorkerHealth + Send + Sync>,
@@ -13,19 +15,19 @@ pub struct Probed {
     pub(super) ended: EndSignal,
 }
 
-/// Resolves when there is nothing left to probe.
+/// Factory for a future that resolves when the worker has stopped. For a backend, the future never resolves.
 pub(super) type EndSignal = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 impl Probed {
-    /// Answers `/metrics` with this text, which is made anew each time: what an exporter of your choice renders in Prometheus'
-    /// format.
+    /// Serves `/metrics` by calling `text` on each request. `text` must return the Prometheus text format.
     pub fn metrics(mut self, text: impl Fn() -> String + Send + Sync + 'static) -> Self {
         self.metrics = Some(Arc::new(text));
         self
     }
 
-    /// Is not ready while the broker takes no messages, for services that do little but enqueue. Without it that is told by
-    /// `/health` only, for a worker has enough to do until the alarm is over.
+    /// Makes `/ready` fail while the broker blocks publishers. Use it for services that mainly enqueue.
+    ///
+    /// By default only `/health` shows the alarm, because a worker can keep consuming.
     pub fn unready_when_blocked(mut self) -> Self {
         let health = self.health;
         self.health = Arc::new(move || health().unready_when_blocked());

@@ -1,4 +1,4 @@
-//! The answers to probes.
+//! HTTP routes of the health probes.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,9 +14,10 @@ use serde_json::json;
 use super::Probed;
 use crate::{Check, CheckState, WorkerHealth};
 
-/// The four paths, to be nested into an application: `app.nest("/ops", queuey::ops::router(&handle))`.
+/// Returns a router for `/live`, `/ready`, `/health` and, if configured, `/metrics`.
 ///
-/// Whoever can reach it learns the names of queues and what is wrong with the broker, so it is not for the outside.
+/// Nest it in your application: `app.nest("/ops", queuey::ops::router(&handle))`. Don't expose it publicly,
+/// because responses contain queue names and broker errors.
 pub fn router<S: Clone + Send + Sync + 'static>(probed: impl Into<Probed>) -> Router<S> {
     let Probed { health, metrics, .. } = probed.into();
     let (live, ready, all) = (health.clone(), health.clone(), health);
@@ -37,7 +38,7 @@ fn status_code(is_healthy: bool) -> StatusCode {
     if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
-/// The code, and the reasons in a line each: a platform shows them where it tells that a probe has failed.
+/// Responds with 200 and `ok`, or with 503 and one line per failed check, which the orchestrator can display.
 fn probe_response(health: &WorkerHealth, is_healthy: fn(&WorkerHealth) -> bool) -> impl IntoResponse + use<> {
     let failed = health.checks.iter().filter(|check| check.state == CheckState::Failed);
     let reasons = || failed.map(|check| format!("{}: {}\n", check.name, check.detail)).collect();
@@ -52,7 +53,8 @@ fn health_response(health: &WorkerHealth) -> impl IntoResponse + use<> {
     (status_code(health.ready), [(CONTENT_TYPE, "application/json")], format!("{body:#}\n"))
 }
 
-/// `2026-02-28T23:59:07Z`: whole seconds, in UTC. Nothing for a time that no calendar has.
+/// Formats `time` in UTC with whole seconds, as in `2026-02-28T23:59:07Z`. `None` if it is too far in the
+/// future.
 fn rfc3339(time: SystemTime) -> Option<String> {
     let seconds = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).as_secs();
     Some(Timestamp::from_second(i64::try_from(seconds).ok()?).ok()?.to_string())

@@ -1,4 +1,4 @@
-//! A port of its own for the probes.
+//! A standalone HTTP server for health probes.
 
 use std::{fmt::Debug, future::Future, io, net::SocketAddr, time::Duration};
 
@@ -12,10 +12,10 @@ use tokio::{
 use super::{Probed, router};
 use crate::{Error, Result};
 
-/// How long an answer may take that is under way at the end.
+/// Time limit for in-flight requests at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What [`serve`] has begun. Dropping this changes nothing.
+/// A handle to the server started by [`serve`]. Dropping the handle leaves the server running.
 #[derive(Debug)]
 pub struct Probes {
     address: SocketAddr,
@@ -23,12 +23,14 @@ pub struct Probes {
     serving: JoinHandle<()>,
 }
 
-/// Answers probes on an address such as `"0.0.0.0:9000"`, in a task of its own: from now until the worker has ended, so during
-/// its drain too. For a backend that is until [`Probes::stop`], or the end of the process.
+/// Serves health probes in a background task, on an address such as `"0.0.0.0:9000"`.
+///
+/// The server runs until [`Probes::stop`] is called or the probed worker has stopped. It keeps responding
+/// during the worker's graceful shutdown.
 ///
 /// # Errors
 ///
-/// [`Error::Backend`] that names the address, where nobody can listen on it: another program has the port, say.
+/// Returns [`Error::Backend`] with the address if binding fails, for example because the port is in use.
 pub async fn serve(address: impl ToSocketAddrs + Debug, probed: impl Into<Probed>) -> Result<Probes> {
     let probed = probed.into();
     let bind_error = |error: io::Error| {
@@ -49,7 +51,7 @@ pub async fn serve(address: impl ToSocketAddrs + Debug, probed: impl Into<Probed
     Ok(Probes { address, stop, serving })
 }
 
-/// Until it is over, and a moment longer for those who have asked by then.
+/// Serves until `shutdown` resolves, then waits up to `SHUTDOWN_TIMEOUT` for in-flight requests.
 async fn serve_until(
     listener: TcpListener,
     router: Router,
@@ -71,12 +73,12 @@ async fn serve_until(
 }
 
 impl Probes {
-    /// Where they are answered: with the port that was chosen, where 0 was asked for.
+    /// Returns the bound address, including the assigned port if port 0 was requested.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Answers no more, and frees the port.
+    /// Stops the server and frees the port. Waits up to one second for in-flight requests.
     pub async fn stop(self) {
         let _ = self.stop.send(());
         let _ = self.serving.await;

@@ -1,40 +1,40 @@
-//! What a test asks of a backend, and how it reads when that is not so.
+//! Assertions on a memory backend, and their failure messages.
 
 use std::{fmt, sync::Arc};
 
 use crate::{AckKind, Envelope, Job, MemoryBackend};
 
-/// What came of a delivery, for [`assert_settled!`](crate::assert_settled).
+/// The outcome of a delivery, for [`assert_settled!`](crate::assert_settled).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Settled {
-    /// The job was done.
+    /// The handler succeeded.
     Succeeded,
     /// An attempt failed and the next one was scheduled.
     Retried,
     /// The job deferred itself.
     Deferred,
-    /// The job was not worth keeping.
+    /// The job was dropped without a dead letter.
     Discarded,
-    /// The job was given up on.
+    /// The job was dead-lettered.
     Dead,
 }
 
-/// The jobs of a type that wait on its queue, ready or held.
+/// Returns the ready and delayed jobs of type `J`.
 ///
 /// # Panics
 ///
-/// When that queue was never declared on this backend.
+/// Panics if the job's queue was never declared on this backend.
 #[track_caller]
 pub fn enqueued<J: Job>(backend: &MemoryBackend) -> Vec<J> {
     decode_jobs(backend.pending(J::QUEUE).into_iter().chain(backend.deferred(J::QUEUE)))
 }
 
-/// The jobs of a type that were settled so, in their order.
+/// Returns the jobs of type `J` with the outcome `how`, oldest first.
 ///
 /// # Panics
 ///
-/// When the queue of that type was never declared on this backend.
+/// Panics if the job's queue was never declared on this backend.
 #[track_caller]
 pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
     let kind = match how {
@@ -46,13 +46,14 @@ pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
             return decode_jobs(backend.dead_letters(J::QUEUE).into_iter().map(|(dead, _)| dead));
         }
     };
-    // The history is one for all queues; this look panics where that of the job is unknown.
+    // Called only to panic on an undeclared queue, which the history of all queues can't detect.
     backend.unsettled(J::QUEUE);
     decode_jobs(
         backend.settled().into_iter().filter(|(_, settled)| *settled == kind).map(|(envelope, _)| envelope),
     )
 }
 
+/// Decodes the envelopes of type `J`, skipping undecodable payloads.
 fn decode_jobs<J: Job>(envelopes: impl Iterator<Item = Envelope>) -> Vec<J> {
     envelopes
         .filter(|envelope| envelope.job_type == J::NAME)
@@ -60,6 +61,7 @@ fn decode_jobs<J: Job>(envelopes: impl Iterator<Item = Envelope>) -> Vec<J> {
         .collect()
 }
 
+/// Panics with the backend's contents unless `found` satisfies `wanted`.
 #[doc(hidden)]
 #[track_caller]
 pub fn check<J: Job>(backend: &MemoryBackend, what: &str, found: &[J], wanted: &Wanted<'_, J>) {
@@ -79,7 +81,7 @@ pub fn check<J: Job>(backend: &MemoryBackend, what: &str, found: &[J], wanted: &
     );
 }
 
-/// What an assertion asks of the jobs that were found.
+/// The expectation of an assertion: any job, an exact count, or at least one matching job.
 #[doc(hidden)]
 pub enum Wanted<'a, J> {
     Any,
@@ -103,7 +105,7 @@ impl<J> fmt::Debug for Wanted<'_, J> {
     }
 }
 
-/// All that a backend holds and has settled, a line each.
+/// Formatter that lists the ready, delayed, dead and settled jobs of a backend, one per line.
 pub(super) struct BackendDump<'a>(pub(super) &'a MemoryBackend);
 
 impl fmt::Display for BackendDump<'_> {
@@ -131,7 +133,7 @@ impl fmt::Display for BackendDump<'_> {
     }
 }
 
-/// The backend behind whatever an assertion is given.
+/// Access to a `MemoryBackend` through references and `Arc`s, for the assertion macros.
 #[doc(hidden)]
 #[diagnostic::on_unimplemented(
     message = "`{Self}` can't be looked into",
@@ -160,16 +162,20 @@ impl<T: AsMemory + ?Sized> AsMemory for &T {
     }
 }
 
-/// Asserts that a job waits on its queue, ready or held: `assert_enqueued!(backend, SendEmail)`. A number asserts how many
-/// (`assert_enqueued!(backend, SendEmail, 2)`), a closure that one matches
-/// (`assert_enqueued!(backend, SendEmail, |job| job.to == "ada")`). A failure shows all that is there.
+/// Asserts that a job is on its queue, ready or delayed.
+///
+/// - `assert_enqueued!(backend, SendEmail)` expects at least one job.
+/// - `assert_enqueued!(backend, SendEmail, 2)` expects exactly two.
+/// - `assert_enqueued!(backend, SendEmail, |job| job.to == "ada")` expects at least one match.
+///
+/// The panic message lists the backend's jobs.
 #[macro_export]
 macro_rules! assert_enqueued {
     ($backend:expr, $job:ty,) => {
         $crate::testing::assert_enqueued!($backend, $job)
     };
     ($backend:expr, $job:ty $(, $($wanted:tt)+)?) => {
-        // A match keeps a temporary in `$backend` alive to its end.
+        // `match` keeps temporaries in `$backend` alive during the check.
         match $crate::testing::AsMemory::as_memory(&$backend) {
             backend => {
                 let found = $crate::testing::enqueued::<$job>(backend);
@@ -179,9 +185,11 @@ macro_rules! assert_enqueued {
     };
 }
 
-/// Asserts that a job was settled so (one of [`Settled`](crate::testing::Settled)):
-/// `assert_settled!(backend, SendEmail, Succeeded)`. A number or a closure may follow, as in
-/// [`assert_enqueued!`](crate::assert_enqueued). A failure shows all that is there.
+/// Asserts that a job had the given [`Settled`](crate::testing::Settled) outcome:
+/// `assert_settled!(backend, SendEmail, Succeeded)`.
+///
+/// A count or a closure may follow, as in [`assert_enqueued!`](crate::assert_enqueued). The panic message
+/// lists the backend's jobs.
 #[macro_export]
 macro_rules! assert_settled {
     ($backend:expr, $job:ty, $how:ident,) => {
