@@ -101,7 +101,7 @@ impl Field {
         if from > to {
             let (first, last) = (first.text, last.text);
             let why =
-                format!("`{first}-{last}` ends before it begins: write the two parts, with a comma between");
+                format!("`{first}-{last}` ends before it begins: write two ranges, separated by a comma");
             return Err(range.error(why));
         }
         Ok((from, to))
@@ -112,7 +112,7 @@ impl Field {
         let number = parse_digits(step.text).filter(|number| (1..=max).contains(number));
         let why = || {
             format!(
-                "`{}` is no step of a {}: it must be from 1 to {max}, for a step begins anew with each field",
+                "`{}` is not a valid {} step: it must be from 1 to {max}, because steps don't carry over",
                 step.text, self.label
             )
         };
@@ -129,7 +129,7 @@ impl Field {
                 _ => String::new(),
             };
             token.error(format!(
-                "`{}` is no {}: it must be from {} to {}{names}",
+                "`{}` is not a valid {}: it must be from {} to {}{names}",
                 token.text, self.label, self.first, self.last
             ))
         })

@@ -56,7 +56,7 @@ impl Cron {
             6 => (Some(&fields[0]), &fields[1..]),
             count => {
                 let why = format!(
-                    "five fields are expected, minute, hour, day, month and weekday, or six with the seconds first; here are {count}"
+                    "expected five fields (minute, hour, day, month, weekday), or six with the seconds first; found {count}"
                 );
                 return Err(Mistake { at: 0..text.len(), why });
             }

@@ -50,23 +50,23 @@ fn expressions_match_these_times() {
 #[test]
 fn a_mistake_has_its_place() {
     for (text, piece, why) in [
-        ("", "", "here are 0"),
-        ("* * * *", "* * * *", "here are 4"),
-        ("60 * * * *", "60", "`60` is no minute: it must be from 0 to 59"),
-        ("0 24 * * *", "24", "is no hour"),
-        ("0 0 0 * *", "0", "is no day of the month: it must be from 1 to 31"),
-        ("0 0 1 1,janury *", "janury", "is no month: it must be from 1 to 12, or jan to dec"),
-        ("0 0 * * mon-frei", "frei", "is no weekday: it must be from 0 to 7, or sun to sat"),
+        ("", "", "found 0"),
+        ("* * * *", "* * * *", "found 4"),
+        ("60 * * * *", "60", "`60` is not a valid minute: it must be from 0 to 59"),
+        ("0 24 * * *", "24", "is not a valid hour"),
+        ("0 0 0 * *", "0", "is not a valid day of the month: it must be from 1 to 31"),
+        ("0 0 1 1,janury *", "janury", "is not a valid month: it must be from 1 to 12, or jan to dec"),
+        ("0 0 * * mon-frei", "frei", "is not a valid weekday: it must be from 0 to 7, or sun to sat"),
         ("0 0 * * fri-tue", "fri-tue", "ends before it begins"),
-        ("*/90 * * * *", "90", "is no step of a minute: it must be from 1 to 59"),
-        ("*/0 * * * *", "0", "is no step"),
+        ("*/90 * * * *", "90", "is not a valid minute step: it must be from 1 to 59"),
+        ("*/0 * * * *", "0", "is not a valid minute step"),
         ("0 0 * * L", "L", "needs its weekday"),
         ("0 0 * * fri#6", "6", "from 1 to 5"),
         ("0 0 30 2 *", "30 2", "there is no such day: `30 2`"),
-        ("0 0 ? * *", "?", "is no day of the month"),
-        ("+5 * * * *", "+5", "is no minute"),
-        ("1,,2 * * * *", "", "`` is no minute"),
-        ("99999999999 * * * *", "99999999999", "is no minute"),
+        ("0 0 ? * *", "?", "is not a valid day of the month"),
+        ("+5 * * * *", "+5", "is not a valid minute"),
+        ("1,,2 * * * *", "", "`` is not a valid minute"),
+        ("99999999999 * * * *", "99999999999", "is not a valid minute"),
     ] {
         let mistake = Cron::parse(text).unwrap_err();
         assert_eq!(&text[mistake.at.clone()], piece, "{text}: {mistake}");

@@ -248,7 +248,7 @@ impl<'e> Keys<'e> {
         for Entry { key, .. } in &self.entries {
             let word = key.unraw().to_string();
             let message = match (owning_attribute(&word), closest_key(&word, &self.known_keys)) {
-                (Some(home), _) => format!("unknown key `{word}`: it belongs into {home}"),
+                (Some(home), _) => format!("unknown key `{word}`: it belongs in {home}"),
                 (None, Some(name)) => {
                     unknown.suggestions.push(name);
                     format!("unknown key `{word}`: did you mean `{name}`?")

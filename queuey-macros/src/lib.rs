@@ -191,7 +191,7 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 ///
 /// ```text
 /// #[handler(concurrency = 4, timeout = "30s")]
-/// async fn send_email(job: SendEmail, ctx: JobContext, State(mailer): State<Mailer>) -> Result<(), JobError> {
+/// async fn send_email(job: SendEmail, ctx: JobContext, State(mailer): State<Mailer>) -> JobResult {
 ///     mailer.send(&job.to).await?;
 ///     Ok(())
 /// }

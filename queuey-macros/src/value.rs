@@ -48,11 +48,11 @@ impl<'a> Value<'a> {
     /// Creates an "expected …" error for a zero, with a hint if the key has one.
     pub(crate) fn zero_error(&self, expected: impl Display) -> syn::Error {
         let hint = match self.key.unraw().to_string().as_str() {
-            "prefetch" => "0 is AMQP's word for no limit, and one worker would take the whole queue",
+            "prefetch" => "0 means unlimited in AMQP, and one worker would take the whole queue",
             "max_attempts" => "1 means no retries",
             "delay" | "delays" | "base" => "`backoff = \"none\"` retries at once",
-            "message_ttl" => "every job would expire as it comes in",
-            "ack_timeout" => "leave it out for the broker's own",
+            "message_ttl" => "every job would expire immediately",
+            "ack_timeout" => "leave it out to use the default",
             "timeout" | "give_up_after" | "concurrency" => "leave it out for no limit",
             _ => return self.expected_error(expected),
         };

@@ -59,69 +59,69 @@ impl Instruments {
             sent: counter(
                 "messaging.client.sent.messages",
                 "{message}",
-                "Messages that were published, or could not be",
+                "Publishes, both successful and failed",
             ),
             operation_duration: seconds(
                 "messaging.client.operation.duration",
-                "From a call to its confirmation",
+                "Duration of publishes and settlements, including the confirm",
             ),
             consumed: counter(
                 "messaging.client.consumed.messages",
                 "{message}",
-                "Deliveries that workers were given",
+                "Messages delivered to workers",
             ),
-            process_duration: seconds("messaging.process.duration", "How long runs took"),
-            settled: counter("queuey.jobs.settled", "{delivery}", "What became of deliveries"),
-            queue_latency: seconds("queuey.job.queue", "How long jobs could have run before they did"),
+            process_duration: seconds("messaging.process.duration", "Run time of handlers"),
+            settled: counter("queuey.jobs.settled", "{delivery}", "Settled deliveries, by outcome"),
+            queue_latency: seconds("queuey.job.queue", "Time that due jobs waited before they started"),
             delay_lateness: seconds(
                 "queuey.job.hold.late",
-                "How long after the end of their wait jobs came back",
+                "Time from the end of a delay to the delivery of the job",
             ),
             total_duration: seconds(
                 "queuey.job.total",
-                "From when jobs were due to their end, all attempts included",
+                "Time from first due to the final outcome, over all attempts",
             ),
             attempts: attempts
-                .with_description("How many attempts jobs took")
+                .with_description("Attempts per finished job")
                 .with_boundaries(ATTEMPT_BUCKETS.to_vec())
                 .build(),
-            jobs: up_down_counter("queuey.worker.jobs", "Deliveries in the hands of this process"),
-            slots: up_down_counter("queuey.worker.slots", "How many jobs this process runs at once"),
+            jobs: up_down_counter("queuey.worker.jobs", "In-flight deliveries in this process"),
+            slots: up_down_counter("queuey.worker.slots", "Concurrency limit of this process"),
             settle_failures: counter(
                 "queuey.settle.failures",
                 "{delivery}",
-                "Deliveries that could not be settled as their runs had ended",
+                "Deliveries that could not be settled with their intended outcome",
             ),
-            malformed: counter("queuey.malformed", "{message}", "Messages that were no jobs"),
+            malformed: counter("queuey.malformed", "{message}", "Messages with an invalid envelope"),
             hook_failures: counter(
                 "queuey.dead.letter.hook.failures",
                 "{call}",
                 "Dead-letter hooks that panicked or took too long",
             ),
-            fired: counter("queuey.schedule.fired", "{tick}", "Ticks of schedules whose jobs were enqueued"),
+            fired: counter("queuey.schedule.fired", "{tick}", "Scheduled runs that were enqueued"),
             schedule_lateness: seconds(
                 "queuey.schedule.late",
-                "How long after their time schedules were fired",
+                "Lateness of scheduled runs",
             ),
-            paused: gauge("queuey.paused", "Whether this process has paused a queue: 0 or 1"),
+            paused: gauge("queuey.paused", "1 if this process has paused the queue, otherwise 0"),
             leader: gauge(
                 "queuey.schedule.leader",
-                "Whether this process fires the schedules of a queue: 0 or 1",
+                "1 if this process is the queue's schedule leader, otherwise 0",
             ),
-            up: gauge("queuey.connection.up", "Whether there is a connection: 0 or 1"),
-            blocked: gauge("queuey.connection.blocked", "Whether the broker takes no messages: 0 or 1"),
-            reconnects: counter("queuey.reconnects", "{connection}", "Lost connections that came back"),
+            up: gauge("queuey.connection.up", "1 if connected to the broker, otherwise 0"),
+            blocked: gauge("queuey.connection.blocked", "1 if the broker blocks publishers, otherwise 0"),
+            reconnects: counter("queuey.reconnects", "{connection}", "Successful reconnects"),
             consumer_restarts: counter(
                 "queuey.consumer.restarts",
                 "{consumer}",
-                "Subscriptions that ended and came back",
+                "Consumers that were resubscribed",
             ),
-            down_seconds: seconds_counter("queuey.down", "How long there was no connection"),
-            blocked_seconds: seconds_counter("queuey.blocked", "How long the broker took no messages"),
+            down_seconds: seconds_counter("queuey.down", "Time without a connection"),
+            blocked_seconds: seconds_counter("queuey.blocked", "Time the broker blocked publishers"),
             leases: counter(
                 "queuey.hold.leases",
                 "{lease}",
-                "What was done so that hold queues outlive what waits in them",
+                "Lease operations that keep hold queues from expiring, by result",
             ),
         }
     }

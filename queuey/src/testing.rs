@@ -87,7 +87,7 @@ pub async fn run_one<H: Runs<Args>, Args>(handler: &H, job: &H::Job) -> JobResul
 pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: JobContext) -> JobResult {
     let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
     let job =
-        envelope.decode().unwrap_or_else(|error| panic!("`{}` does not survive JSON: {error}", H::Job::NAME));
+        envelope.decode().unwrap_or_else(|error| panic!("cannot deserialize job `{}` from its own JSON: {error}", H::Job::NAME));
     match handler.timeout().or_else(H::Job::timeout) {
         Some(limit) => within(limit, ctx, |ctx| handler.run(job, ctx)).await,
         None => handler.run(job, ctx).await,
@@ -99,7 +99,7 @@ pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: J
 #[diagnostic::on_unimplemented(
     message = "`run_one` can't run `{Self}`",
     label = "expected a `JobHandler`, or an async function of a job, or of a job and its `JobContext`",
-    note = "call a function that takes more in a closure: `&|job, ctx| send_mail(job, ctx, State(mailer.clone()))`"
+    note = "wrap a function with more parameters in a closure: `&|job, ctx| send_mail(job, ctx, State(mailer.clone()))`"
 )]
 pub trait Runs<Args> {
     /// The type of the handled job.
@@ -224,7 +224,7 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
         while !is_idle() {
             assert!(
                 Instant::now() < deadline,
-                "a job has not ended in 30 days; there is {}",
+                "the queues are still busy after 30 days; the backend contains {}",
                 BackendDump(backend)
             );
             tokio::time::sleep(pause).await;
@@ -232,7 +232,7 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
             if now.deferred > deferral_threshold {
                 // The total may come from many jobs. Checking each job is slow, so the threshold doubles.
                 let is_endless = consumed.iter().any(|queue| defers_for_ever(backend, queue));
-                assert!(!is_endless, "a job defers itself for ever; there is {}", BackendDump(backend));
+                assert!(!is_endless, "a job defers itself for ever; the backend contains {}", BackendDump(backend));
                 deferral_threshold *= 2;
             }
             if now == seen {

@@ -154,7 +154,7 @@ async fn a_drain_waits_for_every_delay_that_can_be_kept() -> queuey::Result<()> 
 }
 
 #[tokio::test(start_paused = true)]
-#[should_panic(expected = "defers itself for ever; there is this:\n  held: emails.send (attempt 1)")]
+#[should_panic(expected = "defers itself for ever; the backend contains these jobs:\n  held: emails.send (attempt 1)")]
 async fn a_drain_of_a_job_that_defers_itself_for_ever_fails() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await.unwrap();
@@ -170,7 +170,7 @@ async fn a_failed_assertion_shows_what_is_there_instead() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await.unwrap();
     let message = failure(|| assert_enqueued!(backend, SendEmail));
-    assert_eq!(message, "expected a job `emails.send` enqueued, found 0; there is nothing at all");
+    assert_eq!(message, "expected a job `emails.send` enqueued, found 0; the backend contains no jobs");
     producer.enqueue(&mail("ada")).await.unwrap();
     let message = failure(|| assert_enqueued!(backend, SendEmail, |job| job.to == "bob"));
     assert!(message.starts_with("expected a matching job `emails.send` enqueued, found 0"), "{message}");

@@ -21,17 +21,17 @@ impl Handler {
     fn check_qualifiers(&self, errors: &mut Errors) {
         let signature = &self.signature;
         if signature.asyncness.is_none() {
-            let message = format!("a handler is async: write `async fn {}`", signature.ident);
+            let message = format!("a handler must be async: write `async fn {}`", signature.ident);
             errors.push_at(signature.fn_token.span, message);
         }
         if let Safety::Unsafe(token) = &signature.safety {
             errors.push_at(
                 token.span,
-                "a handler is called by the worker, which knows no contract to uphold: leave `unsafe` out",
+                "the worker cannot uphold the safety contract of a handler: leave `unsafe` out",
             );
         }
         if let Some(abi) = &signature.abi {
-            errors.push_spanned(abi, "a handler is called from Rust alone: leave `extern` out");
+            errors.push_spanned(abi, "a handler must use the Rust ABI: leave `extern` out");
         }
     }
 
@@ -40,7 +40,7 @@ impl Handler {
         if !params.is_empty() {
             errors.push_spanned(
                 params,
-                "a handler has no generic parameters: it is registered for one job, so write the types out",
+                "a handler must have no generic parameters: use concrete types",
             );
         }
     }
@@ -52,10 +52,10 @@ impl Handler {
         if let Some(receiver) = signature.receiver() {
             errors.push_spanned(
                 receiver,
-                "a handler is a free function without `self`: what it needs it takes as `State<...>`",
+                "a handler must be a free function without `self`: pass dependencies as `State<...>`",
             );
         } else if signature.inputs.is_empty() {
-            let message = format!("a handler takes its job: write `{name}(job: SendEmail)`");
+            let message = format!("a handler needs a job parameter: write `{name}(job: SendEmail)`");
             errors.push_at(signature.paren_token.span.join(), message);
         } else if let Some(first) = self.parameters().next()
             && is_extractor(&first.ty)
@@ -64,7 +64,7 @@ impl Handler {
             let job = job.unwrap_or_else(|| "SendEmail".to_owned());
             errors.push_spanned(
                 &first.ty,
-                format!("the first parameter of a handler is its job: write `{name}(job: {job}, ...)`"),
+                format!("the first parameter of a handler must be its job: write `{name}(job: {job}, ...)`"),
             );
         }
     }
@@ -76,20 +76,20 @@ impl Handler {
                 let owned = &reference.elem.to_token_stream().to_string();
                 errors.push_spanned(
                     &parameter.ty,
-                    format!("a handler owns what it takes: write `{owned}`, without `&`"),
+                    format!("handler parameters must be owned: write `{owned}`, without `&`"),
                 );
             }
             if let Some(span) = find_keyword("impl", parameter.ty.to_token_stream()) {
                 errors.push_at(
                     span,
-                    "`impl` makes a handler generic, and it is registered for one job: write the type out",
+                    "`impl` makes a handler generic: use a concrete type",
                 );
             }
             for attribute in &parameter.attrs {
                 if ["cfg", "cfg_attr"].iter().any(|name| attribute.path().is_ident(name)) {
                     errors.push_spanned(
                         attribute,
-                        "a parameter of a handler is always there: put `#[cfg]` on the function",
+                        "handler parameters cannot be conditional: put `#[cfg]` on the function",
                     );
                 }
             }
@@ -99,7 +99,7 @@ impl Handler {
     /// Rejects `!` and `impl Trait` in the return type.
     fn check_output(&self, errors: &mut Errors) {
         const EXPECTED: &str =
-            "a handler answers with `()`, `Result<(), JobError>` or `Result<(), E>`: write it out";
+            "a handler must return `()`, `Result<(), JobError>` or `Result<(), E>`: name the type";
         let ReturnType::Type(_, output) = &self.signature.output else { return };
         if let Type::Never(never) = ungrouped(output) {
             errors.push_at(never.bang_token.span, EXPECTED);

@@ -23,9 +23,9 @@ fn each_mistake_in_the_function_is_one_error() {
         ("struct A;", "belongs on a function"),
         ("pub const A: u8 = 1;", "belongs on a function"),
         ("impl A {}", "belongs on a function"),
-        ("fn f(job: J) {}", "a handler is async: write `async fn f`"),
+        ("fn f(job: J) {}", "a handler must be async: write `async fn f`"),
         ("const fn r#type(job: J) {}", "write `async fn r#type`"),
-        ("fn f(job: J) -> impl Future<Output = ()> { async {} }", "a handler is async"),
+        ("fn f(job: J) -> impl Future<Output = ()> { async {} }", "a handler must be async"),
         ("async unsafe fn f(job: J) {}", "leave `unsafe` out"),
         ("async extern \"C\" fn f(job: J) {}", "leave `extern` out"),
         ("async fn f<T: Job>(job: T) {}", "no generic parameters"),
@@ -34,21 +34,21 @@ fn each_mistake_in_the_function_is_one_error() {
         ("async fn f(&self, job: J) {}", "without `self`"),
         ("async fn f(self) {}", "without `self`"),
         ("async fn f(self: Arc<Self>, job: J) {}", "without `self`"),
-        ("async fn f() {}", "a handler takes its job: write `f(job: SendEmail)`"),
+        ("async fn f() {}", "a handler needs a job parameter: write `f(job: SendEmail)`"),
         (
             "async fn f(ctx: JobContext, job: a::J) {}",
-            "the first parameter of a handler is its job: write `f(job: a::J, ...)`",
+            "the first parameter of a handler must be its job: write `f(job: a::J, ...)`",
         ),
         ("async fn f(ctx: JobContext) {}", "its job: write `f(job: SendEmail, ...)`"),
-        ("async fn f(State(s): queuey::State<S>) {}", "the first parameter of a handler is its job"),
+        ("async fn f(State(s): queuey::State<S>) {}", "the first parameter of a handler must be its job"),
         ("async fn f(job: &J) {}", "write `J`, without `&`"),
         ("async fn f(job: J, ctx: &'static mut JobContext) {}", "write `JobContext`, without `&`"),
         ("async fn f(job: impl Job) {}", "`impl` makes a handler generic"),
         ("async fn f(job: J, s: State<Arc<(u8, impl Clone)>>) {}", "`impl` makes a handler generic"),
         ("async fn f(job: J, #[cfg(x)] ctx: JobContext) {}", "put `#[cfg]` on the function"),
-        ("async fn f(job: J) -> impl Sized {}", "a handler answers with"),
-        ("async fn f(job: J) -> Result<(), impl Error> {}", "a handler answers with"),
-        ("async fn f(job: J) -> ! { loop {} }", "a handler answers with"),
+        ("async fn f(job: J) -> impl Sized {}", "a handler must return"),
+        ("async fn f(job: J) -> Result<(), impl Error> {}", "a handler must return"),
+        ("async fn f(job: J) -> ! { loop {} }", "a handler must return"),
     ] {
         let errors = errors("", item);
         assert!(errors.len() == 1 && errors[0].contains(wanted), "{item}: {errors:#?}");
@@ -59,7 +59,7 @@ fn each_mistake_in_the_function_is_one_error() {
 fn each_mistake_in_the_keys_is_one_error() {
     for (keys, wanted) in [
         ("concurency = 4", "unknown key `concurency`: did you mean `concurrency`?"),
-        ("retry(max_attempts = 3)", "unknown key `retry`: it belongs into `#[job(…)]` or `#[queue(…)]`"),
+        ("retry(max_attempts = 3)", "unknown key `retry`: it belongs in `#[job(…)]` or `#[queue(…)]`"),
         ("concurrency = 0", "`concurrency`: expected a whole number from 1 to 4294967295"),
         ("concurrency = \"4\"", "found `\"4\"`"),
         ("concurrency = -1", "found `-1`"),
@@ -87,7 +87,7 @@ fn all_errors_of_a_handler_are_reported_at_once() {
     );
     let wanted =
         ["`concurrency`", "`timeuot`", "async", "`unsafe`", "`extern`", "generic par", "`self`", "`&`"];
-    for word in wanted.iter().chain(&["`impl`", "answers"]) {
+    for word in wanted.iter().chain(&["`impl`", "must return"]) {
         assert_eq!(found.iter().filter(|error| error.contains(word)).count(), 1, "{word}: {found:#?}");
     }
     assert_eq!(found.len(), wanted.len() + 2, "{found:#?}");

@@ -23,18 +23,18 @@ impl Job<'_> {
 
     fn check_item(&self, errors: &mut Errors) {
         if let Data::Union(data) = &self.item.data {
-            errors.push_at(data.union_token.span, "a job is a struct or an enum");
+            errors.push_at(data.union_token.span, "a job must be a struct or an enum");
         }
         let params = &self.item.generics.params;
         if self.item.generics.lifetimes().next().is_some() {
             errors.push_spanned(
                 params,
-                "a job has no lifetimes: it outlives the message it is read from, so it owns its data",
+                "a job must have no lifetimes, because it outlives its message: use owned types",
             );
         } else if !params.is_empty() {
             errors.push_spanned(
                 params,
-                "a job has no generic parameters: one name stands for one type, which a worker must know",
+                "a job must have no generic parameters, because its name identifies exactly one type",
             );
         }
     }

@@ -73,7 +73,7 @@ impl Schedule {
             (None, Some(_)) => {}
         }
         if let (Some(Missed::Skip), Some(catch_up)) = (self.missed.value(), self.catch_up.key_span()) {
-            errors.push_at(catch_up, "what is skipped is not caught up with: leave out `catch_up`");
+            errors.push_at(catch_up, "skipped runs are never caught up: leave out `catch_up`");
         }
     }
 

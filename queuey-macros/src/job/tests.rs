@@ -50,15 +50,15 @@ fn each_mistake_is_one_error() {
         ("#[job(queue = Q::A, timeout = \"0s\")] struct J;", "`timeout`: expected a duration above zero"),
         (
             "#[job(queue = Q::A, prefetch = 1)] struct J;",
-            "unknown key `prefetch`: it belongs into `#[queue(…)]`",
+            "unknown key `prefetch`: it belongs in `#[queue(…)]`",
         ),
-        ("#[job(queue = Q::A)] union J { a: u8 }", "a job is a struct or an enum"),
+        ("#[job(queue = Q::A)] union J { a: u8 }", "a job must be a struct or an enum"),
         ("#[job(queue = Q::A)] struct J<T: Serialize>(T);", "no generic parameters"),
         ("#[job(queue = Q::A)] struct J<const N: usize = 1>;", "no generic parameters"),
         ("#[job(queue = Q::A)] struct J<'a, T> { s: &'a T }", "no lifetimes"),
         (
             "#[job(queue = Q::A, cron = \"61 * * * *\")] struct J;",
-            "`cron`: `61` is no minute: it must be from 0 to 59",
+            "`cron`: `61` is not a valid minute: it must be from 0 to 59",
         ),
         ("#[job(queue = Q::A, cron = \"0 0 31 2 *\")] struct J;", "`cron`: there is no such day: `31 2`"),
         (
@@ -79,7 +79,7 @@ fn each_mistake_is_one_error() {
         ),
         (
             "#[job(queue = Q::A, every = \"1h\", missed = \"skip\", catch_up = \"1h\")] struct J;",
-            "what is skipped is not caught up with",
+            "skipped runs are never caught up",
         ),
         ("struct J { #[job(queue = Q::A)] a: u8 }", "belongs on the type"),
         ("#[job(queue = Q::A)] enum J { #[job(name = \"x\")] A }", "belongs on the type"),

@@ -36,7 +36,7 @@ impl QueueSet<'_> {
             Data::Union(data) => &data.union_token,
             Data::Enum(_) => return self.check_enum(errors),
         };
-        errors.push_spanned(keyword, "a queue set is an enum with a variant for each queue");
+        errors.push_spanned(keyword, "a queue set must be an enum with a variant for each queue");
     }
 
     fn check_enum(&self, errors: &mut Errors) {
@@ -44,7 +44,7 @@ impl QueueSet<'_> {
         if !item.generics.params.is_empty() {
             errors.push_spanned(
                 &item.generics.params,
-                "a queue set has no generic parameters: its queues have fixed names",
+                "a queue set must have no generic parameters: its queues have fixed names",
             );
         }
         if self.queues.is_empty() {
@@ -66,7 +66,7 @@ impl Queue<'_> {
             let name = variant.ident.unraw();
             errors.push_spanned(
                 &variant.fields,
-                format!("a queue is a variant without fields: write `{name}`"),
+                format!("a queue must be a variant without fields: write `{name}`"),
             );
         }
         let hint = "`#[queues(…)]` belongs on the enum; on a variant it is `#[queue(…)]`";

@@ -61,11 +61,11 @@ impl QueueSet<'_> {
                 let variant = &name.variant;
                 if name.broker_name == old {
                     return Some(format!(
-                        "\"{old}\" is the queue of `{variant}` now: name the one from before, or leave it out"
+                        "\"{old}\" is the queue of `{variant}` now: use the previous name, or remove the key"
                     ));
                 }
                 let role = companion_role(&old, &name.broker_name)?;
-                Some(format!("\"{old}\" is a {role} queue of `{variant}`: name the queue from before"))
+                Some(format!("\"{old}\" is a {role} queue of `{variant}`: use the previous queue name"))
             });
             let twice = drained.insert(old.clone(), &queue.variant.ident).map(|other| {
                 let variant = other.unraw();
@@ -101,7 +101,7 @@ impl QueueSet<'_> {
         match queue.name {
             Key::Given(_) => name_error(&last, !self.prefix.is_absent()),
             _ if last.is_empty() => Some(
-                "this variant has no word to name its queue after: add `#[queue(name = \"…\")]`".to_owned(),
+                "cannot derive a queue name from this variant: add `#[queue(name = \"…\")]`".to_owned(),
             ),
             _ => None,
         }
@@ -138,11 +138,11 @@ fn accept_or_report(span: Span, error: Option<String>, errors: &mut Errors) -> b
 
 fn prefix_error(prefix: &str) -> Option<String> {
     if prefix.trim().is_empty() {
-        Some("`prefix` is blank: leave it out, or say what the names are to begin with".to_owned())
+        Some("`prefix` is blank: set a prefix or remove the key".to_owned())
     } else if prefix.ends_with('.') {
-        Some("`prefix` ends in `.`: leave it out, the dot before the queue's name is added".to_owned())
+        Some("`prefix` ends in `.`: remove the dot, because it is added automatically".to_owned())
     } else if prefix == "amq" || prefix.starts_with("amq.") {
-        Some("`prefix` makes names that begin with `amq.`, which the broker keeps for itself".to_owned())
+        Some("`prefix` makes names that begin with `amq.`, which the broker reserves".to_owned())
     } else {
         // The shortest full name adds a dot and one letter to the prefix.
         control_character_error("prefix", prefix).or_else(|| length_error(&format!("{prefix}.q")))
@@ -153,9 +153,9 @@ fn name_error(name: &str, has_prefix: bool) -> Option<String> {
     if name.trim().is_empty() {
         Some("`name` is blank: leave it out to name the queue after its variant".to_owned())
     } else if name.starts_with("amq.") {
-        Some("`name` begins with `amq.`, which the broker keeps for itself".to_owned())
+        Some("`name` begins with `amq.`, which the broker reserves".to_owned())
     } else if has_prefix && name.starts_with('.') {
-        Some("`name` begins with `.`: leave it out, the dot after the prefix is added".to_owned())
+        Some("`name` begins with `.`: remove the dot, because it is added automatically".to_owned())
     } else {
         control_character_error("name", name)
     }
@@ -163,7 +163,7 @@ fn name_error(name: &str, has_prefix: bool) -> Option<String> {
 
 fn control_character_error(key: &str, text: &str) -> Option<String> {
     let found = text.chars().find(|c| c.is_control())?;
-    Some(format!("`{key}` has the control character {found:?}: the broker would keep another name than this"))
+    Some(format!("`{key}` has the control character {found:?}: the broker may store a different name"))
 }
 
 fn length_error(name: &str) -> Option<String> {
@@ -180,7 +180,7 @@ fn reject_duplicates(names: &[ValidName], errors: &mut Errors) {
             let variant = &other.variant;
             errors.push_at(
                 *span,
-                format!("queue name \"{broker_name}\" is that of `{variant}` too: give one another `name`"),
+                format!("queue name \"{broker_name}\" is used by `{variant}` too: change one `name`"),
             );
         }
     }
@@ -195,7 +195,7 @@ fn reject_companion_names(names: &[ValidName], errors: &mut Errors) {
             errors.push_at(
                 *span,
                 format!(
-                    "queue name \"{broker_name}\" is that of a {role} queue of `{variant}`: choose another"
+                    "queue name \"{broker_name}\" is used by a {role} queue of `{variant}`: choose another"
                 ),
             );
         }

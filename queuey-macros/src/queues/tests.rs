@@ -33,15 +33,15 @@ fn each_mistake_is_one_error() {
         ("max_prioritty = 3", "unknown key `max_prioritty`: did you mean `max_priority`?"),
         ("ttl = 3", "unknown key `ttl`: did you mean `message_ttl`?"),
         ("deadLetterExpired = true", "did you mean `dead_letter_expired`?"),
-        ("timeout = 30", "unknown key `timeout`: it belongs into `#[job(…)]` or `#[handler(…)]`"),
-        ("max_attempts = 3", "unknown key `max_attempts`: it belongs into `retry(…)`"),
+        ("timeout = 30", "unknown key `timeout`: it belongs in `#[job(…)]` or `#[handler(…)]`"),
+        ("max_attempts = 3", "unknown key `max_attempts`: it belongs in `retry(…)`"),
         ("colour = 1", "unknown key `colour`: expected one of name, prefetch, durable,"),
         ("prefetch = 1, prefetch = 2", "duplicate key `prefetch`"),
         (
             "prefetch = 0",
-            "without a suffix (0 is AMQP's word for no limit, and one worker would take the whole queue)",
+            "without a suffix (0 means unlimited in AMQP, and one worker would take the whole queue)",
         ),
-        ("prefetch = 0x0", "AMQP's word for no limit"),
+        ("prefetch = 0x0", "0 means unlimited in AMQP"),
         ("prefetch = 65536", "from 1 to 65535"),
         ("prefetch = 99999999999999999999999", "from 1 to 65535"),
         ("prefetch = \"10\"", "found `\"10\"`"),
@@ -65,7 +65,7 @@ fn each_mistake_is_one_error() {
         ("message_ttl = \"50d\"", "`message_ttl`: expected at most 49d 17h 2m 47s 295ms, found 50d"),
         ("message_ttl = \"5S\"", "unit of ms, s, m, h or d"),
         ("message_ttl = \"\"", "unit of ms, s, m, h or d"),
-        ("message_ttl = \"0s\"", "a duration above zero (every job would expire as it comes in), found"),
+        ("message_ttl = \"0s\"", "a duration above zero (every job would expire immediately), found"),
         ("message_ttl = 0", "a duration above zero"),
         ("message_ttl = 1.5", "unit of ms, s, m, h or d"),
         ("message_ttl = 5s", "in quotes, \"5s\""),
@@ -138,7 +138,7 @@ fn all_errors_of_an_item_are_reported_at_once() {
     }
     // A name collision is reported at both variants.
     assert_eq!(
-        found.iter().filter(|error| error.contains("queue name \"p..a\" is that of")).count(),
+        found.iter().filter(|error| error.contains("queue name \"p..a\" is used by")).count(),
         2,
         "{found:#?}"
     );
@@ -178,13 +178,13 @@ fn names_are_checked_as_the_broker_will_see_them() {
         (&fits[..232], "A, #[queue(name = \"öä\")] B", vec!["of 237 bytes"]),
         (&"q".repeat(234), "A, B", vec!["queue name of 236 bytes"]),
         ("p", "#[queue(name = \".a\")] A", vec!["`name` begins with `.`"]),
-        ("p", "__", vec!["no word to name its queue after"]),
+        ("p", "__", vec!["cannot derive a queue name"]),
         (
             "p",
             "#[queue(name = \"b\")] A, B, C",
-            vec!["\"p.b\" is that of `B` too", "\"p.b\" is that of `A` too"],
+            vec!["\"p.b\" is used by `B` too", "\"p.b\" is used by `A` too"],
         ),
-        ("p", "r#type, Type", vec!["\"p.type\" is that of `Type` too", "\"p.type\" is that of `type` too"]),
+        ("p", "r#type, Type", vec!["\"p.type\" is used by `Type` too", "\"p.type\" is used by `type` too"]),
         ("p", "#[queue(name = \"b.dead\")] A, B", vec!["a dead letter queue of `B`"]),
         ("p", "A, #[queue(name = \"a.deferred.1000\")] B", vec!["a hold queue of `A`"]),
         (

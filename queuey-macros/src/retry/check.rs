@@ -39,7 +39,7 @@ impl Retry {
             Backoff::None => {}
             Backoff::Fixed => {
                 if self.is_missing(&self.delay, "delay") {
-                    errors.push_at(span, "`backoff = \"fixed\"` needs the wait, as in `delay = \"30s\"`");
+                    errors.push_at(span, "`backoff = \"fixed\"` needs the delay, as in `delay = \"30s\"`");
                 }
                 reject_long_delays("delay", self.delay.given(), self.jitter_fraction(), errors);
             }
@@ -48,7 +48,7 @@ impl Retry {
                 if self.is_missing(&self.delays, "delays") {
                     errors.push_at(
                         span,
-                        "`backoff = \"steps\"` needs the waits, as in `delays = [\"1s\", \"10s\", \"1m\"]`",
+                        "`backoff = \"steps\"` needs the delays, as in `delays = [\"1s\", \"10s\", \"1m\"]`",
                     );
                 }
                 reject_long_delays(
@@ -77,7 +77,7 @@ impl Retry {
                 errors.push_at(
                     span,
                     format!(
-                        "`{key}` is a key of `backoff = \"{owner}\"`, and here it is \"{chosen}\"{default}"
+                        "`{key}` is a key of `backoff = \"{owner}\"`, but the backoff is \"{chosen}\"{default}"
                     ),
                 );
             }

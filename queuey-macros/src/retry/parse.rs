@@ -92,7 +92,7 @@ fn read_delays(list: &Value<'_>) -> syn::Result<Vec<Given<Millis>>> {
 
 fn read_jitter(value: &Value<'_>) -> syn::Result<Jitter> {
     const EXPECTED: &str =
-        "`true` (any part of the wait), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
+        "`true` (full jitter), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
     match value.literal(EXPECTED)? {
         Lit::Bool(full) => Ok(Jitter::Full(full.value)),
         // Integers are rejected, because `1` could mean `1.0` or `true`.

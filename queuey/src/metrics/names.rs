@@ -40,40 +40,40 @@ macro_rules! metrics {
 
 metrics! {
     SENT = "messaging_client_sent_messages_total", Counter, ["operation", "error_type"],
-        "Messages that were published, or could not be";
+        "Publishes, both successful and failed";
     OPERATION_DURATION = "messaging_client_operation_duration_seconds", Histogram, ["operation", "error_type"],
-        "From a call to its confirmation";
-    CONSUMED = "messaging_client_consumed_messages_total", Counter, [], "Deliveries that workers were given";
-    PROCESS_DURATION = "messaging_process_duration_seconds", Histogram, ["job_type", "outcome"], "How long runs took";
-    SETTLED = "queuey_jobs_settled_total", Counter, ["job_type", "outcome", "cause"], "What became of deliveries";
+        "Duration of publishes and settlements, including the confirm";
+    CONSUMED = "messaging_client_consumed_messages_total", Counter, [], "Messages delivered to workers";
+    PROCESS_DURATION = "messaging_process_duration_seconds", Histogram, ["job_type", "outcome"], "Run time of handlers";
+    SETTLED = "queuey_jobs_settled_total", Counter, ["job_type", "outcome", "cause"], "Settled deliveries, by outcome";
     QUEUE_LATENCY = "queuey_job_queue_seconds", Histogram, ["job_type"],
-        "How long jobs could have run before they did";
+        "Time that due jobs waited before they started";
     DELAY_LATENESS = "queuey_job_hold_late_seconds", Histogram, ["kind"],
-        "How long after the end of their wait jobs came back";
+        "Time from the end of a delay to the delivery of the job";
     TOTAL_DURATION = "queuey_job_total_seconds", Histogram, ["job_type", "outcome"],
-        "From when jobs were due to their end, all attempts included";
-    ATTEMPTS = "queuey_job_attempts", Histogram, ["job_type", "outcome"], "How many attempts jobs took";
-    JOBS = "queuey_worker_jobs", Gauge, ["state"], "Deliveries in the hands of this process";
-    SLOTS = "queuey_worker_slots", Gauge, [], "How many jobs this process runs at once; of no queue";
+        "Time from first due to the final outcome, over all attempts";
+    ATTEMPTS = "queuey_job_attempts", Histogram, ["job_type", "outcome"], "Attempts per finished job";
+    JOBS = "queuey_worker_jobs", Gauge, ["state"], "In-flight deliveries in this process";
+    SLOTS = "queuey_worker_slots", Gauge, [], "Concurrency limit of this process; no queue label";
     SETTLE_FAILURES = "queuey_settle_failures_total", Counter, ["reason"],
-        "Deliveries that could not be settled as their runs had ended";
-    MALFORMED = "queuey_malformed_total", Counter, [], "Messages that were no jobs";
+        "Deliveries that could not be settled with their intended outcome";
+    MALFORMED = "queuey_malformed_total", Counter, [], "Messages with an invalid envelope";
     HOOK_FAILURES = "queuey_dead_letter_hook_failures_total", Counter, [],
         "Dead-letter hooks that panicked or took too long";
-    FIRED = "queuey_schedule_fired_total", Counter, ["schedule", "caught_up"], "Ticks of schedules whose jobs were enqueued";
-    SCHEDULE_LATENESS = "queuey_schedule_late_seconds", Histogram, ["schedule"], "How long after their time schedules were fired";
-    LEADER = "queuey_schedule_leader", Gauge, [], "Whether this process fires the schedules of a queue: 0 or 1";
-    PAUSED = "queuey_paused", Gauge, [], "Whether this process has paused a queue: 0 or 1";
-    UP = "queuey_connection_up", Gauge, ["role"], "Whether there is a connection: 0 or 1; of no queue";
+    FIRED = "queuey_schedule_fired_total", Counter, ["schedule", "caught_up"], "Scheduled runs that were enqueued";
+    SCHEDULE_LATENESS = "queuey_schedule_late_seconds", Histogram, ["schedule"], "Lateness of scheduled runs";
+    LEADER = "queuey_schedule_leader", Gauge, [], "1 if this process is the queue's schedule leader, otherwise 0";
+    PAUSED = "queuey_paused", Gauge, [], "1 if this process has paused the queue, otherwise 0";
+    UP = "queuey_connection_up", Gauge, ["role"], "1 if connected to the broker, otherwise 0; no queue label";
     BLOCKED = "queuey_connection_blocked", Gauge, ["role"],
-        "Whether the broker takes no messages: 0 or 1; of no queue";
-    RECONNECTS = "queuey_reconnects_total", Counter, ["role"], "Lost connections that came back; of no queue";
-    CONSUMER_RESTARTS = "queuey_consumer_restarts_total", Counter, [], "Subscriptions that ended and came back";
+        "1 if the broker blocks publishers, otherwise 0; no queue label";
+    RECONNECTS = "queuey_reconnects_total", Counter, ["role"], "Successful reconnects; no queue label";
+    CONSUMER_RESTARTS = "queuey_consumer_restarts_total", Counter, [], "Consumers that were resubscribed";
     BLOCKED_SECONDS = "queuey_blocked_seconds_total", Counter, ["role"],
-        "How long the broker took no messages; of no queue";
-    DOWN_SECONDS = "queuey_down_seconds_total", Counter, ["role"], "How long there was no connection; of no queue";
+        "Time the broker blocked publishers; no queue label";
+    DOWN_SECONDS = "queuey_down_seconds_total", Counter, ["role"], "Time without a connection; no queue label";
     LEASES = "queuey_hold_leases_total", Counter, ["result"],
-        "What was done so that hold queues outlive what waits in them; of no queue";
+        "Lease operations that keep hold queues from expiring, by result; no queue label";
 }
 
 /// Registers the unit and help text of each metric with the recorder.

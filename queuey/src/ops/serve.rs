@@ -35,7 +35,7 @@ pub async fn serve(address: impl ToSocketAddrs + Debug, probed: impl Into<Probed
     let probed = probed.into();
     let bind_error = |error: io::Error| {
         let address = format!("{address:?}").replace('"', "");
-        Error::backend(format!("probes can't be answered on {address}: {error}"))
+        Error::backend(format!("cannot serve probes on {address}: {error}"))
     };
     let listener = TcpListener::bind(&address).await.map_err(bind_error)?;
     let address = listener.local_addr().map_err(bind_error)?;

@@ -75,7 +75,7 @@ pub fn check<J: Job>(backend: &MemoryBackend, what: &str, found: &[J], wanted: &
     };
     assert!(
         holds,
-        "expected {wanted} `{}` {what}, found {matches}; there is {}",
+        "expected {wanted} `{}` {what}, found {matches}; the backend contains {}",
         J::NAME,
         BackendDump(backend)
     );
@@ -126,9 +126,9 @@ impl fmt::Display for BackendDump<'_> {
         }
         lines.extend(self.0.settled().iter().map(|(envelope, kind)| line(&format!("{kind:?}"), envelope)));
         if lines.is_empty() {
-            f.write_str("nothing at all")
+            f.write_str("no jobs")
         } else {
-            write!(f, "this:\n  {}", lines.join("\n  "))
+            write!(f, "these jobs:\n  {}", lines.join("\n  "))
         }
     }
 }
@@ -136,9 +136,9 @@ impl fmt::Display for BackendDump<'_> {
 /// Access to a `MemoryBackend` through references and `Arc`s, for the assertion macros.
 #[doc(hidden)]
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` can't be looked into",
+    message = "cannot inspect the jobs of `{Self}`",
     label = "expected a `MemoryBackend`",
-    note = "make the backend with `Arc::new(MemoryBackend::new())`: what `connect` gives may be any"
+    note = "make the backend with `Arc::new(MemoryBackend::new())`: `connect` returns a `dyn Backend`"
 )]
 pub trait AsMemory {
     fn as_memory(&self) -> &MemoryBackend;
