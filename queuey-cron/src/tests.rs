@@ -48,7 +48,7 @@ fn expressions_match_these_times() {
 }
 
 #[test]
-fn a_mistake_has_its_place() {
+fn errors_point_at_the_invalid_part() {
     for (text, piece, why) in [
         ("", "", "found 0"),
         ("* * * *", "* * * *", "found 4"),
@@ -75,7 +75,7 @@ fn a_mistake_has_its_place() {
 }
 
 #[test]
-fn a_wildcard_hour_is_known() {
+fn wildcard_hours_are_detected() {
     for (text, is) in
         [("0 * * * *", true), ("0 */2 * * *", true), ("0 0-23 * * *", true), ("* 2 * * *", false)]
     {
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_panics(text in "[-0-9*/,#LWa-z ?]{0,24}") {
+    fn parsing_never_panics(text in "[-0-9*/,#LWa-z ?]{0,24}") {
         let _ = Cron::parse(&text);
     }
 }

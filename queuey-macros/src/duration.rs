@@ -97,7 +97,7 @@ mod tests {
     use super::{Millis, ParseError, parse, parse_seconds};
 
     #[test]
-    fn what_is_a_duration() {
+    fn valid_durations_are_parsed() {
         for (text, millis) in [
             ("500ms", 500),
             ("5s", 5_000),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none() {
+    fn invalid_durations_are_rejected() {
         for text in [
             "", " ", "5 5", "s", "5 sec", "5S", "1.5s", "-5s", "+5s", "1_000ms", "5s,", "1h 30", "5 s5",
             "5us", "1w", "5minutes", "٥s", "5 m s", "5µs", "s5", "5 5s", "0x5s",

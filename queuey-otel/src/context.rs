@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_context_comes_back_as_it_went() {
+    fn a_trace_context_round_trips() {
         for (flags, state) in [("00", None), ("01", Some("a=1,b=2"))] {
             let text = format!("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-{flags}");
             let job = TraceContext::new(&text, state);

@@ -58,7 +58,7 @@ mod tests {
     use queuey_core::DeadLetterCause;
 
     #[test]
-    fn only_what_went_wrong_is_an_error() {
+    fn only_retried_dead_and_lost_jobs_are_errors() {
         let (error, timeout) = (Some(Failure::Error), Some(Failure::Timeout));
         let table = [
             (JobOutcome::Succeeded, None, None, None),

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_starts_at_once_is_a_child_by_itself() {
+    fn auto_makes_only_prompt_first_attempts_children() {
         let fresh = Envelope::raw("job", "q", Default::default());
         let with = |change: fn(&mut Envelope)| {
             let mut envelope = fresh.clone();

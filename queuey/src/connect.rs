@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_that_cannot_be_used_is_not_repeated() {
+    async fn errors_omit_the_invalid_address() {
         assert!(connect(" memory://spaced\n").await.is_ok());
         assert!(refusal(connect("'memory://quoted'").await).contains("quotes"));
         for url in ["", "memory", "redis://secret"] {

@@ -69,7 +69,7 @@ async fn one_job_runs_against_a_function() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_job_has_the_time_that_its_handler_gives_it() {
+async fn run_one_applies_the_handler_timeout() {
     // The first handler is aborted at the timeout. The second returns on the earlier cancellation signal.
     let slow = FnHandler::<SendEmail, _>::new(async |_, _| {
         tokio::time::sleep(Duration::from_secs(60)).await;
@@ -85,7 +85,7 @@ async fn one_job_has_the_time_that_its_handler_gives_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_is_driven_until_nothing_is_left() -> queuey::Result<()> {
+async fn drain_runs_a_worker_until_its_queues_are_idle() -> queuey::Result<()> {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await?;
     for to in ["ada", "late", "flaky", "nobody", "spam"] {
@@ -114,7 +114,7 @@ async fn a_worker_is_driven_until_nothing_is_left() -> queuey::Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_waits_for_the_queue_from_before_as_well() -> queuey::Result<()> {
+async fn drain_also_waits_for_the_old_queue_after_a_rename() -> queuey::Result<()> {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     enum Renamed {
         #[queue(name = "mails", drains = "emails")]
@@ -138,7 +138,7 @@ async fn a_drain_waits_for_the_queue_from_before_as_well() -> queuey::Result<()>
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_waits_for_every_delay_that_can_be_kept() -> queuey::Result<()> {
+async fn drain_waits_for_the_maximum_delay() -> queuey::Result<()> {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await?;
     for delay in [Duration::from_secs(24 * 3600), queuey::MAX_DELAY] {
@@ -166,7 +166,7 @@ async fn a_drain_of_a_job_that_defers_itself_for_ever_fails() {
 }
 
 #[tokio::test]
-async fn a_failed_assertion_shows_what_is_there_instead() {
+async fn a_failed_assertion_lists_the_jobs_of_the_backend() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await.unwrap();
     let message = failure(|| assert_enqueued!(backend, SendEmail));
@@ -180,7 +180,7 @@ async fn a_failed_assertion_shows_what_is_there_instead() {
 }
 
 #[tokio::test]
-async fn a_look_at_a_queue_that_was_never_declared_fails() {
+async fn assertions_on_an_undeclared_queue_panic() {
     // Otherwise an assertion of zero jobs would silently pass for the wrong queue.
     let backend = Arc::new(MemoryBackend::new());
     let nothing =

@@ -94,7 +94,7 @@ fn all_errors_of_a_handler_are_reported_at_once() {
 }
 
 #[test]
-fn what_is_right_is_accepted() {
+fn valid_input_is_accepted() {
     for item in [
         "async fn f(job: J) {}",
         "#[doc = \"d\"] #[inline] pub(crate) async fn r#type(J { n }: a::J,) -> anyhow::Result<()> { Ok(n?) }",
@@ -108,7 +108,7 @@ fn what_is_right_is_accepted() {
 }
 
 #[test]
-fn the_function_is_passed_on_whatever_is_wrong_with_it() {
+fn an_invalid_function_is_still_emitted() {
     for item in ["async fn f(job: J) -> u8 { 1 + }", "fn f() {}", "struct A { f: u8 }", "enum"] {
         let item = tokens(item);
         let expansion = super::attribute(quote!(crate = "q", timeout = 0), &item).to_string();
@@ -126,7 +126,7 @@ fn assert_expands(keys: &str, item: &str, expected: &Expect) {
 }
 
 #[test]
-fn the_expansion_holds_what_was_written_and_no_more() {
+fn the_expansion_contains_only_the_given_keys() {
     assert_expands(
         "",
         "async fn r#type(job: J) { body() }",

@@ -115,7 +115,7 @@ fn queue_paths_of_every_shape_are_accepted() {
 }
 
 #[test]
-fn the_expansion_holds_what_was_written_and_no_more() {
+fn the_expansion_contains_only_the_given_keys() {
     assert_expands(
         "#[job(queue = a::Q::A)] #[allow(deprecated)] #[repr(C)] struct r#type;",
         &expect![[r##"
@@ -183,7 +183,7 @@ fn each_attribute_may_hold_a_schedule() {
 }
 
 #[test]
-fn after_an_error_a_stub_stands_in_for_the_impl() {
+fn an_invalid_item_gets_a_stub_impl() {
     let stubs = [
         ("#[job(queue = Q::A, crate = \"q\", timeout = 0, name = \"\")] struct J;", 2, true),
         ("#[job(queue = A, crate = \"q\")] struct J;", 1, true),
@@ -199,7 +199,7 @@ fn after_an_error_a_stub_stands_in_for_the_impl() {
 }
 
 #[test]
-fn fragments_of_a_macro_are_looked_through() {
+fn macro_rules_fragments_are_accepted_as_values() {
     let path = invisible(quote!(Q::A));
     let (set, number) = (invisible(quote!(a::Q)), invisible(quote!(5)));
     let list = invisible(invisible(quote!([#number, "1s"])));

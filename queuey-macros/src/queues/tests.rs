@@ -96,7 +96,7 @@ fn each_mistake_is_one_error() {
 }
 
 #[test]
-fn what_is_right_is_accepted() {
+fn valid_input_is_accepted() {
     for keys in [
         "",
         "prefetch = 0x10, max_priority = 0b1, redelivery_limit = 1_000,",
@@ -200,7 +200,7 @@ fn names_are_checked_as_the_broker_will_see_them() {
 }
 
 #[test]
-fn a_name_from_before_is_made_of_what_has_changed() {
+fn a_drained_name_defaults_to_the_current_prefix_and_name() {
     for (set, queue, old) in [
         ("prefix = \"p\"", "", None),
         ("prefix = \"p\"", "drains = \"old\"", Some("p.old")),
@@ -228,7 +228,7 @@ fn assert_expands(source: &str, expected: &Expect) {
 }
 
 #[test]
-fn the_expansion_holds_what_was_written_and_no_more() {
+fn the_expansion_contains_only_the_given_keys() {
     assert_expands(
         "enum Set { Mails, #[deprecated] #[queue(durable = false)] r#type }",
         &expect![[r##"
@@ -284,7 +284,7 @@ fn the_expansion_holds_what_was_written_and_no_more() {
 }
 
 #[test]
-fn after_an_error_a_stub_stands_in_for_the_impl() {
+fn an_invalid_item_gets_a_stub_impl() {
     let stubs = [
         ("#[queues(crate = \"q\")] enum Set { #[queue(prefetch = 0, durable = 0)] A }", 2, true),
         ("#[queues(crate = \"q\")] enum Set<T> { A }", 1, false),

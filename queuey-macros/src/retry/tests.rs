@@ -84,7 +84,7 @@ fn several_mistakes_are_several_errors() {
 }
 
 #[test]
-fn what_was_written_is_what_the_runtime_is_told() {
+fn retry_keys_expand_to_builder_calls() {
     for (keys, calls) in [
         ("", ""),
         ("max_attempts = 0x10, jitter = true", ".max_attempts(16u32).jitter(true)"),

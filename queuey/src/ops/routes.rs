@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_written_as_people_read_it() {
+    fn times_are_formatted_as_rfc3339() {
         for (seconds, text) in [(0, "1970-01-01T00:00:00Z"), (1_772_323_147, "2026-02-28T23:59:07Z")] {
             assert_eq!(rfc3339(UNIX_EPOCH + Duration::from_secs(seconds)).as_deref(), Some(text));
         }
