@@ -60,7 +60,7 @@ use syn::DeriveInput;
 /// | `kind = "quorum"` | `"classic"` | RabbitMQ queue type |
 /// | `redelivery_limit = 5` | 20 | maximum redeliveries of an unacknowledged job; 0 is no limit |
 /// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
-/// | `ack_timeout = "2h"` | the broker's, 30 min | time limit to acknowledge a delivery; quorum only |
+/// | `ack_timeout = "2h"` | 30 min; a day on RabbitMQ 4.3 | time limit to ack a delivery; quorum only |
 /// | `max_deferrals = 50` | no limit | maximum deferrals before a job is dead-lettered |
 /// | `rate = "100/s"` | no limit | limit on job starts in each process: `/s`, `/m` or `/h` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
