@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The first matches after a day, as `month-day hour:minute:second`.
+/// Returns the first `count` matches from the start of `from_day`, as `month-day hour:minute:second`.
 fn matches(text: &str, from_day: i64, count: usize) -> Vec<String> {
     let cron = Cron::parse(text).unwrap();
     let mut time = from_day * SECONDS_PER_DAY;
@@ -35,7 +35,7 @@ fn expressions_match_these_times() {
         ("0 0 1,L * *", vec!["1-1 0:00:00", "1-31 0:00:00", "2-1 0:00:00"]),
         ("0 0 * * friL", vec!["1-30 0:00:00", "2-27 0:00:00"]),
         ("0 0 * * 5#2,mon#5", vec!["1-9 0:00:00", "2-13 0:00:00", "3-13 0:00:00", "3-30 0:00:00"]),
-        // One of two chosen days is enough; a day that fills its field decides nothing.
+        // Day or weekday must match. If either field starts with `*`, both must match.
         ("0 0 13 * fri", vec!["1-2 0:00:00", "1-9 0:00:00", "1-13 0:00:00"]),
         ("0 0 */2 * fri", vec!["1-9 0:00:00", "1-23 0:00:00"]),
         ("0 0 * * 0", vec!["1-4 0:00:00"]),
@@ -48,25 +48,25 @@ fn expressions_match_these_times() {
 }
 
 #[test]
-fn a_mistake_has_its_place() {
+fn errors_point_at_the_invalid_part() {
     for (text, piece, why) in [
-        ("", "", "here are 0"),
-        ("* * * *", "* * * *", "here are 4"),
-        ("60 * * * *", "60", "`60` is no minute: it must be from 0 to 59"),
-        ("0 24 * * *", "24", "is no hour"),
-        ("0 0 0 * *", "0", "is no day of the month: it must be from 1 to 31"),
-        ("0 0 1 1,janury *", "janury", "is no month: it must be from 1 to 12, or jan to dec"),
-        ("0 0 * * mon-frei", "frei", "is no weekday: it must be from 0 to 7, or sun to sat"),
+        ("", "", "found 0"),
+        ("* * * *", "* * * *", "found 4"),
+        ("60 * * * *", "60", "`60` is not a valid minute: it must be from 0 to 59"),
+        ("0 24 * * *", "24", "is not a valid hour"),
+        ("0 0 0 * *", "0", "is not a valid day of the month: it must be from 1 to 31"),
+        ("0 0 1 1,janury *", "janury", "is not a valid month: it must be from 1 to 12, or jan to dec"),
+        ("0 0 * * mon-frei", "frei", "is not a valid weekday: it must be from 0 to 7, or sun to sat"),
         ("0 0 * * fri-tue", "fri-tue", "ends before it begins"),
-        ("*/90 * * * *", "90", "is no step of a minute: it must be from 1 to 59"),
-        ("*/0 * * * *", "0", "is no step"),
+        ("*/90 * * * *", "90", "is not a valid minute step: it must be from 1 to 59"),
+        ("*/0 * * * *", "0", "is not a valid minute step"),
         ("0 0 * * L", "L", "needs its weekday"),
         ("0 0 * * fri#6", "6", "from 1 to 5"),
         ("0 0 30 2 *", "30 2", "there is no such day: `30 2`"),
-        ("0 0 ? * *", "?", "is no day of the month"),
-        ("+5 * * * *", "+5", "is no minute"),
-        ("1,,2 * * * *", "", "`` is no minute"),
-        ("99999999999 * * * *", "99999999999", "is no minute"),
+        ("0 0 ? * *", "?", "is not a valid day of the month"),
+        ("+5 * * * *", "+5", "is not a valid minute"),
+        ("1,,2 * * * *", "", "`` is not a valid minute"),
+        ("99999999999 * * * *", "99999999999", "is not a valid minute"),
     ] {
         let mistake = Cron::parse(text).unwrap_err();
         assert_eq!(&text[mistake.at.clone()], piece, "{text}: {mistake}");
@@ -75,7 +75,7 @@ fn a_mistake_has_its_place() {
 }
 
 #[test]
-fn a_wildcard_hour_is_known() {
+fn wildcard_hours_are_detected() {
     for (text, is) in
         [("0 * * * *", true), ("0 */2 * * *", true), ("0 0-23 * * *", true), ("* 2 * * *", false)]
     {
@@ -94,14 +94,14 @@ proptest! {
         let found = cron.first_from(from).unwrap();
         prop_assert!(found >= from);
         prop_assert_eq!(cron.first_from(found), Some(found));
-        // Nothing between them matches by itself.
+        // No earlier minute matches.
         for minute in (from.div_euclid(60) + 1..found.div_euclid(60)).take(300) {
             prop_assert_eq!(cron.first_from(minute * 60), Some(found));
         }
     }
 
     #[test]
-    fn no_text_panics(text in "[-0-9*/,#LWa-z ?]{0,24}") {
+    fn parsing_never_panics(text in "[-0-9*/,#LWa-z ?]{0,24}") {
         let _ = Cron::parse(&text);
     }
 }

@@ -1,4 +1,4 @@
-//! The helpers for users' tests, used as a user would.
+//! Tests of `queuey::testing` through its public API.
 
 use std::{panic::AssertUnwindSafe, time::Duration};
 
@@ -33,7 +33,7 @@ async fn send(job: SendEmail, ctx: JobContext) -> JobResult {
     }
 }
 
-/// The message that an assertion fails with.
+/// Returns the panic message of `assertion`.
 fn failure(assertion: impl FnOnce()) -> String {
     let panic = std::panic::catch_unwind(AssertUnwindSafe(assertion)).expect_err("it held");
     *panic.downcast::<String>().expect("a message")
@@ -59,7 +59,7 @@ async fn send_from(job: SendEmail, ctx: JobContext, State(from): State<&'static 
 
 #[tokio::test]
 async fn one_job_runs_against_a_function() {
-    // N06: with `#[handler]` or without, whatever it answers, and with a state in a closure.
+    // Covers functions with and without `#[handler]`, different return types, and state passed in a closure.
     assert!(run_one(&send_plainly, &mail("ada")).await.is_ok());
     assert_eq!(run_one(&send_plainly, &mail("")).await.unwrap_err().reason(), "nobody");
     assert!(run_one(&send, &mail("flaky")).await.is_err());
@@ -69,8 +69,8 @@ async fn one_job_runs_against_a_function() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_job_has_the_time_that_its_handler_gives_it() {
-    // N06: cut off, and told before that.
+async fn run_one_applies_the_handler_timeout() {
+    // The first handler is aborted at the timeout. The second returns on the earlier cancellation signal.
     let slow = FnHandler::<SendEmail, _>::new(async |_, _| {
         tokio::time::sleep(Duration::from_secs(60)).await;
         Ok(())
@@ -85,7 +85,7 @@ async fn one_job_has_the_time_that_its_handler_gives_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_is_driven_until_nothing_is_left() -> queuey::Result<()> {
+async fn drain_runs_a_worker_until_its_queues_are_idle() -> queuey::Result<()> {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await?;
     for to in ["ada", "late", "flaky", "nobody", "spam"] {
@@ -114,7 +114,7 @@ async fn a_worker_is_driven_until_nothing_is_left() -> queuey::Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_waits_for_the_queue_from_before_as_well() -> queuey::Result<()> {
+async fn drain_also_waits_for_the_old_queue_after_a_rename() -> queuey::Result<()> {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     enum Renamed {
         #[queue(name = "mails", drains = "emails")]
@@ -138,7 +138,7 @@ async fn a_drain_waits_for_the_queue_from_before_as_well() -> queuey::Result<()>
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_waits_for_every_delay_that_can_be_kept() -> queuey::Result<()> {
+async fn drain_waits_for_the_maximum_delay() -> queuey::Result<()> {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await?;
     for delay in [Duration::from_secs(24 * 3600), queuey::MAX_DELAY] {
@@ -154,7 +154,7 @@ async fn a_drain_waits_for_every_delay_that_can_be_kept() -> queuey::Result<()> 
 }
 
 #[tokio::test(start_paused = true)]
-#[should_panic(expected = "defers itself for ever; there is this:\n  held: emails.send (attempt 1)")]
+#[should_panic(expected = "defers itself for ever; the backend contains these jobs:\n  held: emails.send (attempt 1)")]
 async fn a_drain_of_a_job_that_defers_itself_for_ever_fails() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await.unwrap();
@@ -166,11 +166,11 @@ async fn a_drain_of_a_job_that_defers_itself_for_ever_fails() {
 }
 
 #[tokio::test]
-async fn a_failed_assertion_shows_what_is_there_instead() {
+async fn a_failed_assertion_lists_the_jobs_of_the_backend() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await.unwrap();
     let message = failure(|| assert_enqueued!(backend, SendEmail));
-    assert_eq!(message, "expected a job `emails.send` enqueued, found 0; there is nothing at all");
+    assert_eq!(message, "expected a job `emails.send` enqueued, found 0; the backend contains no jobs");
     producer.enqueue(&mail("ada")).await.unwrap();
     let message = failure(|| assert_enqueued!(backend, SendEmail, |job| job.to == "bob"));
     assert!(message.starts_with("expected a matching job `emails.send` enqueued, found 0"), "{message}");
@@ -180,8 +180,8 @@ async fn a_failed_assertion_shows_what_is_there_instead() {
 }
 
 #[tokio::test]
-async fn a_look_at_a_queue_that_was_never_declared_fails() {
-    // N05: looks by a wrong name are silently empty.
+async fn assertions_on_an_undeclared_queue_panic() {
+    // Otherwise an assertion of zero jobs would silently pass for the wrong queue.
     let backend = Arc::new(MemoryBackend::new());
     let nothing =
         "queue `emails` was never declared on this backend, so there is nothing to look at; declared: none";

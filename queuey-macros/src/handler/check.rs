@@ -1,4 +1,4 @@
-//! What a handler may look like.
+//! Validation of handler signatures.
 
 use quote::ToTokens;
 use syn::{PathArguments, ReturnType, Safety, Type, ext::IdentExt};
@@ -17,21 +17,21 @@ impl Handler {
         self.check_output(errors);
     }
 
-    /// `const` goes unsaid: rustc refuses it on an async function, and one that is not async is refused as such.
+    /// Requires `async`, and rejects `unsafe` and `extern`. rustc itself rejects `const async`.
     fn check_qualifiers(&self, errors: &mut Errors) {
         let signature = &self.signature;
         if signature.asyncness.is_none() {
-            let message = format!("a handler is async: write `async fn {}`", signature.ident);
+            let message = format!("a handler must be async: write `async fn {}`", signature.ident);
             errors.push_at(signature.fn_token.span, message);
         }
         if let Safety::Unsafe(token) = &signature.safety {
             errors.push_at(
                 token.span,
-                "a handler is called by the worker, which knows no contract to uphold: leave `unsafe` out",
+                "the worker cannot uphold the safety contract of a handler: leave `unsafe` out",
             );
         }
         if let Some(abi) = &signature.abi {
-            errors.push_spanned(abi, "a handler is called from Rust alone: leave `extern` out");
+            errors.push_spanned(abi, "a handler must use the Rust ABI: leave `extern` out");
         }
     }
 
@@ -40,21 +40,22 @@ impl Handler {
         if !params.is_empty() {
             errors.push_spanned(
                 params,
-                "a handler has no generic parameters: it is registered for one job, so write the types out",
+                "a handler must have no generic parameters: use concrete types",
             );
         }
     }
 
+    /// Checks that the first parameter exists and can be a job.
     fn check_job(&self, errors: &mut Errors) {
         let signature = &self.signature;
         let name = signature.ident.unraw();
         if let Some(receiver) = signature.receiver() {
             errors.push_spanned(
                 receiver,
-                "a handler is a free function without `self`: what it needs it takes as `State<...>`",
+                "a handler must be a free function without `self`: pass dependencies as `State<...>`",
             );
         } else if signature.inputs.is_empty() {
-            let message = format!("a handler takes its job: write `{name}(job: SendEmail)`");
+            let message = format!("a handler needs a job parameter: write `{name}(job: SendEmail)`");
             errors.push_at(signature.paren_token.span.join(), message);
         } else if let Some(first) = self.parameters().next()
             && is_extractor(&first.ty)
@@ -63,45 +64,47 @@ impl Handler {
             let job = job.unwrap_or_else(|| "SendEmail".to_owned());
             errors.push_spanned(
                 &first.ty,
-                format!("the first parameter of a handler is its job: write `{name}(job: {job}, ...)`"),
+                format!("the first parameter of a handler must be its job: write `{name}(job: {job}, ...)`"),
             );
         }
     }
 
+    /// Rejects references, `impl Trait` and `#[cfg]` in parameters.
     fn check_parameters(&self, errors: &mut Errors) {
         for parameter in self.parameters() {
             if let Type::Reference(reference) = ungrouped(&parameter.ty) {
                 let owned = &reference.elem.to_token_stream().to_string();
                 errors.push_spanned(
                     &parameter.ty,
-                    format!("a handler owns what it takes: write `{owned}`, without `&`"),
+                    format!("handler parameters must be owned: write `{owned}`, without `&`"),
                 );
             }
             if let Some(span) = find_keyword("impl", parameter.ty.to_token_stream()) {
                 errors.push_at(
                     span,
-                    "`impl` makes a handler generic, and it is registered for one job: write the type out",
+                    "`impl` makes a handler generic: use a concrete type",
                 );
             }
             for attribute in &parameter.attrs {
                 if ["cfg", "cfg_attr"].iter().any(|name| attribute.path().is_ident(name)) {
                     errors.push_spanned(
                         attribute,
-                        "a parameter of a handler is always there: put `#[cfg]` on the function",
+                        "handler parameters cannot be conditional: put `#[cfg]` on the function",
                     );
                 }
             }
         }
     }
 
+    /// Rejects `!` and `impl Trait` in the return type.
     fn check_output(&self, errors: &mut Errors) {
         const EXPECTED: &str =
-            "a handler answers with `()`, `Result<(), JobError>` or `Result<(), E>`: write it out";
+            "a handler must return `()`, `Result<(), JobError>` or `Result<(), E>`: name the type";
         let ReturnType::Type(_, output) = &self.signature.output else { return };
         if let Type::Never(never) = ungrouped(output) {
             errors.push_at(never.bang_token.span, EXPECTED);
         }
-        // `-> impl Future` goes with the `async` that is missing.
+        // For `fn … -> impl Future`, the missing `async` is already reported.
         if self.signature.asyncness.is_some()
             && let Some(span) = find_keyword("impl", output.to_token_stream())
         {
@@ -110,7 +113,7 @@ impl Handler {
     }
 }
 
-/// Whether a type is, by its name, one that a handler takes beside its job.
+/// Returns `true` if the type is named `JobContext` or `State<…>`.
 fn is_extractor(ty: &Type) -> bool {
     let Type::Path(path) = ungrouped(ty) else { return false };
     path.path.segments.last().is_some_and(|last| {
@@ -119,7 +122,7 @@ fn is_extractor(ty: &Type) -> bool {
     })
 }
 
-/// The type as it was written, if it may be a job.
+/// Returns the type's path for error messages, or `None` for extractors and non-path types.
 fn job_type_name(ty: &Type) -> Option<String> {
     match ungrouped(ty) {
         Type::Path(path) if !is_extractor(ty) => Some(path.to_token_stream().to_string().replace(' ', "")),
@@ -127,6 +130,7 @@ fn job_type_name(ty: &Type) -> Option<String> {
     }
 }
 
+/// Strips parentheses and the invisible groups of `macro_rules!` fragments.
 fn ungrouped(mut ty: &Type) -> &Type {
     loop {
         ty = match ty {

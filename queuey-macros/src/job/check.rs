@@ -1,4 +1,4 @@
-//! What a job may look like.
+//! Validation of job types and their keys.
 
 use syn::{Attribute, Data, Fields, ext::IdentExt};
 
@@ -10,7 +10,7 @@ impl Job<'_> {
     /// Reports every rule that the job breaks.
     pub(super) fn check(&self, errors: &mut Errors) {
         self.check_item(errors);
-        // A queue given in the wrong place is not missed as well.
+        // A misplaced attribute may contain the queue, so don't also report the queue as missing.
         if !self.reject_inner_attributes(errors) {
             self.check_queue(errors);
         }
@@ -23,23 +23,23 @@ impl Job<'_> {
 
     fn check_item(&self, errors: &mut Errors) {
         if let Data::Union(data) = &self.item.data {
-            errors.push_at(data.union_token.span, "a job is a struct or an enum");
+            errors.push_at(data.union_token.span, "a job must be a struct or an enum");
         }
         let params = &self.item.generics.params;
         if self.item.generics.lifetimes().next().is_some() {
             errors.push_spanned(
                 params,
-                "a job has no lifetimes: it outlives the message it is read from, so it owns its data",
+                "a job must have no lifetimes, because it outlives its message: use owned types",
             );
         } else if !params.is_empty() {
             errors.push_spanned(
                 params,
-                "a job has no generic parameters: one name stands for one type, which a worker must know",
+                "a job must have no generic parameters, because its name identifies exactly one type",
             );
         }
     }
 
-    /// Refuses each `#[job]` inside the type, where nothing would read it; whether there is any.
+    /// Reports each `#[job]` on a field or variant. Returns `true` if there was any.
     fn reject_inner_attributes(&self, errors: &mut Errors) -> bool {
         let in_fields =
             |fields: &Fields| fields.iter().flat_map(|field| field.attrs.clone()).collect::<Vec<_>>();

@@ -50,15 +50,15 @@ fn each_mistake_is_one_error() {
         ("#[job(queue = Q::A, timeout = \"0s\")] struct J;", "`timeout`: expected a duration above zero"),
         (
             "#[job(queue = Q::A, prefetch = 1)] struct J;",
-            "unknown key `prefetch`: it belongs into `#[queue(…)]`",
+            "unknown key `prefetch`: it belongs in `#[queue(…)]`",
         ),
-        ("#[job(queue = Q::A)] union J { a: u8 }", "a job is a struct or an enum"),
+        ("#[job(queue = Q::A)] union J { a: u8 }", "a job must be a struct or an enum"),
         ("#[job(queue = Q::A)] struct J<T: Serialize>(T);", "no generic parameters"),
         ("#[job(queue = Q::A)] struct J<const N: usize = 1>;", "no generic parameters"),
         ("#[job(queue = Q::A)] struct J<'a, T> { s: &'a T }", "no lifetimes"),
         (
             "#[job(queue = Q::A, cron = \"61 * * * *\")] struct J;",
-            "`cron`: `61` is no minute: it must be from 0 to 59",
+            "`cron`: `61` is not a valid minute: it must be from 0 to 59",
         ),
         ("#[job(queue = Q::A, cron = \"0 0 31 2 *\")] struct J;", "`cron`: there is no such day: `31 2`"),
         (
@@ -79,7 +79,7 @@ fn each_mistake_is_one_error() {
         ),
         (
             "#[job(queue = Q::A, every = \"1h\", missed = \"skip\", catch_up = \"1h\")] struct J;",
-            "what is skipped is not caught up with",
+            "skipped runs are never caught up",
         ),
         ("struct J { #[job(queue = Q::A)] a: u8 }", "belongs on the type"),
         ("#[job(queue = Q::A)] enum J { #[job(name = \"x\")] A }", "belongs on the type"),
@@ -115,7 +115,7 @@ fn queue_paths_of_every_shape_are_accepted() {
 }
 
 #[test]
-fn the_expansion_holds_what_was_written_and_no_more() {
+fn the_expansion_contains_only_the_given_keys() {
     assert_expands(
         "#[job(queue = a::Q::A)] #[allow(deprecated)] #[repr(C)] struct r#type;",
         &expect![[r##"
@@ -183,7 +183,7 @@ fn each_attribute_may_hold_a_schedule() {
 }
 
 #[test]
-fn after_an_error_a_stub_stands_in_for_the_impl() {
+fn an_invalid_item_gets_a_stub_impl() {
     let stubs = [
         ("#[job(queue = Q::A, crate = \"q\", timeout = 0, name = \"\")] struct J;", 2, true),
         ("#[job(queue = A, crate = \"q\")] struct J;", 1, true),
@@ -199,7 +199,7 @@ fn after_an_error_a_stub_stands_in_for_the_impl() {
 }
 
 #[test]
-fn fragments_of_a_macro_are_looked_through() {
+fn macro_rules_fragments_are_accepted_as_values() {
     let path = invisible(quote!(Q::A));
     let (set, number) = (invisible(quote!(a::Q)), invisible(quote!(5)));
     let list = invisible(invisible(quote!([#number, "1s"])));
@@ -220,7 +220,7 @@ fn fragments_of_a_macro_are_looked_through() {
     }
 }
 
-/// What `macro_rules!` makes of a fragment.
+/// Wraps `tokens` in an invisible group, as `macro_rules!` does with fragments.
 fn invisible(tokens: impl ToTokens) -> Group {
     Group::new(Delimiter::None, tokens.into_token_stream())
 }

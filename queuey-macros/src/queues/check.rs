@@ -1,4 +1,4 @@
-//! What a queue set may look like, and which keys of a queue go together.
+//! Validation of queue sets and of the key combinations of each queue.
 
 use quote::ToTokens;
 use syn::{Data, Fields, ext::IdentExt};
@@ -36,7 +36,7 @@ impl QueueSet<'_> {
             Data::Union(data) => &data.union_token,
             Data::Enum(_) => return self.check_enum(errors),
         };
-        errors.push_spanned(keyword, "a queue set is an enum with a variant for each queue");
+        errors.push_spanned(keyword, "a queue set must be an enum with a variant for each queue");
     }
 
     fn check_enum(&self, errors: &mut Errors) {
@@ -44,7 +44,7 @@ impl QueueSet<'_> {
         if !item.generics.params.is_empty() {
             errors.push_spanned(
                 &item.generics.params,
-                "a queue set has no generic parameters: its queues have fixed names",
+                "a queue set must have no generic parameters: its queues have fixed names",
             );
         }
         if self.queues.is_empty() {
@@ -66,13 +66,14 @@ impl Queue<'_> {
             let name = variant.ident.unraw();
             errors.push_spanned(
                 &variant.fields,
-                format!("a queue is a variant without fields: write `{name}`"),
+                format!("a queue must be a variant without fields: write `{name}`"),
             );
         }
         let hint = "`#[queues(…)]` belongs on the enum; on a variant it is `#[queue(…)]`";
         reject_attribute(&variant.attrs, "queues", hint, errors);
     }
 
+    /// Checks the keys that depend on the queue kind. Does nothing if `kind` is invalid or may be misspelled.
     fn check_kind(&self, errors: &mut Errors) {
         match self.kind.value() {
             Some(Kind::Quorum) => self.check_quorum(errors),
@@ -84,7 +85,7 @@ impl Queue<'_> {
         }
     }
 
-    /// Quorum queues are always replicated to disk, know no priorities of this kind and need a limit.
+    /// Rejects settings that quorum queues lack: non-durability, `max_priority` and unlimited redeliveries.
     fn check_quorum(&self, errors: &mut Errors) {
         if let Key::Given(durable) = &self.durable
             && !durable.value

@@ -23,21 +23,21 @@ fn each_mistake_is_one_error() {
             "backoff = \"linear\", delay = 1",
             "`backoff`: expected \"none\" or \"fixed\" or \"exponential\" or \"steps\"",
         ),
-        ("backoff = \"fixed\"", "`backoff = \"fixed\"` needs the wait"),
+        ("backoff = \"fixed\"", "`backoff = \"fixed\"` needs the delay"),
         ("backoff = \"fixed\", dealy = 1", "did you mean `delay`?"),
         ("backoff = \"fixed\", delay = \"x\"", "`delay`: expected integers"),
-        ("backoff = \"steps\"", "`backoff = \"steps\"` needs the waits"),
+        ("backoff = \"steps\"", "`backoff = \"steps\"` needs the delays"),
         ("backoff = \"steps\", delays = []", "`delays`: expected a list of durations"),
         ("backoff = \"steps\", delays = \"1s\"", "`delays`: expected a list of durations"),
         ("backoff = \"steps\", delays = [\"1s\", \"x\"]", "`delays`: expected integers"),
         (
             "delay = 1",
-            "`delay` is a key of `backoff = \"fixed\"`, and here it is \"exponential\", the default",
+            "`delay` is a key of `backoff = \"fixed\"`, but the backoff is \"exponential\", the default",
         ),
         ("delays = [1]", "`delays` is a key of `backoff = \"steps\"`"),
         (
             "backoff = \"none\", base = 1",
-            "`base` is a key of `backoff = \"exponential\"`, and here it is \"none\"",
+            "`base` is a key of `backoff = \"exponential\"`, but the backoff is \"none\"",
         ),
         ("backoff = \"fixed\", delay = 1, factor = 2.0", "`factor` is a key"),
         ("backoff = \"none\", backoff = \"none\"", "duplicate key `backoff`"),
@@ -71,7 +71,7 @@ fn each_mistake_is_one_error() {
 #[test]
 fn several_mistakes_are_several_errors() {
     for (keys, count) in [
-        // Two of the delays; `max`, which is malformed and of another backoff.
+        // Two errors for the delays, and two for `max`: it is malformed and belongs to another backoff.
         ("backoff = \"steps\", delays = [\"x\", 1, \"y\"], max = \"z\"", 4),
         ("base = \"26d\", max = \"25d\"", 2),
         ("base = \"25d\", max = \"26d\"", 2),
@@ -84,7 +84,7 @@ fn several_mistakes_are_several_errors() {
 }
 
 #[test]
-fn what_was_written_is_what_the_runtime_is_told() {
+fn retry_keys_expand_to_builder_calls() {
     for (keys, calls) in [
         ("", ""),
         ("max_attempts = 0x10, jitter = true", ".max_attempts(16u32).jitter(true)"),
