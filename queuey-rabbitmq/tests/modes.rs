@@ -1,4 +1,4 @@
-//! Settings that change what is on the broker. Needs the broker that `AMQP_URL` names.
+//! Tests of the topology and dead-letter modes. They need a broker at `AMQP_URL`.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -21,7 +21,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// A backend and a queue that is not declared yet; `None` without a broker.
+    /// Connects a backend, without declaring its queue. `None` if `AMQP_URL` is unset.
     async fn set(label: &str, options: RabbitMqOptions) -> Option<Self> {
         let Ok(url) = std::env::var("AMQP_URL") else {
             assert!(std::env::var_os("QUEUEY_BROKER_REQUIRED").is_none(), "AMQP_URL names no broker");
@@ -35,7 +35,7 @@ impl Scene {
         Some(Scene { backend, config, operator, _operators: operators })
     }
 
-    /// Makes a queue as an operator does.
+    /// Declares a durable queue on the operator's connection.
     async fn make(&self, name: &str, arguments: &[(&str, AMQPValue)]) {
         let mut table = FieldTable::default();
         for (argument, value) in arguments {
@@ -53,13 +53,14 @@ impl Scene {
         Envelope::raw("job", &self.config.name, Default::default())
     }
 
+    /// Publishes a job and returns its delivery.
     async fn delivery(&self) -> Box<dyn Delivery> {
         self.backend.publish(&self.job(), None).await.unwrap();
         let mut stream = self.backend.consume(&self.config).await.unwrap();
         tokio::time::timeout(Duration::from_secs(30), stream.next()).await.unwrap().unwrap().unwrap()
     }
 
-    /// Whether something comes to be on a queue; it is taken off.
+    /// Takes one message from `queue`. Returns false if none arrives within about five seconds.
     async fn has(&self, queue: &str) -> bool {
         for _ in 0..200 {
             let got = self.operator.basic_get(queue.into(), BasicGetOptions { no_ack: true }).await;
@@ -101,7 +102,7 @@ async fn verify_names_every_queue_that_is_missing_and_makes_none() {
     scene.end().await;
 }
 
-/// An error with its source.
+/// Formats an error with its source.
 fn queuey_error(error: &Error) -> String {
     format!("{error}: {}", std::error::Error::source(error).map(ToString::to_string).unwrap_or_default())
 }

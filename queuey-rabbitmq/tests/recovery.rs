@@ -1,5 +1,5 @@
-//! What is lost comes back: connections, subscriptions, queues; and what is held is held. Needs the broker that `AMQP_URL`
-//! names.
+//! Tests that connections, subscriptions, queues and delayed jobs recover from failures. They need a broker
+//! at `AMQP_URL`.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -29,13 +29,13 @@ struct Scene {
     backend: RabbitMqBackend,
     events: Arc<Mutex<Vec<ConnectionEvent>>>,
     config: QueueConfig,
-    /// Past the relay.
+    /// Direct channel to the broker, bypassing the relay.
     operator: Channel,
     _operators: Connection,
 }
 
 impl Scene {
-    /// A backend behind a relay, with one queue declared; `None` without a broker.
+    /// Connects a backend through a relay, and declares one queue. `None` if `AMQP_URL` is unset.
     async fn set(label: &str, options: RabbitMqOptions) -> Option<Self> {
         let Ok(url) = std::env::var("AMQP_URL") else {
             assert!(std::env::var_os("QUEUEY_BROKER_REQUIRED").is_none(), "AMQP_URL names no broker");
@@ -115,7 +115,7 @@ async fn c01_a_lost_connection_comes_back_with_its_consumers() {
     while labels.len() < 4 {
         let delivery = next(&mut stream).await;
         labels.push(label(&*delivery));
-        // A cut that comes late may still lose this one.
+        // A late cut may still lose this delivery.
         if delivery.ack().await.is_err() {
             labels.pop();
         }
@@ -168,7 +168,7 @@ async fn c09_a_hold_queue_somebody_else_made_fails_only_what_needs_it() {
         scene.publish(&format!("bystander {round}")).await;
         next(&mut stream).await.ack().await.unwrap();
     }
-    // A wait may be a little longer; who enqueues is told instead.
+    // A retry falls back to a slightly longer delay, whereas an enqueue fails.
     settling.await.unwrap().unwrap();
     let again = loop {
         let delivery = next(&mut stream).await;
@@ -198,7 +198,7 @@ async fn r02_a_hold_whose_confirm_comes_late_is_made_again() {
         };
         let (held, ()) = tokio::join!(holding, stalling);
         held.unwrap();
-        // It may have come twice; never early, and never not at all.
+        // The job arrives at least once, and never early.
         let delivery = loop {
             let delivery = next(&mut stream).await;
             if label(&*delivery) == stall.to_string() {

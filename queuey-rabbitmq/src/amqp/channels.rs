@@ -1,11 +1,12 @@
-//! Where the channels of a connection come from, and how they end: each before its connection.
+//! Opens and closes the channels of a connection, working around two quirks of lapin.
 //!
-//! The client library remembers the number of each channel that the broker has closed, and gives the old refusal to whoever
-//! gets that number again. There are 2047 of them, and they come round. So each is used once: a connection tells when few
-//! are left, and is replaced.
+//! lapin remembers the number of each channel that the broker has closed, and returns the old error to the
+//! next channel with that number. Numbers wrap around, by default after 2047. So each number is used once,
+//! and a connection with few numbers left is replaced. Consumers stay on the old connection until they end;
+//! publishes move to the new connection.
 //!
-//! It closes a channel that is dropped. Where the connection is closed at the same time, it takes that for an error of the
-//! connection, and says so at ERROR. So they are closed here, whoever is the last to hold them.
+//! lapin also closes a channel on drop. If the connection is closing at the same time, lapin logs a
+//! connection error at ERROR level. So this module closes every channel before its connection.
 
 use std::{
     ops::Deref,
@@ -20,30 +21,31 @@ use lapin::{Connection, ErrorKind, options::BasicQosOptions};
 use tokio::{runtime::Handle, sync::OnceCell};
 use tokio_util::sync::CancellationToken;
 
-/// How many channels a connection has at least, where there are so many, for the time in which it is replaced.
+/// Minimum number of channels reserved for use while a connection is being replaced. The reserve never
+/// exceeds half of the broker's limit.
 const RESERVED_CHANNELS: u16 = 64;
 
 /// A connection, and the channels on it.
 pub(crate) struct Channels {
     pub(crate) connection: Connection,
-    /// How many were opened so far.
+    /// Number of channels opened so far, including closed channels.
     opened: AtomicU16,
-    /// Fires when the connection should be replaced. There are still some then, for the time that this takes.
+    /// Fires when only the reserved channels are left, and the connection should be replaced.
     pub(crate) running_low: CancellationToken,
-    /// Those that are not closed.
+    /// Channels to close before the connection.
     open: Mutex<Vec<Arc<OpenChannel>>>,
     /// Channels that the next declares reuse.
     spare: Mutex<Vec<Channel>>,
 }
 
-/// A channel. It is closed when the last clone is gone, or before its connection is.
+/// A shared channel. It is closed when the last clone is dropped, or before its connection closes.
 #[derive(Clone)]
 pub(crate) struct Channel(Arc<CloseOnDrop>);
 
-/// Closes the channel when nobody holds it any more.
+/// Guard that closes the channel in a background task on drop.
 struct CloseOnDrop(Arc<OpenChannel>);
 
-/// A channel until it is closed.
+/// A lapin channel that is closed at most once.
 struct OpenChannel {
     channel: lapin::Channel,
     closed: OnceCell<()>,
@@ -65,8 +67,8 @@ impl Channels {
         self.spare.lock().unwrap_or_else(PoisonError::into_inner).pop()
     }
 
-    /// Keeps a channel for the declares of the next queue. All declares on it must be answered: the answer to one that was given up may
-    /// close the channel.
+    /// Keeps an open channel for the declares of the next queue. All its declares must have completed,
+    /// because the reply to an abandoned declare may close the channel.
     pub(crate) fn keep_spare(&self, channel: Option<Channel>) {
         let usable = channel.filter(|channel| channel.status().connected());
         self.spare.lock().unwrap_or_else(PoisonError::into_inner).extend(usable);
@@ -78,8 +80,8 @@ impl Channels {
         drop(spare);
     }
 
-    /// Returns how many declares may run at the same time, each on a channel of its own: at most `limit`, and at most a
-    /// quarter of the channels that are left. The other channels are needed afterwards.
+    /// Returns how many declares may run at the same time, each on a channel of its own: at most `limit`, and
+    /// at most a quarter of the channels that are left. The other channels are needed afterwards.
     pub(crate) fn declare_concurrency(&self, limit: usize) -> usize {
         let left = self.channel_max().saturating_sub(self.opened.load(SeqCst));
         usize::from(left / 4).clamp(1, limit)
@@ -90,13 +92,13 @@ impl Channels {
         self.connection.configuration().channel_max()
     }
 
-    /// Whether so few are left that whoever needs one waits for the next connection.
+    /// Returns true if so few channels are left that callers should wait for the next connection.
     pub(crate) fn are_exhausted(&self) -> bool {
         let max = self.channel_max();
         self.opened.load(SeqCst) >= max - reserve(max) / 4
     }
 
-    /// Whether the broker allows hardly any.
+    /// Returns true if the broker allows fewer than [`RESERVED_CHANNELS`] channels per connection.
     pub(crate) fn has_low_limit(&self) -> bool {
         self.channel_max() < RESERVED_CHANNELS
     }
@@ -105,7 +107,7 @@ impl Channels {
     ///
     /// # Errors
     ///
-    /// When the connection broke, or has none left.
+    /// Fails if the connection is broken or has no channel numbers left.
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
         let max = self.channel_max();
         let opened = self.opened.fetch_update(SeqCst, SeqCst, |opened| (opened < max).then_some(opened + 1));
@@ -118,6 +120,7 @@ impl Channels {
         }
     }
 
+    /// Registers a new channel for [`Self::close`], and forgets closed channels.
     fn track(&self, channel: lapin::Channel) -> Channel {
         let new = Arc::new(OpenChannel { channel, closed: OnceCell::new() });
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
@@ -126,11 +129,11 @@ impl Channels {
         Channel(Arc::new(CloseOnDrop(new)))
     }
 
-    /// Closes all of them, and then the connection.
+    /// Closes all channels, then the connection.
     ///
     /// # Errors
     ///
-    /// Where the broker could not be told.
+    /// Fails if the close handshake of the connection fails.
     pub(crate) async fn close(&self) -> lapin::Result<()> {
         let open = std::mem::take(&mut *self.open.lock().unwrap_or_else(PoisonError::into_inner));
         join_all(open.iter().map(|open| open.close())).await;
@@ -138,23 +141,23 @@ impl Channels {
     }
 }
 
-/// Whether a connection is to be replaced once so many of its channels were opened.
+/// Returns true if only the reserve is left after `opened` of `max` channels.
 fn is_running_low(opened: u16, max: u16) -> bool {
     opened >= max - reserve(max)
 }
 
-/// How many channels are kept for the time in which a connection is replaced.
+/// Returns the number of channels reserved for use while a connection is being replaced.
 fn reserve(max: u16) -> u16 {
     (max / 8).max(RESERVED_CHANNELS).min(max / 2)
 }
 
 impl Channel {
-    /// Whether both are the same.
+    /// Returns true if both handles refer to the same channel.
     pub(crate) fn ptr_eq(&self, other: &Channel) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Closes it for all who hold it.
+    /// Closes the channel for all clones.
     pub(crate) async fn close(&self) {
         self.0.0.close().await;
     }
@@ -174,10 +177,10 @@ impl OpenChannel {
         status.connected() || status.closing()
     }
 
-    /// Whoever comes second waits for the first.
+    /// Closes the channel. Concurrent calls wait for the first call.
     async fn close(&self) {
         let close = || async {
-            // It may be gone already.
+            // The channel may be closed already.
             let _ = self.channel.close(200, "done".into()).await;
         };
         self.closed.get_or_init(close).await;
@@ -191,8 +194,8 @@ impl Drop for CloseOnDrop {
         {
             let open = self.0.clone();
             runtime.spawn(async move {
-                // What was asked last may be unanswered, and be answered by closing the channel. The client library takes two closes
-                // that cross for an error of the connection, so the answer is waited for: to this one, and with it to all before.
+                // The broker may still answer a pending request by closing the channel, and lapin treats two
+                // crossing closes as a connection error. This round trip waits for all pending replies.
                 if open.channel.basic_qos(0, BasicQosOptions::default()).await.is_ok() {
                     open.close().await;
                 }

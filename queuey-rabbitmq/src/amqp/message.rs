@@ -10,29 +10,29 @@ use lapin::{
 use queuey_core::{Error, Result};
 use uuid::Uuid;
 
-/// A message that is to be published.
+/// A message to publish.
 #[derive(Debug, Clone)]
 pub(crate) struct Message {
-    /// Over the default exchange, unless it waits in levels.
+    /// The exchange of a delay level, or empty for the default exchange.
     pub(crate) exchange: ShortString,
-    /// The queue it goes to, or its way through the levels.
+    /// Routing key: the queue name, or the route through the delay levels.
     pub(crate) key: ShortString,
     /// The id that errors name. Nil for a message that another program wrote.
     pub(crate) id: Uuid,
-    /// The attempt that the log tells of: that of the delivery whose place this takes, else the one to come.
+    /// Attempt number for logs: that of the delivery which this message replaces, otherwise the next attempt.
     pub(crate) attempt: u32,
     pub(crate) properties: BasicProperties,
     pub(crate) body: Arc<[u8]>,
 }
 
 impl Message {
-    /// A message as it was, whatever it is.
+    /// Creates a message for `queue` with the properties and body unchanged.
     ///
     /// # Errors
     ///
     /// [`Error::InvalidQueue`] for a name that is too long.
     pub(crate) fn raw(queue: &str, properties: BasicProperties, body: Vec<u8>) -> Result<Self> {
-        // Jobs have theirs there. What has none is published alone, for anything may be wrong with it.
+        // Jobs store their id in `message_id`. Other messages may be invalid, so they are published alone.
         let id = properties.message_id().as_ref().and_then(|id| Uuid::parse_str(id.as_str()).ok());
         Ok(Message {
             exchange: ShortString::default(),
@@ -44,13 +44,13 @@ impl Message {
         })
     }
 
-    /// The same at another place in its queue than its envelope says.
+    /// Overrides the AMQP priority. The envelope is unchanged.
     pub(crate) fn with_priority(mut self, priority: u8) -> Self {
         self.properties = self.properties.with_priority(priority);
         self
     }
 
-    /// The same with one more header, which must be short.
+    /// Sets a header. The header must be short, because its size isn't checked.
     pub(crate) fn with_header(mut self, name: &str, value: AMQPValue) -> Self {
         let mut headers = self.properties.headers().clone().unwrap_or_default();
         headers.insert(name.into(), value);
@@ -58,28 +58,29 @@ impl Message {
         self
     }
 
-    /// The queue that takes it: at the exchange of a level it waits in the queue of the same name.
+    /// Returns the destination queue. The exchange of a delay level routes to the queue of the same name.
     pub(crate) fn queue(&self) -> &ShortString {
         if self.exchange.as_str().is_empty() { &self.key } else { &self.exchange }
     }
 
-    /// Whether this is what the broker returned.
+    /// Returns true if `returned` has the message id and routing key of this message.
     pub(crate) fn matches_return(&self, returned: &BasicReturnMessage) -> bool {
         returned.properties.message_id() == self.properties.message_id() && returned.routing_key == self.key
     }
 
-    /// Whether it is no job, so that all of it but the id may be anybody's.
+    /// Returns true if the message has no job id, so another program may have written its properties and
+    /// body.
     pub(crate) fn is_foreign(&self) -> bool {
         self.id.is_nil()
     }
 
-    /// The error for a queue that is not there.
+    /// Returns the error for a missing destination queue.
     pub(crate) fn unroutable(&self) -> Error {
         Error::Unroutable { job_id: self.id, queue: self.queue().to_string() }
     }
 }
 
-/// A name as it goes over the wire.
+/// Converts a queue name to an AMQP short string.
 ///
 /// # Errors
 ///

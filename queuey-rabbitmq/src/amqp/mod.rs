@@ -1,7 +1,7 @@
 //! The lower layer: connections, channels, confirmed publishes and acknowledgements.
 //!
-//! This layer handles AMQP messages and delivery tags. Envelopes, queue configurations and settlements belong to the
-//! modules above it.
+//! This layer handles AMQP messages and delivery tags. Envelopes, queue configurations and settlements belong
+//! to the modules above it.
 
 pub(crate) mod message;
 pub(crate) mod channels;

@@ -1,15 +1,18 @@
-//! A pass over the messages of a queue: an exclusive consumer on a connection of its own, which acknowledges what is to be
-//! removed and nothing else. The rest is returned by closing the channel, which keeps its order; a nack does not on 3.10. To a quorum
-//! queue a closed channel is a crash of its consumer, and counts towards its delivery limit. From 4.3 on a nack does not count, and keeps
-//! the order (observed on 3.10, 4.0 and 4.3).
+//! Scans a queue with an exclusive consumer on a dedicated connection.
 //!
-//! What is read stays unacknowledged, so a limit on that would end the pass, and without one the client would take in the whole
-//! queue at once. So it is consumed in windows: once one is full, its consumer is cancelled, which keeps what it holds, and
-//! another one goes on. The broker returns what a channel has held consumer by consumer in the order of their tags, as long as
-//! there are no more than 32 (observed on 3.10 and 4.3, classic and quorum).
+//! Only messages to remove are acked. Closing the channel requeues the rest in order, whereas a nack changes
+//! the order on RabbitMQ 3.10. A quorum queue treats the close as a consumer crash, and counts it towards its
+//! delivery limit. From 4.3 on, a nack keeps the order and isn't counted, so the scan nacks there (observed
+//! on 3.10, 4.0 and 4.3).
 //!
-//! Quorum queues don't know exclusive consumers, and there is a moment between two windows. So whoever reads `q` also has the queue
-//! `q.scan`, which belongs to his connection alone and ends with it.
+//! Scanned messages stay unacknowledged. A fixed prefetch would therefore stop the scan, and an unlimited
+//! prefetch would load the whole queue at once. So the scan uses *windows*: when a consumer's prefetch is
+//! full, the consumer is cancelled and a new consumer continues. The cancelled consumer's messages stay
+//! unacknowledged. The broker requeues messages in the order of their consumer tags, for up to 32 consumers
+//! (observed on 3.10 and 4.3, classic and quorum).
+//!
+//! Quorum queues ignore the exclusive flag of consumers, and there is a gap between two windows. So a scan of
+//! `q` also declares the exclusive queue `q.scan` as a lock, which the broker deletes with the connection.
 
 use std::{sync::Arc, time::Duration};
 
@@ -42,58 +45,64 @@ use crate::{
     topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
 
-/// How many windows a pass has at most.
+/// Maximum number of windows in a scan. The broker keeps the order for at most 32 consumers.
 const MAX_WINDOWS: usize = 30;
 
-/// How many messages the first window has: enough for most queues, and little enough where each is large.
+/// Prefetch of the first window: enough for most queues, and small enough for large messages.
 const FIRST_WINDOW_SIZE: u16 = 1_000;
 
-/// About how many bytes a window may have, once the size of the messages is known.
+/// Target size of later windows, estimated from the average body size so far.
 pub(crate) const MAX_WINDOW_BYTES: u64 = 32 * 1024 * 1024;
 
-/// How long a pass may have a message in hand, in milliseconds: a day. From 4.3 on a quorum queue takes back what it has not been answered for
-/// after half an hour, or what it says itself, and tells nobody whose answer comes later.
+/// Time for which a scan may leave a message unacknowledged: one day. From RabbitMQ 4.3 on, a quorum queue
+/// otherwise requeues the message after its own timeout (default 30 minutes), and silently ignores a later
+/// ack.
 const CONSUMER_TIMEOUT_MS: i64 = 24 * 3_600_000;
 
-/// How long a pass may seem to go on whose connection is closed: the broker cleans up after it a moment later.
+/// Maximum wait for a queue that is in use. The broker releases a lock shortly after its connection closes.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long nothing comes before the pass looks whether there is anything left: others may have deleted it.
+/// Time without a delivery after which the scan checks whether another client has emptied the queue.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// One scan of a queue from its head. Messages stay in the queue unless they are removed.
 pub(crate) struct QueueBrowser {
     live: Arc<LiveConnection>,
     channel: Channel,
     queue: ShortString,
+    /// Number of ready messages when the scan began. The scan reads at most this many.
     ready: u64,
     delivered: u64,
+    /// Total body size of the delivered messages.
     bytes: u64,
+    /// Number of windows opened so far.
     windows: usize,
     window: Window,
-    /// What its consumers ask for.
+    /// Arguments for the consumer of each window.
     arguments: FieldTable,
-    /// A message that was looked at before it was wanted.
+    /// The message that `first_delivery_count` read ahead.
     first: Option<Read>,
-    /// Whether the broker tells what was returned from what a crash has left, as one does that says how often a message was acquired.
+    /// True if a nack doesn't count towards the delivery limit. Detected by [`HEADER_ACQUIRED_COUNT`].
     nack_is_uncounted: bool,
 }
 
+/// One consumer of a scan.
 struct Window {
     consumer: lapin::Consumer,
-    /// How many messages it can hold.
+    /// Prefetch of the consumer.
     size: u16,
-    /// How many it holds.
+    /// Number of messages read from this consumer and not removed.
     unacked: u16,
-    /// The number of its first message at least.
+    /// Lower bound of this window's delivery tags.
     first: u64,
 }
 
 impl QueueBrowser {
-    /// Begins a pass.
+    /// Connects, locks the queue and starts a scan.
     ///
     /// # Errors
     ///
-    /// [`Error::NoQueue`], [`Error::InUse`], or why there is no connection.
+    /// [`Error::NoQueue`], [`Error::InUse`], or a permission or connection error.
     pub(crate) async fn open(dialler: &Dialler, queue: &str) -> Result<Self> {
         let (queue, live) = (short_name(queue)?, LiveConnection::new(dialler.dial().await?));
         let until = Instant::now() + LOCK_TIMEOUT;
@@ -125,7 +134,7 @@ impl QueueBrowser {
         if let Err(error) = &opened
             && Refusal::of(error).is_some_and(|refusal| refusal.code == PRECONDITION_FAILED)
         {
-            // A classic queue of 4.3 knows no such limit, and refuses whoever names one.
+            // Classic queues of RabbitMQ 4.3 refuse the consumer timeout argument.
             arguments = FieldTable::default();
             opened = open(&arguments).await;
         }
@@ -145,13 +154,15 @@ impl QueueBrowser {
         })
     }
 
-    /// How often the broker has counted that the first message came back.
+    /// Returns the broker's delivery count of the first message, or 0 if the queue is empty. Call this at
+    /// most once, before `read`.
     pub(crate) async fn first_delivery_count(&mut self) -> Result<u32> {
         let (first, count) = self.receive().await?.unzip();
         self.first = first;
         Ok(count.unwrap_or(0))
     }
 
+    /// Returns the next message. `None` at the end of the scan.
     pub(crate) async fn read(&mut self) -> Result<Option<Read>> {
         match self.first.take() {
             Some(first) => Ok(Some(first)),
@@ -159,7 +170,8 @@ impl QueueBrowser {
         }
     }
 
-    /// The next message, and how often it came back.
+    /// Receives the next message with its delivery count. `None` after `ready` messages, after the last
+    /// window, or if the queue is empty.
     async fn receive(&mut self) -> Result<Option<(Read, u32)>> {
         while self.delivered < self.ready {
             if self.window.unacked == self.window.size && !self.open_next_window().await? {
@@ -186,7 +198,7 @@ impl QueueBrowser {
         Ok(None)
     }
 
-    /// Opens the next window, unless there were as many as a pass can have.
+    /// Replaces the consumer with a new window. Returns false if [`MAX_WINDOWS`] is reached.
     async fn open_next_window(&mut self) -> Result<bool> {
         if self.windows == MAX_WINDOWS {
             return Ok(false);
@@ -204,6 +216,7 @@ impl QueueBrowser {
         Ok(true)
     }
 
+    /// Acks the messages with these delivery tags, and waits until the broker has processed the acks.
     pub(crate) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
         for number in numbers {
             let removed = self.channel.basic_ack(*number, BasicAckOptions::default()).await;
@@ -212,32 +225,32 @@ impl QueueBrowser {
                 self.window.unacked -= 1;
             }
         }
-        // The broker does one thing after the other on a channel: once this is answered, they are removed.
+        // The broker handles a channel's frames in order, so this reply comes after the acks.
         let sync = self.channel.basic_qos(self.window.size, BasicQosOptions { global: false }).await;
         sync.map_err(|error| operator_error(&error, &self.queue))
     }
 
-    /// Returns what is left, and resolves once it is back.
+    /// Requeues the remaining messages, waits for the broker, and closes the connection.
     pub(crate) async fn end(self) {
         let tag = self.window.consumer.tag();
         if self.nack_is_uncounted
             && self.channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok()
         {
             let all = BasicNackOptions { multiple: true, requeue: true };
-            // Where this fails, closing does the same.
+            // If the nack fails, closing the channel requeues the messages.
             let _ = self.channel.basic_nack(0, all).await;
         }
-        // The broker answers once it has done all that came before.
+        // The broker confirms the close after it has processed all earlier frames.
         self.channel.close().await;
         self.live.close().await;
     }
 }
 
-/// Makes sure that nobody else reads the queue.
+/// Locks the queue against other scans. Also returns `Ok` if the user may not declare the lock queue.
 ///
 /// # Errors
 ///
-/// [`Error::InUse`] where somebody does, or the state of the connection.
+/// [`Error::InUse`] if another scan holds the lock, or a connection error.
 async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<()> {
     let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
     let declare = async {
@@ -249,13 +262,13 @@ async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<(
     let Err(error) = declare.await else { return Ok(()) };
     match Refusal::of(&error) {
         Some(Refusal { code: RESOURCE_LOCKED, .. }) => Err(Error::InUse { queue: queue.to_string() }),
-        // Whoever may only read goes without it.
+        // A user with only read permission scans without the lock.
         Some(Refusal { code: ACCESS_REFUSED, .. }) => Ok(()),
         _ => Err(operator_error(&error, queue)),
     }
 }
 
-/// The name of the lock; that of a queue may be as long as names can be.
+/// Returns `{queue}.scan`, with the queue name truncated so that the result fits in 255 bytes.
 fn lock_queue_name(queue: &ShortString) -> ShortString {
     let (name, suffix) = (queue.as_str(), ".scan");
     let end = (0..=name.len().min(255 - suffix.len())).rev().find(|end| name.is_char_boundary(*end));
@@ -278,7 +291,7 @@ impl Window {
     }
 }
 
-/// Why a window could not be opened.
+/// Converts an error of `basic.consume`. A conflict with another consumer becomes [`Error::InUse`].
 fn consume_error(error: &lapin::Error, queue: &ShortString) -> Error {
     match Refusal::of(error) {
         Some(Refusal { code: ACCESS_REFUSED, text }) if text.contains("exclusive") => {
@@ -307,7 +320,7 @@ impl Reading for QueueBrowser {
 }
 
 impl Drop for QueueBrowser {
-    /// A connection without an owner is a crash to the broker, which returns what it held.
+    /// Aborts the connection. The broker treats that as a crash, and requeues the unacknowledged messages.
     fn drop(&mut self) {
         self.live.abort();
     }

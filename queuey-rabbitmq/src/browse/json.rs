@@ -1,19 +1,19 @@
-//! AMQP values as JSON and back, with nothing lost: what is exported comes back as it was.
+//! Lossless conversion between AMQP values and JSON, for export and import.
 //!
-//! What JSON has a type for is written plainly. Everything else is an object with one key, `$` and the type, and so is a table
-//! that could be taken for one.
+//! Values with a matching JSON type are written directly. Other values become an object whose only key names
+//! the type, such as `{"$u8": 1}`. A table that looks like such an object is wrapped in `$table`.
 
 use lapin::types::{AMQPValue, DecimalValue, FieldTable, ShortString};
 use serde_json::{Map, Value, json};
 
 const TABLE_TAG: &str = "$table";
 
-/// A table as an object.
+/// Converts an AMQP table to a JSON object.
 pub(super) fn object(table: &FieldTable) -> Map<String, Value> {
     table.inner().iter().map(|(name, value)| (name.to_string(), to_json(value))).collect()
 }
 
-/// An object as a table; what was written by hand and means nothing is left out.
+/// Converts a JSON object to an AMQP table. Skips invalid entries, which a hand-edited export may have.
 pub(super) fn table(object: &Map<String, Value>) -> FieldTable {
     let mut table = FieldTable::default();
     for (name, value) in object {
@@ -46,7 +46,7 @@ fn to_json(value: &AMQPValue) -> Value {
         AMQPValue::LongInt(number) => json!({ "$i32": number }),
         AMQPValue::LongUInt(number) => json!({ "$u32": number }),
         AMQPValue::Timestamp(seconds) => json!({ "$timestamp": seconds }),
-        // As bits, for JSON has no word for what is not a number.
+        // Stored as bits, because JSON can't represent NaN or infinity.
         AMQPValue::Float(number) => json!({ "$f32": number.to_bits() }),
         AMQPValue::Double(number) => json!({ "$f64": number.to_bits() }),
         AMQPValue::DecimalValue(decimal) => json!({ "$decimal": [decimal.scale, decimal.value] }),
@@ -55,6 +55,7 @@ fn to_json(value: &AMQPValue) -> Value {
     }
 }
 
+/// Converts JSON to an AMQP value. `None` if a type tag is unknown or its value is invalid.
 fn from_json(value: &Value) -> Option<AMQPValue> {
     Some(match value {
         Value::Null => AMQPValue::Void,

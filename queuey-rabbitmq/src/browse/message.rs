@@ -1,4 +1,4 @@
-//! AMQP message ↔ a message as operators see it.
+//! Converts between AMQP messages and the backend-independent [`Message`] of the operator API.
 
 use std::{
     collections::BTreeMap,
@@ -24,13 +24,14 @@ use crate::{
     },
 };
 
-/// Headers that belong to one message and not to its copies: the broker's counters of deliveries, and the nonce.
+/// Headers that belong to one message and not to its copies: the broker's counters of deliveries, and the
+/// nonce.
 const UNCOPIED_HEADERS: [&str; 3] = [HEADER_DELIVERY_COUNT, HEADER_ACQUIRED_COUNT, HEADER_NONCE];
 
-/// What would lead a message elsewhere as well, once it is published again.
+/// Headers that would route a republished message to additional queues.
 const ROUTING_HEADERS: [&str; 2] = ["CC", "BCC"];
 
-/// A message that was received.
+/// Converts a received message, without its [`UNCOPIED_HEADERS`].
 pub(super) fn from_amqp(properties: &BasicProperties, body: Vec<u8>) -> Message {
     let mut message = Message::new(body);
     if let Some(headers) = properties.headers() {
@@ -42,7 +43,7 @@ pub(super) fn from_amqp(properties: &BasicProperties, body: Vec<u8>) -> Message 
     message
 }
 
-/// Why a worker has given up on it.
+/// Reads the dead-letter headers that a worker wrote. `None` if the cause header is missing.
 fn death_by_worker(headers: &FieldTable) -> Option<Death> {
     let (cause, queue) =
         (text(headers, HEADER_DEATH_CAUSE)?, text(headers, HEADER_ORIGINAL_QUEUE).unwrap_or_default());
@@ -58,10 +59,11 @@ fn death_by_worker(headers: &FieldTable) -> Option<Death> {
     Some(Death::new(queue, cause, reason).with_attempts(attempts).with_time(at))
 }
 
-/// Why the broker has dropped it, and no worker has seen that: its time on the queue was over, or it was handed out too often.
+/// Reads the `x-death` header of a message that the broker dead-lettered, for example after its TTL or
+/// delivery limit. `None` if the header is missing or malformed.
 fn death_by_broker(headers: &FieldTable) -> Option<Death> {
     let AMQPValue::FieldArray(deaths) = headers.inner().get("x-death")? else { return None };
-    // The latest is the first. Those before it are waits that were over, and each has named the queue that it waited in.
+    // The newest entry is first. Older entries come from the delay queues that the job passed through.
     let AMQPValue::FieldTable(death) = deaths.as_slice().first()? else { return None };
     let (why, queue) = (text(death, "reason")?, text(death, "queue")?);
     let (cause, reason) = match why.as_str() {
@@ -86,15 +88,15 @@ fn time(value: &AMQPValue) -> Option<SystemTime> {
     }
 }
 
-/// A dead letter as a job again.
+/// Builds the message that replays a dead letter as a job.
 pub(crate) fn replayed(job: &Replayed, durable: bool) -> Result<Outgoing> {
     Ok(Outgoing::job(&job.envelope, &job.envelope.queue, durable)?.replayed(&job.from))
 }
 
-/// A message as it was, for a queue.
+/// Builds a copy of `message` for publishing to `queue`, without its [`ROUTING_HEADERS`].
 pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
     if let (Some(death), true) = (&message.death, message.headers.is_empty()) {
-        // It comes from a backend that keeps nothing beside the body.
+        // The dead letter comes from a backend without headers, so the headers are rebuilt.
         return Ok(match Envelope::from_bytes(&message.body) {
             Ok(envelope) => Outgoing::job(&envelope, queue, true)?,
             Err(_) => Outgoing::raw(queue, properties_from_json(&message.properties), message.body.clone())?,
@@ -114,7 +116,7 @@ pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
     Outgoing::raw(queue, properties, message.body.clone())
 }
 
-/// Each property but the headers: the name that AMQP 0-9-1 gives it, how it is read and how it is written.
+/// Calls `$each` for every exported property, with its AMQP 0-9-1 name, getter and setter.
 macro_rules! properties {
     ($each:ident) => {
         $each!(text: "content-type" content_type with_content_type);
@@ -149,7 +151,8 @@ fn properties_to_json(properties: &BasicProperties) -> Map<String, Value> {
     json
 }
 
-/// What has no place in a property is left out. So is the user: the broker refuses whoever publishes for another.
+/// Converts JSON to properties, skipping unknown and invalid entries. `user-id` is skipped too, because the
+/// broker refuses a publish that names another user.
 fn properties_from_json(json: &Map<String, Value>) -> BasicProperties {
     let mut properties = BasicProperties::default();
     macro_rules! read {
@@ -212,7 +215,7 @@ mod tests {
             death.insert("time".into(), AMQPValue::Timestamp(at));
             AMQPValue::FieldTable(death)
         };
-        // It was retried before, and has waited for that.
+        // An earlier retry left the entry of its hold queue.
         let deaths = vec![death("delivery_limit", "mails", 7), death("expired", "mails.deferred.1000", 3)];
         let mut headers = FieldTable::default();
         headers.insert("x-death".into(), AMQPValue::FieldArray(deaths.into()));

@@ -16,13 +16,14 @@ use crate::{
     error::{ACCESS_REFUSED, Refusal, describe, failure},
 };
 
-/// How soon a broker answers that a queue is empty where that is true, beside the way to it. A quorum queue that is busy is told as empty as well, but
-/// only once the broker has waited for it (for 250 ms, observed on 3.10).
+/// Maximum reply time, on top of the round trip, for trusting a count of zero. The broker also reports a busy
+/// quorum queue as empty, but only after waiting 250 ms for it (observed on 3.10).
 const MAX_TRUSTED_LATENCY: Duration = Duration::from_millis(200);
 
-/// How often a queue is asked that may be busy.
+/// Maximum number of passive declares for a queue that seems busy.
 const MAX_POLLS: u32 = 100;
 
+/// Counts the ready messages and the consumers of `queue`. Asks again if a count of zero arrives late.
 pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<Level> {
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let poll = async {
@@ -44,7 +45,7 @@ pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Re
     poll.await.map_err(|error| operator_error(&error, queue))
 }
 
-/// What the broker answers to an operator.
+/// Converts a lapin error about `queue` to an error of the operator API.
 pub(crate) fn operator_error(error: &lapin::Error, queue: &ShortString) -> Error {
     match Refusal::of(error) {
         Some(refusal) if refusal.is_missing() => Error::NoQueue(queue.to_string()),

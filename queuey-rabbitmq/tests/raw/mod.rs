@@ -1,4 +1,4 @@
-//! A client that writes its frames by hand, to send what no library would.
+//! A minimal AMQP client for sending frames that lapin can't produce.
 
 use std::{
     io::{Read, Write},
@@ -9,7 +9,7 @@ const METHOD: u8 = 1;
 const HEADER: u8 = 2;
 const BODY: u8 = 3;
 
-/// Publishes a message whose `type` is no UTF-8, which the client library can't read.
+/// Publishes a message that lapin can't parse, because its `type` is invalid UTF-8.
 pub(crate) fn publish_unreadable(url: &str, queue: &str) {
     let place = url.strip_prefix("amqp://").unwrap();
     let (login, place) = place.split_once('@').unwrap_or(("guest:guest", place));
@@ -29,7 +29,7 @@ pub(crate) fn publish_unreadable(url: &str, queue: &str) {
     write(&mut socket, METHOD, 1, &[0, 20, 0, 10, 0]);
     read(&mut socket);
     write(&mut socket, METHOD, 1, &[&[0, 60, 0, 40, 0, 0, 0][..], &short(queue), &[0]].concat());
-    // Of the properties only the type, one byte long.
+    // The only property is `type`, with the single byte 0xff.
     write(&mut socket, HEADER, 1, &[0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0x20, 1, 0xff]);
     write(&mut socket, BODY, 1, b"x");
     write(&mut socket, METHOD, 1, &[0, 20, 0, 40, 0, 200, 0, 0, 0, 0, 0]);
@@ -50,7 +50,7 @@ fn write(socket: &mut TcpStream, kind: u8, channel: u16, payload: &[u8]) {
     socket.write_all(&frame).unwrap();
 }
 
-/// Reads one frame, whatever it is.
+/// Reads and discards one frame.
 fn read(socket: &mut TcpStream) {
     let mut head = [0; 7];
     socket.read_exact(&mut head).unwrap();

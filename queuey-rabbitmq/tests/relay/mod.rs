@@ -1,4 +1,4 @@
-//! A relay in front of the broker that can cut, stall and refuse.
+//! A TCP proxy in front of the broker that can cut, stall and refuse connections.
 
 use std::sync::Arc;
 
@@ -8,20 +8,20 @@ use tokio::{
     sync::watch,
 };
 
-/// What the relay does.
+/// The faults that the relay injects.
 #[derive(Clone, Copy, Default)]
 struct Mode {
-    /// Counts up with every cut.
+    /// Number of cuts so far. Open connections close when the number changes.
     cuts: u32,
     refuse: bool,
-    /// Once this many more pieces have gone to the broker, none goes on in either direction.
+    /// Number of chunks to forward to the broker before both directions stall. `None` disables stalling.
     stall_after: Option<u32>,
 }
 
 pub(crate) struct Relay(Arc<watch::Sender<Mode>>);
 
 impl Relay {
-    /// Listens; gives the address that leads through it.
+    /// Starts a relay to the broker at `url`. Returns the relay and the URL for connecting through it.
     pub(crate) async fn start(url: &str) -> (Self, String) {
         let (login, place) = url.rsplit_once('@').unwrap();
         let (broker, vhost) = place.split_once('/').unwrap_or((place, "%2f"));

@@ -1,4 +1,5 @@
-//! Acks, nacks and rejects of a consumer channel. One task writes them all, and joins consecutive acks into one frame.
+//! Acks, nacks and rejects of a consumer channel. One task writes them all, and joins consecutive acks into
+//! one frame.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -17,54 +18,59 @@ pub(crate) use outstanding::AckMethod;
 use crate::amqp::{channels::Channel, connection::LiveConnection};
 use outstanding::{Frame, Outstanding};
 
-/// How long a delivery is kept that was dropped unsettled: where its stream is dropped as well, it goes elsewhere.
+/// Delay before a delivery that was dropped unsettled is requeued. If its stream is dropped meanwhile, the
+/// message goes to another consumer.
 const DROPPED_REQUEUE_DELAY: Duration = Duration::from_millis(200);
 
-/// How long acknowledgements wait for more of them, where as many came at once.
+/// Maximum time that a batch of acks waits for more acks.
 const BATCH_LINGER: Duration = Duration::from_millis(1);
 
 /// Minimum size of a batch of acks for which the writer waits for more.
 const MIN_BATCH_TO_LINGER: usize = 4;
 
-/// How often a channel is looked at that nobody reads.
+/// Interval for checking that the channel is still open after its consumer has stopped.
 const CHANNEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where deliveries of one channel are ended, each once.
+/// Handle for settling the deliveries of one channel. Each delivery must be settled only once.
 pub(crate) struct AckSender {
     commands: mpsc::Sender<Command>,
-    /// Lets one flush in at a time, so that there is always room for the ends.
+    /// Allows one flush at a time, so that `commands` always has capacity for settlements.
     flush_lock: Arc<Mutex<()>>,
 }
 
 impl AckSender {
-    /// Starts the writer of a channel. It ends, and the token fires, when the last delivery of the channel is gone
-    /// and the broker knows of it.
+    /// Spawns the writer of a channel. The returned token fires when the writer exits: after the sender was
+    /// dropped and all settlements were flushed.
     pub(crate) fn start(
         channel: Channel,
         prefetch: u16,
         signals: ChannelSignals,
     ) -> (Self, CancellationToken) {
-        // Every delivery is ended once, and the broker lets no more than the prefetch be out: with one more place for a
-        // flush there is always room.
+        // The queue never overflows: at most `prefetch` deliveries are unsettled, each is settled once, and a
+        // flush takes one more slot.
         let (commands, received) = mpsc::channel(usize::from(prefetch) + 1);
         let finished = CancellationToken::new();
         tokio::spawn(AckWriter::new(channel, prefetch, signals, &finished).run(received));
         (AckSender { commands, flush_lock: Arc::default() }, finished)
     }
 
-    /// Ends a delivery; false where the channel is gone, and the broker will hand the delivery out again. It is ended though
-    /// nobody waits for the answer.
+    /// Settles a delivery and waits until the frame is written. Returns false if the channel is closed; the
+    /// broker then redelivers the message. Dropping the future after its first poll doesn't cancel the
+    /// settlement.
+    ///
+    /// Use [`Self::send_now`] for [`AckMethod::RejectRequeue`], which is delayed and always returns false
+    /// here.
     pub(crate) async fn send(&self, tag: u64, method: AckMethod) -> bool {
         let (reply, written) = oneshot::channel();
         self.enqueue(AckRequest { tag, method, reply: Some(reply) }) && written.await.unwrap_or(false)
     }
 
-    /// Ends a delivery without waiting for it; false where the channel is gone.
+    /// Queues a settlement without waiting for the write. Returns false if the writer has exited.
     pub(crate) fn send_now(&self, tag: u64, method: AckMethod) -> bool {
         self.enqueue(AckRequest { tag, method, reply: None })
     }
 
-    /// Resolves when all that was ended before has reached the broker, or the channel is gone.
+    /// Waits until all earlier settlements have reached the broker, or the channel is closed.
     pub(crate) async fn flush(&self) {
         let _flush_guard = self.flush_lock.clone().lock_owned().await;
         let (answer, answered) = oneshot::channel();
@@ -73,13 +79,13 @@ impl AckSender {
         }
     }
 
-    /// It fails only when the channel is gone.
+    /// Passes a request to the writer. Returns false if the writer has exited.
     fn enqueue(&self, request: AckRequest) -> bool {
         self.commands.try_send(Command::Settle(request)).is_ok()
     }
 }
 
-/// What a writer is told.
+/// Message from an [`AckSender`] to its writer.
 enum Command {
     Settle(AckRequest),
     Flush(Flush),
@@ -94,46 +100,47 @@ impl Command {
     }
 }
 
-/// A delivery that has ended.
+/// Request to settle one delivery.
 struct AckRequest {
     tag: u64,
     method: AckMethod,
-    /// Who waits to hear whether that was written.
+    /// Receives true if the frame was written. `None` if the caller doesn't wait.
     reply: Option<oneshot::Sender<bool>>,
 }
 
-/// Asks the broker something, so that its answer tells that all before has come through.
+/// Request for a round trip to the broker, whose reply proves that all earlier frames have arrived.
 struct Flush {
     answer: oneshot::Sender<()>,
-    /// There is one at a time, whoever still waits for it.
+    /// Blocks the next flush until this flush is done, even if its caller has stopped waiting.
     _flush_guard: OwnedMutexGuard<()>,
 }
 
-/// What a writer has to know of its channel.
+/// Lifecycle signals of a consumer channel.
 #[derive(Clone)]
 pub(crate) struct ChannelSignals {
-    /// The channel is gone.
+    /// Fires when the channel is lost.
     pub(crate) lost: CancellationToken,
-    /// Nobody wants deliveries any more.
+    /// Fires when the delivery stream is dropped.
     pub(crate) dropped: CancellationToken,
-    /// The broker delivers nothing more.
+    /// Fires when the consumer has ended and receives no more deliveries.
     pub(crate) consumer_stopped: CancellationToken,
-    /// The connection it is on: not closed for want of use before all ends are written.
+    /// Keeps a replaced connection open until all settlements are written.
     pub(crate) _live: Arc<LiveConnection>,
 }
 
+/// Task that writes all acks, nacks and rejects of one channel.
 struct AckWriter {
     channel: Channel,
     prefetch: u16,
     signals: ChannelSignals,
     outstanding: Outstanding,
-    /// Deliveries that nobody settled, and when they go back.
+    /// Tags of the deliveries that were dropped unsettled, each with its time to be requeued.
     dropped_deliveries: VecDeque<(u64, Instant)>,
     _finished: DropGuard,
 }
 
 impl AckWriter {
-    /// A writer whose token fires when it has ended, and all that it wrote has reached the broker.
+    /// Creates a writer that cancels `finished` when the writer is dropped.
     fn new(channel: Channel, prefetch: u16, signals: ChannelSignals, finished: &CancellationToken) -> Self {
         AckWriter {
             channel,
@@ -145,9 +152,9 @@ impl AckWriter {
         }
     }
 
-    /// Writes until nobody is left who could end a delivery.
+    /// Executes commands in batches until the [`AckSender`] is dropped, then flushes.
     async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        // More at once would have the broker wait for room in the prefetch.
+        // Larger batches would use up the prefetch and stall deliveries.
         let max = usize::from(self.prefetch / 4).max(1);
         let mut batch = Vec::with_capacity(max);
         loop {
@@ -158,7 +165,7 @@ impl AckWriter {
                 () = sleep_until(due) => self.requeue_dropped(|due| due <= Instant::now()).await,
                 received = commands.recv_many(&mut batch, max) => {
                     if received == 0 {
-                        // Its end is taken for a sign that all is through: a program may end right behind it.
+                        // The program may exit as soon as the writer has finished.
                         return self.flush().await;
                     }
                     fill_batch(&mut commands, &mut batch, max).await;
@@ -170,8 +177,8 @@ impl AckWriter {
         }
     }
 
-    /// Resolves when the channel is gone and nobody reads it any more, who would notice. What was delivered over it still runs, and
-    /// the broker hands that out again.
+    /// Waits until the consumer has stopped and the channel is closed. Only this check notices the loss then,
+    /// and running jobs need to know that the broker redelivers their messages.
     async fn closed_after_consumer_stopped(&self) {
         self.signals.consumer_stopped.cancelled().await;
         while self.channel.status().connected() {
@@ -179,6 +186,7 @@ impl AckWriter {
         }
     }
 
+    /// Executes one batch: acks and rejects, then requeues, then the flush.
     async fn execute(&mut self, commands: impl Iterator<Item = Command>) {
         let (mut done, mut requeues, mut flush) = (Vec::new(), Vec::new(), None);
         for command in commands {
@@ -191,7 +199,7 @@ impl AckWriter {
                 Command::Settle(request) => done.push(request),
             }
         }
-        // What goes back may have to wait, and would take with it what was left.
+        // Writing a requeue may wait for the consumer to stop, which would delay postponed acks too.
         let nothing_else = requeues.is_empty() && self.dropped_deliveries.is_empty() && flush.is_none();
         let may_postpone = nothing_else
             && done.len() >= MIN_BATCH_TO_LINGER
@@ -206,9 +214,10 @@ impl AckWriter {
         }
     }
 
+    /// Writes all delayed requeues and postponed acks, and waits for a round trip to the broker.
     async fn flush(&mut self) {
         self.requeue_dropped(|_| true).await;
-        // Setting the prefetch to what it is changes nothing, and is answered in its turn.
+        // Setting the same prefetch has no effect, and the broker replies only after all earlier frames.
         let asking = self.channel.basic_qos(self.prefetch, BasicQosOptions::default());
         tokio::select! {
             _ = asking => {}
@@ -234,10 +243,11 @@ impl AckWriter {
         }
     }
 
+    /// Writes the frames. Returns false if the channel is lost.
     async fn write(&self, frames: &[Frame]) -> bool {
         let requeues = frames.iter().any(|frame| frame.method.requeues());
         if requeues && self.signals.dropped.is_cancelled() {
-            // Before the subscription has ended, it would only come here again, and be counted once more.
+            // Until the consumer has stopped, the broker would redeliver to it and count one more delivery.
             tokio::select! {
                 () = self.signals.consumer_stopped.cancelled() => {}
                 () = self.signals.lost.cancelled() => {}
@@ -269,8 +279,8 @@ impl AckWriter {
     }
 }
 
-/// Gives those that are about to end a delivery their turn, for as long as more come: what they end goes into the same
-/// frame. Where many end, a millisecond more is worth it, for the broker takes one frame as fast as another.
+/// Adds commands to `batch`, up to `max`, by yielding to other tasks while more commands arrive. A large
+/// batch without a waiting caller also waits for [`BATCH_LINGER`], because the broker's cost is per frame.
 async fn fill_batch(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: usize) {
     while batch.len() < max {
         let before = batch.len();
@@ -287,6 +297,7 @@ async fn fill_batch(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Comm
     let _ = tokio::time::timeout(BATCH_LINGER, full).await;
 }
 
+/// Moves queued commands into `batch`, up to `max`, without waiting.
 fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: usize) {
     while batch.len() < max
         && let Ok(command) = commands.try_recv()
@@ -295,6 +306,7 @@ fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: u
     }
 }
 
+/// Sleeps until `time`, or forever if `time` is `None`.
 async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time).await,

@@ -1,28 +1,32 @@
-//! Which frames end which deliveries: a run of acknowledgements is one frame, all else is one by one. Pure.
+//! Turns settlements into frames, without I/O.
+//!
+//! A *run* is a gapless sequence of acks that starts at the lowest outstanding tag. A run becomes one frame
+//! with `multiple`; every other settlement gets its own frame. A frame never covers an unfinished delivery,
+//! and never names a settled tag.
 
 use std::collections::BTreeMap;
 
-/// How a delivery ends.
+/// AMQP method that settles a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AckMethod {
-    /// It is done, or its successor is there.
+    /// `basic.ack`: the job is done, or its follow-up message is confirmed.
     Ack,
-    /// It goes back to its queue, which RabbitMQ 4.3 does not count on a quorum queue.
+    /// `basic.nack` with requeue. RabbitMQ 4.3 doesn't count it towards a quorum queue's delivery limit.
     NackRequeue,
-    /// It goes back to its queue as one that nobody settled, which a quorum queue counts.
+    /// `basic.reject` with requeue, for a delivery that was dropped unsettled. Quorum queues count it.
     RejectRequeue,
-    /// It is rejected, for a dead-letter policy to take it.
+    /// `basic.reject` without requeue, so that the broker's dead-letter policy applies.
     Reject,
 }
 
 impl AckMethod {
-    /// Whether the broker hands the delivery out again.
+    /// Returns true if the broker redelivers the message.
     pub(super) fn requeues(self) -> bool {
         matches!(self, AckMethod::NackRequeue | AckMethod::RejectRequeue)
     }
 }
 
-/// A frame that ends one delivery, or with `multiple` every outstanding one up to it.
+/// A frame that settles one delivery or, with `multiple`, all outstanding deliveries up to `tag`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Frame {
     pub(super) tag: u64,
@@ -36,15 +40,17 @@ impl Frame {
     }
 }
 
-/// The delivery tags of a channel that no frame has ended yet. The broker counts them up, so one that ends tells of all
-/// below it; one that never ends, for the client library kept its delivery to itself, is outstanding for ever.
+/// The unsettled delivery tags of a channel.
+///
+/// Tags are consecutive, so a tag implies that all lower tags were delivered. If lapin never passes a
+/// delivery on, its tag stays outstanding forever.
 #[derive(Debug)]
 pub(super) struct Outstanding {
-    /// The last tag of each range, by its first. None is empty, so there are no more of them than deliveries out.
+    /// Inclusive ranges of tags, first to last. There is at most one range per outstanding delivery.
     ranges: BTreeMap<u64, u64>,
-    /// The highest tag that is known.
+    /// The highest tag seen so far.
     highest: u64,
-    /// Acknowledged, and left for the next flush, in order. They are outstanding until then.
+    /// Sorted tags whose acks wait for the next call of `frames_for`. They are still outstanding.
     postponed: Vec<u64>,
 }
 
@@ -53,11 +59,10 @@ impl Outstanding {
         Outstanding { ranges: BTreeMap::new(), highest: 0, postponed: Vec::new() }
     }
 
-    /// The frames for deliveries that have ended, in whatever order those did. All must be written before the next are
-    /// asked for; among themselves their order makes no difference, for a run covers nothing but its own deliveries.
+    /// Returns the frames that settle `ended`, which may be unsorted. Write all frames before the next call.
+    /// Their order doesn't matter, because a run covers only its own deliveries.
     ///
-    /// An acknowledgement that is in no run `may_postpone` for the next flush: by then what was before it may have ended too, and
-    /// one frame ends them all.
+    /// With `may_postpone`, an ack outside the run is kept until the next call, when it may be part of a run.
     pub(super) fn frames_for(
         &mut self,
         ended: impl IntoIterator<Item = (u64, AckMethod)>,
@@ -85,11 +90,12 @@ impl Outstanding {
         frames
     }
 
-    /// Whether any acknowledgement was left for the next flush.
+    /// Returns true if an ack waits for the next call of `frames_for`.
     pub(super) fn has_postponed(&self) -> bool {
         !self.postponed.is_empty()
     }
 
+    /// Adds all new tags up to `tag` as outstanding.
     fn track_up_to(&mut self, tag: u64) {
         if tag > self.highest {
             self.ranges.insert(self.highest + 1, tag);
@@ -97,7 +103,7 @@ impl Outstanding {
         }
     }
 
-    /// All of them, from the lowest.
+    /// Returns the outstanding tags in ascending order.
     fn tags(&self) -> impl Iterator<Item = u64> {
         self.ranges.iter().flat_map(|(&first, &last)| first..=last)
     }

@@ -1,7 +1,7 @@
-//! Makes a connection, within a time that holds for all of it.
+//! Opens a connection, with one timeout for name resolution, TCP, TLS and login.
 //!
-//! A connect of the client library that hangs goes on when its future is dropped, on a thread of its own. So the socket
-//! is opened here and kept within reach: shutting it ends that thread.
+//! A hanging lapin connect keeps running on its own thread after its future is dropped. So this module opens
+//! the socket and keeps a handle: shutting the socket down ends that thread.
 
 use std::{
     collections::HashSet,
@@ -27,21 +27,24 @@ use crate::{
     error::{combine_dial_errors, describe, dial_error, failure, with_sources},
 };
 
-/// How to dial.
+/// Opens connections to one of the configured broker addresses.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialler {
     pub(crate) addresses: Arc<[Address]>,
     /// Source of user and password. `None` if the login in the addresses is used.
     pub(crate) credentials: Option<CredentialsSource>,
+    /// Connection name that the broker displays.
     pub(crate) name: String,
+    /// Time limit for each configured address, and for fetching credentials.
     pub(crate) timeout: Duration,
+    /// Heartbeat interval in seconds.
     pub(crate) heartbeat: u16,
-    /// The address of the connection there was last.
     pub(crate) last: LastAddress,
     pub(crate) failed: FailedAddresses,
 }
 
-/// Socket addresses that did not connect, in the order of their last failure. A host name may have several addresses.
+/// Socket addresses that did not connect, in the order of their last failure. A host name may have several
+/// addresses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FailedAddresses(Arc<Mutex<Vec<SocketAddr>>>);
 
@@ -70,11 +73,11 @@ impl FailedAddresses {
     }
 }
 
-/// Which of the addresses a connection was made to.
+/// Index of the address that connected last. `None` before the first connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
 
-/// A connection that was made, and its socket.
+/// A newly opened connection and its socket.
 pub(crate) struct DialledConnection {
     pub(crate) connection: Connection,
     pub(crate) socket: Socket,
@@ -85,12 +88,12 @@ pub(crate) struct DialledConnection {
 }
 
 impl Dialler {
-    /// Tries the addresses in turn. The first time it begins at any one, so that the connections of many programs are spread over
-    /// all nodes; later at the one after the last, for that may not answer.
+    /// Tries each address until one connects. The first call starts at a random address, to spread programs
+    /// over all nodes. Later calls start after the last used address, whose node may be down.
     ///
     /// # Errors
     ///
-    /// What all of them failed with.
+    /// Fails if the credentials can't be fetched, or with the combined errors of all addresses.
     pub(crate) async fn dial(&self) -> Result<DialledConnection> {
         let credentials = match &self.credentials {
             Some(source) => Some(source.get(self.timeout).await?),
@@ -117,16 +120,17 @@ impl Dialler {
         Err(combine_dial_errors(errors))
     }
 
-    /// Returns a copy whose connection name tells the purpose of the connection.
+    /// Returns a copy with `purpose` appended to its connection name.
     pub(crate) fn named(&self, purpose: &str) -> Self {
         Dialler { name: format!("{} ({purpose})", self.name), last: LastAddress::default(), ..self.clone() }
     }
 
-    /// Where it dials, for messages.
+    /// Returns the hosts of all addresses, for errors and logs.
     pub(crate) fn display_host(&self) -> String {
         self.addresses.iter().map(Address::display_host).collect::<Vec<_>>().join(" or ")
     }
 
+    /// Resolves one configured address and connects to it.
     async fn dial_one(&self, address: &Address) -> Result<DialledConnection> {
         let until = Instant::now() + self.timeout;
         self.dial_all(address, self.resolve(address).await?, until).await
@@ -175,6 +179,7 @@ impl Dialler {
         if all.is_empty() { Err(failed("its name has no address")) } else { Ok(all) }
     }
 
+    /// Connects and logs in at one socket address.
     async fn dial_socket(
         &self,
         address: &Address,
@@ -225,18 +230,19 @@ impl Dialler {
     }
 }
 
-/// Returns the time for the next one of so many addresses: half of what is left, because an address that is down may not answer at
-/// all, and a login after a restart may take seconds.
+/// Returns the timeout for the next of `addresses` remaining addresses: half of `left`, or all of it for the
+/// last address. A node that is down may never answer, but a login after a restart may take seconds.
 fn attempt_timeout(left: Duration, addresses: usize) -> Duration {
     if addresses > 1 { left / 2 } else { left }
 }
 
-/// Returns true if a host name leads to other nodes than the one at `address`. One node may have an address of each IP version.
+/// Returns true if a host name leads to other nodes than the one at `address`. One node may have an address
+/// of each IP version.
 fn has_other_nodes(address: SocketAddr, all: &[SocketAddr]) -> bool {
     all.iter().any(|other| *other != address && other.is_ipv4() == address.is_ipv4())
 }
 
-/// The socket of a connection, to shut it whatever the client library does.
+/// Handle for shutting a connection's socket down independently of lapin.
 #[derive(Clone, Default)]
 pub(crate) struct Socket {
     raw: Arc<Mutex<Option<RawSocket>>>,
@@ -244,6 +250,7 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
+    /// Stores the connected socket. Fails if `shutdown` was already called.
     fn keep(&self, raw: RawSocket) -> io::Result<()> {
         let mut kept = self.raw.lock().unwrap_or_else(PoisonError::into_inner);
         if self.shutdown.is_cancelled() {
@@ -253,17 +260,17 @@ impl Socket {
         Ok(())
     }
 
-    /// Ends the connection at once.
+    /// Shuts the socket down immediately, or aborts the connect in progress.
     pub(crate) fn shutdown(&self) {
         self.shutdown.cancel();
         if let Some(raw) = self.raw.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // It may be gone already.
+            // The socket may be closed already.
             let _ = raw.shutdown(Shutdown::Both);
         }
     }
 }
 
-/// Shuts a socket whose dial came to nothing, or was given up.
+/// Guard that shuts the socket down if the dial fails or is cancelled.
 struct ShutdownOnDrop(Option<Socket>);
 
 impl ShutdownOnDrop {

@@ -1,4 +1,5 @@
-//! Detects a broker that does not answer, long before the heartbeat does: a frozen node keeps its connections open.
+//! Detects a broker that does not answer, long before the heartbeat does: a frozen node keeps its connections
+//! open.
 
 use std::{
     pin::pin,
@@ -14,16 +15,15 @@ use crate::amqp::channels::Channel;
 /// Pause between two checks whether the broker answers.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Length of one part of the time limit for an answer. The limit is counted in parts, so that a runtime that was
-/// blocked for long finds the answer that has arrived meanwhile.
+/// One step of the probe timeout. Counting steps avoids a false timeout after the runtime was blocked.
 const PROBE_TIMEOUT_STEP: Duration = Duration::from_secs(1);
 
-/// Number of parts that an answer may take.
+/// Number of steps without a reply after which the broker counts as unresponsive.
 const MAX_PROBE_STEPS: u32 = 5;
 
 impl ConnectionHandle {
-    /// Waits until the broker does not answer, and returns the reason if another address can be tried. Without another
-    /// address, `health()` and the log report the broker until it answers again.
+    /// Probes the broker periodically. Returns the reason once the broker is unresponsive and another node
+    /// can be tried. Without another node, reports the outage to `health()` and the log, and keeps waiting.
     pub(super) async fn detect_unresponsive(&self, live: &LiveConnection) -> String {
         let mut channel = None;
         loop {
@@ -69,8 +69,8 @@ impl ConnectionHandle {
     }
 }
 
-/// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or its
-/// channel is then closed.
+/// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or
+/// its channel is then closed.
 async fn probe(live: &LiveConnection, channel: &mut Option<Channel>) {
     let usable = channel.take().filter(|channel| channel.status().connected());
     let opened = match usable {

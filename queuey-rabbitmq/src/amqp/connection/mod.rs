@@ -1,4 +1,7 @@
-//! One connection that lives on: dialled, watched, and rebuilt when it is lost.
+//! A supervised broker connection that reconnects when it is lost.
+//!
+//! [`ConnectionHandle`] stays valid across reconnects, and limits how long callers wait for the broker.
+//! [`LiveConnection`] is one AMQP connection behind that handle.
 
 use std::{
     future::Future,
@@ -33,8 +36,8 @@ use dial::{DialledConnection, Socket};
 /// Time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Time limit for closing a connection while the broker blocks publishers. The broker then reads nothing from a
-/// connection that has published.
+/// Time limit for closing a connection while the broker blocks publishers. The broker then reads nothing from
+/// a connection that has published.
 const BLOCKED_CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Hook that restores the queues of the upper layer after a reconnect.
@@ -52,36 +55,38 @@ pub(crate) struct ConnectionContext {
     pub(crate) closed: CancellationToken,
 }
 
-/// A connection of one purpose, over all its rebuilds. Cheap to clone: every publish does.
+/// Handle to the publishing or the consuming connection, valid across reconnects. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct ConnectionHandle {
+    /// Purpose of the connection, such as `publish`. Logged as `who`.
     label: &'static str,
     context: Arc<ConnectionContext>,
     dialler: Arc<Dialler>,
     state: watch::Sender<ConnectionStatus>,
 }
 
-/// How a link stands.
+/// Current state of a [`ConnectionHandle`].
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionStatus {
+    /// The current connection. `None` while reconnecting and after `ended` is set.
     pub(crate) live: Option<Arc<LiveConnection>>,
-    /// Why the broker takes no messages.
+    /// The broker's reason for blocking publishers. `None` if publishers aren't blocked.
     pub(crate) blocked: Option<String>,
     pub(crate) reconnecting: Option<Reconnecting>,
     /// Time since which the broker does not answer, and the reason to report. `None` if the broker answers.
     pub(crate) unresponsive: Option<(SystemTime, String)>,
-    /// The connection before this one broke on something that can't be read. Some queue holds that, and will hand it
-    /// out again.
+    /// True if the previous connection broke on a frame that lapin can't parse. The message is still in a
+    /// queue, and will be redelivered.
     pub(crate) lost_to_parse_error: bool,
-    /// No more attempts are made.
+    /// True if the connection is permanently closed.
     pub(crate) ended: bool,
-    /// Why not, unless the backend was closed.
+    /// Reason for giving up on the connection. `None` before that, and if the backend was closed.
     pub(crate) given_up: Option<GivenUp>,
 }
 
 impl ConnectionStatus {
-    /// Returns why the connection can't be used now: it is being rebuilt, or the broker does not answer. `None` if the
-    /// connection can be used.
+    /// Returns why the connection can't be used now: it is being rebuilt, or the broker does not answer.
+    /// `None` if the connection can be used.
     pub(crate) fn outage(&self) -> Option<Reconnecting> {
         let unresponsive =
             || self.unresponsive.as_ref().map(|(since, reason)| Reconnecting::new(*since, 0, reason.clone()));
@@ -89,22 +94,23 @@ impl ConnectionStatus {
     }
 }
 
-/// A connection while it lives.
+/// One AMQP connection, from login until it is lost or closed.
 pub(crate) struct LiveConnection {
     pub(crate) channels: Channels,
-    /// Fires when it is lost. What was received over it will be handed out again.
+    /// Fires when the connection is lost or closed. The broker redelivers its unacknowledged messages.
     pub(crate) lost: CancellationToken,
-    /// Fires when another one has taken its place. What is under way on it comes to its end there.
+    /// Fires when a new connection has replaced this connection. In-flight work still finishes here.
     pub(crate) replaced: CancellationToken,
-    /// How many deliveries that came over it are in hand.
+    /// Number of unsettled deliveries received on this connection.
     pub(crate) in_flight: Arc<AtomicUsize>,
-    /// Has a clone for each publish with a large body that is not confirmed.
+    /// Counter of unconfirmed publishes with a large body: each holds a clone.
     pub(crate) large_publishes: Arc<()>,
     socket: Socket,
     since: Instant,
     /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
     node_address: Option<SocketAddr>,
-    /// Time for which the password was valid when the connection was made. `None` if the password does not expire.
+    /// Time for which the password was valid when the connection was made. `None` if the password does not
+    /// expire.
     valid_for: Option<Duration>,
 }
 
@@ -124,6 +130,7 @@ impl LiveConnection {
         })
     }
 
+    /// Opens a channel. Fails as soon as the connection is lost.
     pub(crate) async fn channel(&self) -> lapin::Result<Channel> {
         tokio::select! {
             channel = self.channels.open() => channel,
@@ -135,16 +142,17 @@ impl LiveConnection {
         self.channels.connection.status().connected()
     }
 
-    /// Whether messages can be written. The client library knows of a block before the event has come through.
+    /// Returns true if connected and unblocked. Asks lapin, which knows of a block before the event arrives.
     fn accepts_publishes(&self) -> bool {
         self.is_connected() && !self.channels.connection.status().blocked()
     }
 
-    /// Returns true if an answer may be late although the broker is well: it blocks publishers, or a large body is written before the question.
+    /// Returns true if a healthy broker may reply late: publishing is blocked, or a large body is in flight.
     fn is_busy(&self) -> bool {
         !self.accepts_publishes() || Arc::strong_count(&self.large_publishes) > 1
     }
 
+    /// Closes the connection gracefully within a time limit, then shuts the socket down.
     pub(crate) async fn close(&self) {
         let closing = self.channels.close();
         let timeout = if self.accepts_publishes() { CLOSE_TIMEOUT } else { BLOCKED_CLOSE_TIMEOUT };
@@ -152,23 +160,24 @@ impl LiveConnection {
         self.abort();
     }
 
+    /// Marks the connection as lost and shuts the socket down without a handshake.
     pub(crate) fn abort(&self) {
         self.lost.cancel();
         self.socket.shutdown();
     }
 }
 
-/// The error of what happens on a connection that is gone.
+/// Returns lapin's error for an operation on a closed connection.
 pub(crate) fn not_connected() -> lapin::Error {
     lapin::ErrorKind::InvalidConnectionState(lapin::ConnectionState::Closed).into()
 }
 
 impl ConnectionHandle {
-    /// Dials, and from then on keeps the connection alive until the backend is closed.
+    /// Connects, and spawns the task that supervises the connection.
     ///
     /// # Errors
     ///
-    /// When the first dial fails: that is not tried again.
+    /// Fails if the backend is closed or the first dial fails. The first dial isn't retried.
     pub(crate) async fn open(
         label: &'static str,
         context: ConnectionContext,
@@ -192,46 +201,48 @@ impl ConnectionHandle {
         self.state.borrow().clone()
     }
 
-    /// Resolves when it has ended: the backend was closed, or the connection given up.
+    /// Waits until the connection is permanently closed, by the backend or by giving up on reconnecting.
     pub(crate) async fn closed(&self) {
         let mut states = self.state.subscribe();
-        // The link itself holds the sender, so that it can't be gone.
+        // This can't fail, because `self` holds the sender.
         let _ = states.wait_for(|state| state.ended).await;
     }
 
-    /// Why nothing can be done any more, once it has ended.
+    /// Returns the error for a permanently closed connection: the reason for giving up, or
+    /// [`Error::ShutDown`].
     pub(crate) fn close_reason(&self) -> Error {
         let given_up = self.state.borrow().given_up.clone();
         given_up.filter(|_| !self.context.closed.is_cancelled()).map_or(Error::ShutDown, Error::from)
     }
 
-    /// Resolves when it is connected, and has channels left.
+    /// Waits for a connection that has channels left.
     ///
     /// # Errors
     ///
-    /// When it never will be again.
+    /// Fails if the connection is permanently closed.
     pub(crate) async fn live(&self) -> Result<Arc<LiveConnection>> {
         self.wait_for(|state| state.live.clone().filter(|live| !live.channels.are_exhausted())).await
     }
 
-    /// Resolves when it is connected, has channels left, and the broker takes messages.
+    /// Waits for a connection that has channels left and accepts publishes.
     ///
     /// # Errors
     ///
-    /// When it never will be again.
+    /// Fails if the connection is permanently closed.
     pub(crate) async fn ready(&self) -> Result<Arc<LiveConnection>> {
         let ready = |live: &Arc<LiveConnection>| live.accepts_publishes() && !live.channels.are_exhausted();
         self.wait_for(|state| state.live.clone().filter(|_| state.blocked.is_none()).filter(ready)).await
     }
 
-    /// Whether it is connected and the broker takes messages.
+    /// Returns true if the connection is up and the broker doesn't block publishers.
     pub(crate) fn accepts_publishes(&self) -> bool {
         let state = self.state.borrow();
         state.blocked.is_none() && state.live.as_ref().is_some_and(|live| live.accepts_publishes())
     }
 
+    /// Waits until `pick` returns `Some`. Fails if the connection is permanently closed.
     async fn wait_for<T>(&self, pick: impl Fn(&ConnectionStatus) -> Option<T>) -> Result<T> {
-        /// How often to look for what is told by no event.
+        /// Interval for polling state that changes without a notification.
         const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(100);
         let mut states = self.state.subscribe();
         loop {
@@ -256,12 +267,12 @@ impl ConnectionHandle {
         }
     }
 
-    /// Whether the broker takes no messages at present.
+    /// Returns true if the broker blocks publishers.
     pub(crate) fn is_blocked(&self) -> bool {
         self.state.borrow().blocked.is_some()
     }
 
-    /// What a caller is told who has waited for long enough, and whose message was not sent.
+    /// Returns the error for a publish that timed out before it was sent.
     pub(crate) fn timeout_reason(&self) -> Error {
         match self.state.borrow().blocked.clone() {
             Some(reason) => Error::Blocked { reason },
@@ -269,13 +280,13 @@ impl ConnectionHandle {
         }
     }
 
-    /// How long a publish is waited for, and how long in an alarm.
+    /// Returns the options `publish_timeout` and `blocked_timeout`.
     pub(crate) fn timeouts(&self) -> (Duration, Option<Duration>) {
         (self.context.options.publish_timeout, self.context.options.blocked_timeout)
     }
 
-    /// Resolves when a caller has waited long enough, with the reason: `publish_timeout` of the time in which the
-    /// broker takes messages, or `blocked_timeout` at one stretch in which it does not.
+    /// Returns a future that resolves to an error when a caller should stop waiting: after `publish_timeout`
+    /// of unblocked time, after `blocked_timeout` of continuous blocking, or when the backend is closed.
     pub(crate) fn caller_timeout(&self) -> impl Future<Output = Error> + Send + use<> {
         let connection = self.clone();
         async move {

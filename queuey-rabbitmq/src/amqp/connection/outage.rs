@@ -1,5 +1,5 @@
-//! What observers hear of a connection: each change, and every second while it is not well, so that a counter of seconds
-//! grows while they pass.
+//! Reports the connection state to observers: on each change, and every second while the connection is down
+//! or blocked, so that duration counters grow during the outage.
 
 use std::{
     future::Future,
@@ -11,10 +11,10 @@ use queuey_core::observe::{ConnectionState, Observation, Role};
 
 use super::ConnectionHandle;
 
-/// How often it is told that a connection is still not well.
+/// Interval between reports that a connection is still down.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A time in which a connection is not well. What has passed of it is told when it is dropped at the latest.
+/// Timer for a period in which a connection is down or blocked. Reports the remaining time on drop.
 pub(super) struct OutageTimer<'a> {
     connection: &'a ConnectionHandle,
     state: fn(Duration) -> ConnectionState,
@@ -27,7 +27,7 @@ impl<'a> OutageTimer<'a> {
         OutageTimer { connection, state, reported_at: Instant::now() }
     }
 
-    /// Tells what has passed since the last time.
+    /// Reports the time since the previous report.
     pub(super) fn report_elapsed(&mut self) {
         let now = Instant::now();
         self.connection.observe((self.state)(now - self.reported_at));
@@ -42,13 +42,13 @@ impl Drop for OutageTimer<'_> {
 }
 
 impl ConnectionHandle {
-    /// Tells how the connection stands.
+    /// Reports `state` to the observers.
     pub(super) fn observe(&self, state: ConnectionState) {
         let role = if self.label == "publish" { Role::Publish } else { Role::Consume };
         self.context.options.observers.tell(&Observation::Connection { role, state });
     }
 
-    /// Tells whether the broker takes messages, however that was heard of: `blocked` since it does not.
+    /// Reports the start, progress or end of a block. `blocked` is `Some` while the broker blocks publishers.
     pub(super) fn observe_block<'a>(&'a self, blocked: &mut Option<OutageTimer<'a>>) {
         match (blocked.as_mut(), self.is_blocked()) {
             (Some(blocked), true) => blocked.report_elapsed(),
@@ -63,7 +63,7 @@ impl ConnectionHandle {
         }
     }
 
-    /// Tells that it is down for as long as this takes.
+    /// Runs `work`, and reports the connection as down until `work` completes.
     pub(super) async fn report_down_during<T>(&self, work: impl Future<Output = T>) -> T {
         let mut down = OutageTimer::begin(self, |more| ConnectionState::Down { more });
         let mut work = pin!(work);

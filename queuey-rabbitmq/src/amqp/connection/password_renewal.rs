@@ -19,8 +19,9 @@ fn renewal_delay(valid_for: Duration) -> Duration {
 }
 
 impl ConnectionHandle {
-    /// Starts a task that sends a new password over a connection each time before the current one expires, until the connection ends. A
-    /// connection that was replaced still carries the jobs that came over it, so its password is renewed as well.
+    /// Starts a task that sends a new password over a connection each time before the current one expires,
+    /// until the connection ends. A connection that was replaced still carries the jobs that came over it, so
+    /// its password is renewed as well.
     pub(super) fn spawn_password_renewal(&self, live: &Arc<LiveConnection>) {
         let (label, timeout, lost) = (self.label, self.dialler.timeout, live.lost.clone());
         let (Some(source), mut next) = (self.dialler.credentials.clone(), live.valid_for.map(renewal_delay))

@@ -1,4 +1,4 @@
-//! What is told of the connections: to the application's own function, and to the log at a bounded rate.
+//! Reports connection events to the `on_event` callback and, rate-limited, to the log.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -10,15 +10,15 @@ use tracing::{debug, error, info, warn};
 
 use crate::{event::ConnectionEvent, options::RabbitMqOptions};
 
-/// The log gets at most this many events per [`LOG_PERIOD`]; the function gets all.
+/// Maximum number of events per [`LOG_PERIOD`] that are logged above DEBUG. The callback gets all events.
 const MAX_LOGS_PER_PERIOD: u32 = 20;
 const LOG_PERIOD: Duration = Duration::from_secs(10);
 
-/// Tells of events.
+/// Passes events to the log and the `on_event` callback.
 #[derive(Debug, Clone)]
 pub(crate) struct EventReporter {
     options: Arc<RabbitMqOptions>,
-    /// Since when the log counts, and how much it got since.
+    /// Start of the current log period, and the number of events in that period.
     logged: Arc<Mutex<(Instant, u32)>>,
 }
 
@@ -27,7 +27,7 @@ impl EventReporter {
         EventReporter { options, logged: Arc::new(Mutex::new((Instant::now(), 0))) }
     }
 
-    /// Tells of an event of a connection or a subscription, with the reason where there is one.
+    /// Reports an event of a connection or a subscription. `reason` may be empty.
     pub(crate) fn report(&self, label: &str, event: ConnectionEvent, reason: &str) {
         if self.may_log() {
             log(label, &event, reason);
@@ -41,6 +41,7 @@ impl EventReporter {
         }
     }
 
+    /// Counts an event, and returns true if it is within the rate limit.
     fn may_log(&self) -> bool {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.0.elapsed() >= LOG_PERIOD {

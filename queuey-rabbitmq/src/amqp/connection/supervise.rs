@@ -1,4 +1,4 @@
-//! Watches a connection and replaces it.
+//! The supervisor task: reconnects after a loss, and replaces a connection that runs low on channels.
 
 use std::{
     pin::pin,
@@ -18,20 +18,20 @@ use crate::{
     reconnect::{Attempt, GivenUp, Rebuilding},
 };
 
-/// How long a connection must have lived for its loss to be the first one.
+/// Uptime after which the reconnect backoff is reset.
 pub(crate) const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(10);
 
-/// How often the state of a connection is looked at, should an event have been missed.
+/// Interval for polling the connection state, in case an event was missed.
 const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a new connection waits for its queues to be declared again. What takes longer goes on beside it.
+/// Maximum time that a new connection waits for its redeclares. Slower declares continue in the background.
 const REDECLARE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The pause between two attempts to replace a connection that still works, where the first failed, or where the broker
-/// allows so few channels that the next one will soon be short of them, too.
+/// Pause before the next attempt to replace a working connection. Applies after a failed attempt, and if the
+/// broker's channel limit is so low that the new connection will soon run low too.
 const REPLACE_PAUSE: Duration = Duration::from_secs(5);
 
-/// How a connection was lost.
+/// Cause of a lost connection.
 struct ConnectionLoss {
     reason: String,
     lost_to_parse_error: bool,
@@ -46,7 +46,7 @@ impl ConnectionLoss {
     }
 }
 
-/// Ends the link where its task is dropped: the runtime that carried its connection is no more.
+/// Guard that marks the connection as permanently closed if the runtime shuts down and drops the supervisor.
 struct SupervisorGuard(ConnectionHandle);
 
 impl Drop for SupervisorGuard {
@@ -67,26 +67,27 @@ impl Drop for SupervisorGuard {
     }
 }
 
-/// What has become of a connection.
+/// Reason why `watch` returned.
 enum WatchOutcome {
+    /// The backend was closed.
     Closed,
     Lost(ConnectionLoss),
-    /// It has few channels left.
+    /// The connection works, but should be replaced.
     LowOnChannels,
 }
 
 impl ConnectionHandle {
-    /// Whether a connection that is lost now will have a successor.
+    /// Returns true if reconnecting is enabled and the backend is open.
     fn reconnects(&self) -> bool {
         self.context.options.reconnect.is_some() && !self.context.closed.is_cancelled()
     }
 
-    /// Keeps the link alive until the backend is closed or the policy gives up.
+    /// Keeps the connection up until the backend is closed or the reconnect policy gives up.
     pub(super) async fn supervise(self, first: Arc<LiveConnection>) {
         let _ends = SupervisorGuard(self.clone());
         let mut live = first;
         let mut failures = 0;
-        // When it may be replaced while it works.
+        // Earliest time for replacing a working connection.
         let mut replaceable = Instant::now();
         loop {
             let loss = match self.watch(&live, replaceable).await {
@@ -102,7 +103,7 @@ impl ConnectionHandle {
                             }
                             continue;
                         }
-                        // It may be in the way itself, of a broker that takes no more connections.
+                        // The broker may be at its connection limit, so close the old connection first.
                         None if live.channels.are_exhausted() && self.reconnects() => ConnectionLoss {
                             reason: "it has no channels left".to_owned(),
                             lost_to_parse_error: false,
@@ -154,7 +155,8 @@ impl ConnectionHandle {
         }
     }
 
-    /// Resolves when there is something to do about the connection.
+    /// Tracks blocking by the broker until the backend is closed, or the connection is lost or low on
+    /// channels. Low channels are reported no earlier than `replaceable`.
     async fn watch(&self, live: &LiveConnection, replaceable: Instant) -> WatchOutcome {
         let connection = &live.channels.connection;
         let mut events = pin!(connection.events_listener());
@@ -180,7 +182,7 @@ impl ConnectionHandle {
                 () = &mut spent => return WatchOutcome::LowOnChannels,
                 reason = &mut detect_unresponsive => return WatchOutcome::Lost(ConnectionLoss { reason, lost_to_parse_error: false }),
                 () = tokio::time::sleep(STATUS_POLL_INTERVAL) => match (connection.status().blocked(), self.is_blocked()) {
-                    // It was told before anybody listened.
+                    // The event was sent before the listener existed.
                     (true, false) => self.on_blocked("it does not say why".to_owned()),
                     (false, true) => self.on_unblocked(),
                     _ => {}
@@ -192,7 +194,7 @@ impl ConnectionHandle {
         }
     }
 
-    /// Puts another connection in the place of one that has few channels left; `None` where there is none to be had now.
+    /// Opens a new connection and makes it the current one. `None` if that fails or the backend is closed.
     async fn replace_connection(&self) -> Option<Arc<LiveConnection>> {
         debug!(who = self.label, "connection has few channels left: another one takes its place");
         let dialled = tokio::select! {
@@ -214,7 +216,7 @@ impl ConnectionHandle {
         }
     }
 
-    /// Closes a connection that was replaced, once nobody uses it any more.
+    /// Closes a replaced connection once it is unused or broken, or the backend is closed.
     async fn close_when_unused(self, old: Arc<LiveConnection>) {
         while old.is_connected() && Arc::strong_count(&old) > 1 {
             tokio::select! {
@@ -235,7 +237,8 @@ impl ConnectionHandle {
         self.report(ConnectionEvent::Unblocked, "");
     }
 
-    /// Dials until it works, the backend is closed or the policy gives up, which is told.
+    /// Dials until a connection is up. Returns `Err(Some(_))` if the policy gives up or reconnecting is
+    /// disabled, and `Err(None)` if the backend is closed.
     async fn reconnect(
         &self,
         failures: &mut u32,
@@ -278,7 +281,7 @@ impl ConnectionHandle {
         }
     }
 
-    /// The first attempt is made at once.
+    /// Returns the delay before the next attempt, which is zero for the first attempt. `None` means give up.
     fn reconnect_delay(&self, failures: u32, reason: &str) -> Option<Duration> {
         let policy = self.context.options.reconnect.as_ref()?;
         match failures {
@@ -294,7 +297,7 @@ impl ConnectionHandle {
         let mut redeclaring = tokio::spawn(async move {
             tokio::select! {
                 redeclared = context.topology.redeclare(&on.channels) => redeclared,
-                // Nobody needs them any more.
+                // A closed backend doesn't need its queues.
                 () = context.closed.cancelled() => Ok(()),
             }
         });

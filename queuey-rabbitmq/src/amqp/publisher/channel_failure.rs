@@ -1,26 +1,27 @@
-//! What those are told, or owed, that were under way when their channel died. Pure.
+//! Decides which unconfirmed publishes of a closed channel fail, and which are republished. No I/O.
 
 use queuey_core::Error;
 
 use super::{channel_scheduler::Isolation, request::PublishRequest, window::UnconfirmedPublishes};
 use crate::error::{ACCESS_REFUSED, Refusal, describe, failure};
 
-/// The reply code of a broker that ends connections for reasons of its own.
+/// Reply code for a connection that was closed by an operator or a broker shutdown.
 const CONNECTION_FORCED: u16 = 320;
 
-/// How often a connection may break while a message is alone on it, before that is taken for the cause.
+/// Number of connection errors with only one message in flight, after which that message counts as the cause.
 const MAX_CONNECTION_LOSSES: u32 = 3;
 
-/// What a channel died of, as far as that matters to all who publish.
+/// Result of [`attribute_failure`].
 pub(super) struct Attribution {
-    /// What is to be written again.
+    /// Requests that still need a confirm.
     pub(super) to_republish: Vec<PublishRequest>,
-    /// What the broker said, where it lets nobody write.
+    /// The broker's refusal, if the user may not publish to the default exchange.
     pub(super) forbidden: Option<Refusal>,
 }
 
-/// Tells the message that a channel died of, where that is certain, and marks those that may be the cause. `alone` says
-/// whether nothing else was under way on the whole connection that it could have broken of.
+/// Fails the requests that certainly caused the channel to close. Returns the others for republishing, with
+/// possible causes marked for isolation. `alone` is true if the whole connection had only one recent publish
+/// in flight.
 pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attribution {
     let UnconfirmedPublishes { in_doubt: mut to_republish, error, was_alone_on_channel } = left;
     let refusal = error.as_ref().and_then(Refusal::of).filter(|refusal| refusal.code != CONNECTION_FORCED);
@@ -28,7 +29,7 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
         return Attribution { to_republish, forbidden: None };
     };
     let of_channel = error.is_amqp_soft_error();
-    // The exchange of a level: nothing is wrong with what goes elsewhere.
+    // An error that names the exchange of a delay level affects only the messages for that exchange.
     let is_named = |request: &PublishRequest| {
         let exchange = &request.message.exchange;
         !exchange.as_str().is_empty() && refusal.text.contains(&format!("'{exchange}'"))
@@ -43,7 +44,7 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
         return Attribution { to_republish, forbidden: None };
     }
     if of_channel && is_forbidden {
-        // The default exchange, and so all of them.
+        // The default exchange is forbidden, so all requests fail.
         to_republish.iter().for_each(|request| request.complete(Err(refusal.access_refused())));
         return Attribution { to_republish: Vec::new(), forbidden: Some(refusal) };
     }
@@ -67,7 +68,7 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
     Attribution { to_republish, forbidden: None }
 }
 
-/// What a message is told that is the cause.
+/// Returns the error for the message that caused the failure.
 fn refusal_error(request: &PublishRequest, refusal: &Refusal, error: &lapin::Error) -> Error {
     match refusal.too_large() {
         Some((size, limit)) => Error::TooLarge { size, limit },
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_message_that_was_not_alone_answers_for_no_broken_connection() {
-        // B05: another one, on another channel, may have been the cause each time.
+        // A message on another channel may have been the cause each time.
         let (mut left, future) = left(1, BROKEN, true);
         for (alone, connection_losses) in [(false, 0), (true, 1), (false, 1), (true, 2)] {
             let Attribution { to_republish, .. } = attribute_failure(left, alone);

@@ -1,8 +1,8 @@
-//! Which message goes on which channel next. Pure: time is an argument.
+//! Decides which message is published next, and on which channel. No I/O or locks; time is an argument.
 //!
-//! The ordinary channels take turns. A channel on which a queue does not confirm in time becomes the lane of that queue, with
-//! all that waits for it, and another one takes its place, so that it holds up no other queue. What a channel may have died
-//! of is written again on a channel of its own, one at a time.
+//! Ordinary channels share the load. If a queue confirms late, its channel becomes a *lane*, which is
+//! reserved for that queue, and a new channel serves the other queues. A *suspect* is a message that may have
+//! caused a channel or connection error. Suspects are republished one at a time on the *probe* channel.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -15,14 +15,14 @@ mod lanes;
 
 use super::load::{ChannelLoad, Footprint};
 
-/// What a connection breaks of, it breaks of at once: what was written this long ago is not to blame.
+/// Maximum age of a publish that may have caused a connection error. The broker raises such errors at once.
 pub(super) const ATTRIBUTION_PERIOD: Duration = Duration::from_secs(1);
 
-/// What is passed to the writer at a time.
+/// The messages of one publish call.
 #[derive(Debug)]
 pub(super) enum Batch<T> {
     One(T),
-    /// Those of one call, which keep their order.
+    /// Messages that must be published in order.
     Many(VecDeque<T>),
 }
 
@@ -36,78 +36,79 @@ impl<T> Batch<T> {
     }
 }
 
-/// What is to be known of a message that is sent.
+/// The properties of a message that the scheduler needs.
 pub(super) trait Publishable {
     fn queue(&self) -> &ShortString;
     fn footprint(&self) -> Footprint;
     fn isolation(&self) -> Isolation;
 }
 
-/// What a message may be to blame for.
+/// Degree to which a suspect is separated from other publishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Isolation {
     None,
-    /// The end of its channel: it is written with nothing else on the channel.
+    /// The message may have closed its channel, and is published alone on a channel.
     Channel,
-    /// The end of its connection: it is written with nothing else on the connection.
+    /// The message may have closed its connection, and is published alone on the connection.
     Connection,
 }
 
-/// How a channel stands, as the one who writes knows it.
+/// Availability of a channel, as reported by the writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ChannelStatus {
     Open,
-    /// It has to be opened first.
+    /// The channel needs a [`Step::Open`], which also waits while the broker blocks publishers.
     Closed,
-    /// It is being opened, or has to come to its end first.
+    /// The channel is being opened, or must drain before it is replaced.
     Busy,
 }
 
-/// What is to be done next.
+/// The writer's next action, with the index of the channel.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step<T> {
     Write(usize, T),
     Open(usize),
 }
 
-/// What waits to be written, and what is under way.
+/// Assigns waiting messages to channels, and tracks the load of each channel.
 #[derive(Debug)]
 pub(super) struct ChannelScheduler<T> {
-    /// Calls that no channel has taken, in their order.
+    /// Batches not yet assigned to a channel, oldest first.
     waiting: VecDeque<Batch<T>>,
-    /// What may be to blame for the end of a channel.
+    /// Messages to republish in isolation.
     suspects: VecDeque<T>,
     channels: Vec<ChannelState<T>>,
     /// The channel of each queue that confirms late.
     lanes: HashMap<ShortString, usize>,
-    /// The ordinary channel whose turn it is.
+    /// The ordinary channel that is tried first in this round.
     preferred_channel: usize,
-    /// Whether what is under way must have nothing beside it on the connection.
+    /// True while a suspect is in flight that must be alone on the connection.
     is_isolating: bool,
-    /// When something was written for the last time.
+    /// Time of the last publish.
     written: Instant,
 }
 
+/// Purpose of a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     Ordinary,
-    /// For suspects.
+    /// Publishes suspects, one at a time.
     Probe,
-    /// For queues that confirm late.
+    /// Reserved for queues that confirm late.
     Lane,
-    /// For none: its place can be used again.
+    /// A former lane, whose index can be reused.
     Unused,
 }
 
 #[derive(Debug)]
 struct ChannelState<T> {
     role: Role,
-    /// What it has taken and not written: that keeps its order.
+    /// Messages waiting to be published on this channel, in order.
     assigned: VecDeque<T>,
     load: ChannelLoad,
-    /// Whether a confirm was late since nothing was under way.
+    /// True if a confirm was late since the channel last drained.
     late: bool,
-    /// When a confirm was late for the last time.
+    /// Last time that a confirm was late.
     last_late_at: Instant,
 }
 
@@ -126,7 +127,7 @@ impl<T> ChannelState<T> {
         self.assigned.is_empty() && self.load.messages() == 0
     }
 
-    /// Whether it can take another call.
+    /// Returns true if this is an ordinary channel that can take another batch.
     fn is_free(&self) -> bool {
         self.role == Role::Ordinary && self.assigned.is_empty() && self.load.has_room()
     }
@@ -146,7 +147,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// A call wants its messages to be written.
+    /// Queues a batch. Messages for a queue with a lane go to that lane.
     pub(super) fn push(&mut self, batch: Batch<T>) {
         match batch {
             Batch::One(message) => match self.lanes.get(message.queue()) {
@@ -161,34 +162,34 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// How many channels there are, and have been.
+    /// Returns the number of channel indexes, including unused indexes.
     pub(super) fn channel_count(&self) -> usize {
         self.channels.len()
     }
 
-    /// Whether nothing is to be done on a channel any more, so that it can be closed.
+    /// Returns true if the channel is no longer needed and can be closed.
     pub(super) fn is_unused(&self, channel: usize) -> bool {
         self.channels[channel].role == Role::Unused
     }
 
-    /// Whether nothing waits and nothing is under way.
+    /// Returns true if no message is waiting or in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.suspects.is_empty() && self.channels.iter().all(ChannelState::is_idle)
     }
 
-    /// Whether anything waits to be written.
+    /// Returns true if a message is waiting to be published.
     pub(super) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
             || !self.suspects.is_empty()
             || self.channels.iter().any(|channel| !channel.assigned.is_empty())
     }
 
-    /// Whether a channel is the lane of a queue.
+    /// Returns true if any channel is a lane.
     pub(super) fn has_lanes(&self) -> bool {
         self.channels.iter().any(|channel| channel.role == Role::Lane)
     }
 
-    /// Begins to write what has come together: on the ordinary channel with the least under way.
+    /// Starts a round of publishes, preferring the ordinary channel with the fewest messages in flight.
     pub(super) fn begin_round(&mut self) {
         let load = |channel: usize| self.channels[channel].load.messages();
         let ordinary = (0..self.channels.len()).filter(|index| self.channels[*index].role == Role::Ordinary);
@@ -197,7 +198,8 @@ impl<T: Publishable> ChannelScheduler<T> {
             .unwrap_or(self.preferred_channel);
     }
 
-    /// What is to be done next; nothing where all that waits has to wait on.
+    /// Returns the next step: for suspects first, then assigned messages, then waiting batches. `None` if
+    /// nothing can be done now.
     pub(super) fn next(&mut self, now: Instant, status: impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         let wants_connection =
             self.suspects.front().is_some_and(|next| next.isolation() == Isolation::Connection);
@@ -212,7 +214,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         step.or_else(|| self.next_waiting(now, &status))
     }
 
-    /// Whether nothing is under way that a connection could still break of.
+    /// Returns true if no in-flight publish can still cause a connection error.
     fn is_quiet(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.written) >= ATTRIBUTION_PERIOD
             || self.channels.iter().all(|channel| channel.load.messages() == 0)
@@ -233,7 +235,8 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// What a channel has taken, where it fits beside what is under way.
+    /// Returns the step for the first message assigned to a channel. `None` if there is no such message, or
+    /// the channel is full or busy.
     fn next_assigned(
         &mut self,
         index: usize,
@@ -253,6 +256,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
+    /// Assigns waiting batches to free channels until one channel yields a step.
     fn next_waiting(&mut self, now: Instant, status: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         while !self.waiting.is_empty() {
             let channel = self.free_channel(status)?;
@@ -270,13 +274,13 @@ impl<T: Publishable> ChannelScheduler<T> {
         None
     }
 
-    /// The ordinary channel that takes the next call. While it is being opened, that is another one.
+    /// Returns the ordinary channel for the next batch. `None` if all are full or busy.
     fn free_channel(&self, status: &impl Fn(usize) -> ChannelStatus) -> Option<usize> {
         let mut in_turn = (self.preferred_channel..self.channels.len()).chain(0..self.preferred_channel);
         in_turn.find(|index| self.channels[*index].is_free() && status(*index) != ChannelStatus::Busy)
     }
 
-    /// A message has its confirm.
+    /// Releases the capacity of a message that was confirmed or skipped.
     pub(super) fn on_confirm(&mut self, index: usize, footprint: &Footprint) {
         self.channels[index].load.remove(footprint);
         if self.channels[index].load.messages() == 0 {
@@ -284,7 +288,8 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// Nothing is under way on a channel any more.
+    /// Handles a channel with nothing left in flight: ends the isolation, or closes a lane that has caught
+    /// up.
     fn on_drained(&mut self, index: usize) {
         let channel = &mut self.channels[index];
         let was_late = std::mem::take(&mut channel.late);
@@ -295,8 +300,8 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// A channel came to its end with these in doubt, which are to be written again: first, in their order, and suspects one
-    /// at a time.
+    /// Queues the unconfirmed messages of a closed channel again, in order and ahead of waiting messages.
+    /// Suspects go to the probe channel.
     pub(super) fn on_channel_closed(&mut self, index: usize, in_doubt: Vec<T>) {
         self.channels[index].load = ChannelLoad::default();
         let is_lane = self.channels[index].role == Role::Lane;
@@ -304,7 +309,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         for message in in_doubt.into_iter().rev() {
             match self.lanes.get(message.queue()) {
                 _ if message.isolation() != Isolation::None => self.suspects.push_front(message),
-                // What is left of its call may be there.
+                // The rest of the batch may be waiting in the lane.
                 Some(lane) => self.channels[*lane].assigned.push_front(message),
                 None if is_lane => others.push_front(message),
                 None => self.channels[index].assigned.push_front(message),
@@ -316,7 +321,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         self.on_drained(index);
     }
 
-    /// Forgets what waits and is over.
+    /// Removes the waiting messages for which `is_over` returns true.
     pub(super) fn remove_waiting(&mut self, is_over: impl Fn(&T) -> bool) {
         self.suspects.retain(|message| !is_over(message));
         self.waiting.retain_mut(|batch| match batch {

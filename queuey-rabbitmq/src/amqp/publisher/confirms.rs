@@ -1,42 +1,42 @@
-//! Which publish on a channel a return belongs to, and when a publish is known to have arrived. Pure.
+//! Matches returned messages to publishes, and decides when a publish has certainly arrived. No I/O.
 //!
-//! The broker sends the return of a message before its confirm, and returns in the order of the publishes. The client
-//! library hands each return out with the confirm that happens to resolve next, so a confirm alone says nothing: the
-//! return of its own message may come with another one.
+//! The broker sends returns in publish order, each before the confirm of its message. lapin attaches each
+//! return to whichever confirm resolves next. So an ack alone proves nothing: the message's return may be
+//! attached to another confirm.
 //!
-//! What is certain: at the moment when a confirm resolves, its message's return, where there is one, has been received. It
-//! has come out with a confirm that had resolved by then, or it still waits behind others, all of which came earlier; one of
-//! these belongs to a publish whose confirm had not resolved, for each confirm that does resolve takes a return along.
+//! When a confirm resolves, lapin has already received any return of that message. Either the return is
+//! attached to a resolved confirm, or it is queued behind earlier returns. Each resolved confirm takes one
+//! return, so in the second case an earlier return belongs to a publish that is still unconfirmed.
 //!
-//! The library resolves confirms one after the other and wakes for each before it goes on to the next. So once nobody is
-//! awake any more, every confirm that had resolved before one that was seen was seen as well, and the rule can be applied: a
-//! publish that has its confirm has arrived, when no return is known of it, nor of any publish without a confirm.
+//! lapin resolves confirms one by one, and calls each waker before it resolves the next confirm. So after all
+//! woken confirms are polled, no earlier confirm is missing, and this rule holds: an acked publish has
+//! arrived unless a return is known for that publish or for any unconfirmed publish.
 
 use std::cmp::Reverse;
 
-/// What has become of a publish.
+/// Final result of a publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PublishOutcome {
-    /// It is in its queue.
+    /// The message is in its queue.
     Arrived,
-    /// There is no such queue.
+    /// The broker returned the message as unroutable.
     Returned,
-    /// The broker would not have it.
+    /// The broker nacked the message.
     Refused,
-    /// The channel died with it; it may have arrived.
+    /// The channel closed first. The message may have arrived.
     Unknown,
 }
 
-/// What a look at a confirm shows.
+/// Result of polling a publisher confirm.
 #[derive(Debug)]
 pub(super) enum ConfirmPoll<R> {
     Pending,
-    /// It has resolved, and a return came out with it: of whichever publish.
+    /// The broker acked or nacked the publish. `returned` may belong to another publish.
     Confirmed {
         acked: bool,
         returned: Option<R>,
     },
-    /// It will never resolve. Where the message is known to be returned, the doubt stays for ever.
+    /// The confirm failed. If the message was returned, later acks on the channel stay in doubt forever.
     Lost,
 }
 
@@ -51,23 +51,25 @@ enum ConfirmState {
 #[derive(Debug)]
 struct Publish<T> {
     value: T,
-    /// Counts up, so that the order of the publishes is known.
+    /// Sequence number of the publish on its channel.
     number: u64,
     confirm: ConfirmState,
     returned: bool,
+    /// True once the outcome was reported.
     reported: bool,
 }
 
-/// The publishes of one channel that are not settled, each in a place of its own.
+/// The publishes of one channel, each in a slot until it is confirmed and its outcome is reported.
 #[derive(Debug)]
 pub(super) struct ConfirmTracker<T> {
     slots: Vec<Option<Publish<T>>>,
+    /// Indexes of empty slots.
     free: Vec<usize>,
     published: u64,
     pending: usize,
-    /// How many are known to be returned and have no confirm.
+    /// Number of returned publishes without a confirm. While above zero, all acks are in doubt.
     unconfirmed_returns: usize,
-    /// The places about which something is new, or was new while there was doubt.
+    /// Slots for `report_outcomes` to check: changed since the last call, or acked but in doubt.
     changed: Vec<usize>,
 }
 
@@ -83,7 +85,7 @@ impl<T> ConfirmTracker<T> {
         }
     }
 
-    /// Adds a publish, and gives its place.
+    /// Adds a publish and returns its slot index.
     pub(super) fn push(&mut self, value: T) -> usize {
         let publish = Publish {
             value,
@@ -106,32 +108,33 @@ impl<T> ConfirmTracker<T> {
         }
     }
 
-    /// How many have no confirm.
+    /// Returns the number of publishes whose confirm is pending.
     pub(super) fn pending(&self) -> usize {
         self.pending
     }
 
-    /// The publish at a place whose confirm has not been seen.
+    /// Returns the publish in a slot. `None` unless its confirm is pending.
     pub(super) fn pending_mut(&mut self, index: usize) -> Option<&mut T> {
         let publish = self.slots.get_mut(index)?.as_mut()?;
         (publish.confirm == ConfirmState::Pending).then_some(&mut publish.value)
     }
 
-    /// Those that have no confirm.
+    /// Returns the publishes whose confirm is pending.
     pub(super) fn all_pending(&mut self) -> impl Iterator<Item = &mut T> {
         let pending =
             self.slots.iter_mut().flatten().filter(|publish| publish.confirm == ConfirmState::Pending);
         pending.map(|publish| &mut publish.value)
     }
 
-    /// Those that may have arrived or not: without a confirm, and where none will come.
+    /// Returns the publishes whose confirm is pending or lost.
     pub(super) fn all_in_doubt(&mut self) -> impl Iterator<Item = &mut T> {
         let is_in_doubt =
             |publish: &&mut Publish<T>| matches!(publish.confirm, ConfirmState::Pending | ConfirmState::Lost);
         self.slots.iter_mut().flatten().filter(is_in_doubt).map(|publish| &mut publish.value)
     }
 
-    /// Notes what a look at the confirm of [`pending_mut`](Self::pending_mut) showed; `matches_return` finds the publish of a return.
+    /// Records the result of polling the confirm in slot `index`, which must be pending. `matches_return`
+    /// identifies the publish that a returned message belongs to.
     pub(super) fn record_poll<R>(
         &mut self,
         index: usize,
@@ -155,7 +158,7 @@ impl<T> ConfirmTracker<T> {
     }
 
     fn mark_returned(&mut self, matches_return: impl Fn(&T) -> bool) {
-        // Messages that others made may look the same: each return is that of another one.
+        // Foreign messages may look identical, so each return marks a different publish.
         let is_it = |publish: &Publish<T>| !publish.returned && matches_return(&publish.value);
         let found = |publish: &Option<Publish<T>>| publish.as_ref().is_some_and(is_it);
         if let Some(index) = self.slots.iter().position(found)
@@ -168,8 +171,8 @@ impl<T> ConfirmTracker<T> {
         }
     }
 
-    /// Tells the verdicts that are certain and were not told yet, once nobody is awake any more. Gives what is settled, with
-    /// its place, which is free.
+    /// Reports each outcome that has become certain. Frees the slots that are both reported and confirmed,
+    /// and passes them to `settled`. Call this only after polling all woken confirms.
     pub(super) fn report_outcomes(
         &mut self,
         mut report_outcome: impl FnMut(&mut T, PublishOutcome),
@@ -192,14 +195,14 @@ impl<T> ConfirmTracker<T> {
                 self.free.push(*index);
                 settled(*index, publish.value);
             }
-            // Looked at again when the doubt is over.
+            // An ack that is in doubt is checked again in the next call.
             outcome.is_none() && has_confirm
         });
         self.changed = changed;
     }
 
-    /// Tells all verdicts that were not told yet, where no open confirm will be looked at any more. Gives what is left, in
-    /// the order of the publishes.
+    /// Returns the remaining publishes in publish order. The iterator reports each unreported outcome, as
+    /// `Unknown` if the outcome is uncertain.
     pub(super) fn finish(
         self,
         mut report_outcome: impl FnMut(&mut T, PublishOutcome),
@@ -218,6 +221,7 @@ impl<T> ConfirmTracker<T> {
 }
 
 impl<T> Publish<T> {
+    /// Returns the outcome, or `None` while it is uncertain. With `doubt`, an ack doesn't prove arrival.
     fn outcome(&self, doubt: bool) -> Option<PublishOutcome> {
         match self.confirm {
             _ if self.returned => Some(PublishOutcome::Returned),

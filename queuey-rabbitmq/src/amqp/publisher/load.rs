@@ -1,37 +1,39 @@
-//! How much is under way on a channel, and what fits beside it. Pure.
+//! Limits for the unconfirmed publishes of one channel. No I/O.
 
 use std::collections::HashSet;
 
 use uuid::Uuid;
 
-/// The most messages under way. The broker lets a channel have 400 messages that a queue has not taken, grants the next
-/// 200 when it has 200 of them, and then reads no more from the whole connection: what is under way to a queue that takes
-/// nothing must stay below that, or no other channel gets through.
+/// Maximum number of unconfirmed messages on a channel.
+///
+/// The broker gives a channel credit for 400 messages to a queue, and renews it in steps of 200. Without
+/// credit, the broker stops reading the whole connection. With a higher limit, one stalled queue could block
+/// all channels.
 pub(super) const MAX_IN_FLIGHT_MESSAGES: usize = 200;
 
-/// The most bytes under way, bodies only.
+/// Maximum total body size of the unconfirmed messages on a channel.
 const MAX_IN_FLIGHT_BYTES: usize = 1024 * 1024;
 
-/// A body above this has the channel for itself.
+/// Body size above which a message must be alone on its channel.
 pub(super) const LARGE_BODY_BYTES: usize = 64 * 1024;
 
-/// What matters of a message to those beside it.
+/// The properties of a message that decide whether it can share a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Footprint {
     pub(super) id: Uuid,
     pub(super) bytes: usize,
-    /// It is no job, so that the broker may find anything wrong with it.
+    /// True if the message isn't a job. The broker may close the channel because of such a message.
     pub(super) is_foreign: bool,
 }
 
-/// How much is under way, and of what.
+/// Count, size and ids of the unconfirmed messages on a channel.
 #[derive(Debug, Default)]
 pub(super) struct ChannelLoad {
     messages: usize,
     bytes: usize,
-    /// Two copies of a job are not under way at once: the return of one could not be told from that of the other.
+    /// Job ids in flight. A second copy of a job must wait, because their returns would look identical.
     ids: HashSet<Uuid>,
-    /// Nothing may be beside what is under way.
+    /// True while a message is in flight that must be alone on the channel.
     closed: bool,
 }
 
@@ -42,7 +44,7 @@ impl Footprint {
 }
 
 impl ChannelLoad {
-    /// Whether there is room for a message.
+    /// Returns true if the message can be published now. Any message fits on an empty channel.
     pub(super) fn fits(&self, footprint: &Footprint) -> bool {
         let beside = || {
             self.has_room()
@@ -67,7 +69,7 @@ impl ChannelLoad {
         self.closed &= self.messages > 0;
     }
 
-    /// Whether a small message would find room.
+    /// Returns true if the channel can be shared and is below its message limit.
     pub(super) fn has_room(&self) -> bool {
         !self.closed && self.messages < MAX_IN_FLIGHT_MESSAGES
     }
@@ -85,7 +87,7 @@ mod tests {
         Footprint { id: Uuid::now_v7(), bytes, is_foreign: false }
     }
 
-    /// How many find room at a time, where all that is under way is confirmed before there are more.
+    /// Returns the sizes of the groups that fit on a channel, if each group is confirmed before the next.
     fn sizes(all: impl IntoIterator<Item = Footprint>) -> Vec<usize> {
         let mut all = all.into_iter().peekable();
         let mut sizes = Vec::new();

@@ -17,16 +17,18 @@ use super::{
 };
 use crate::amqp::message::Message;
 
-/// How far a request has come.
+/// Progress of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
+    /// The message has certainly not been sent.
     Queued,
+    /// The message may have reached the broker.
     Sent,
-    /// It was answered, or nobody waits for the answer.
+    /// The request has its result, or the caller has stopped waiting.
     Finished,
 }
 
-/// What both sides see.
+/// State shared by a [`PublishRequest`] and its [`PublishFuture`].
 struct ReplyState {
     stage: Stage,
     answer: Option<Result<()>>,
@@ -35,26 +37,26 @@ struct ReplyState {
 
 type SharedReply = Arc<Mutex<ReplyState>>;
 
-/// The writer's side.
+/// The writer's side of a publish: the message, and the means to reply to the caller.
 pub(super) struct PublishRequest {
     pub(super) message: Arc<Message>,
-    /// Whether the writer is to see to it that the caller does not wait for too long.
+    /// True if the writer enforces [`PublishTimeout`] for this request.
     pub(super) has_timeout: bool,
-    /// Since when it waits, where that is so.
+    /// Start of the timeout. `None` without a timeout, or before the writer has accepted the request.
     pub(super) wait_start: Option<WaitStart>,
-    /// A channel died with it, and it may be why.
+    /// Raised when the message may have caused a channel or connection error.
     pub(super) isolation: Isolation,
-    /// How many connections it has been alone on when they broke.
+    /// Number of connections that broke with only this message in flight.
     pub(super) connection_losses: u32,
-    /// It was written before, and may be there, whatever becomes of it now.
+    /// True if an earlier publish of the message went unconfirmed, so the message may be in its queue.
     pub(super) in_doubt: bool,
     reply: SharedReply,
 }
 
-/// The caller's side: the answer, once it is there. Dropped, it gives the request up, unless that was handed over already.
+/// The caller's side of a publish. Dropping it cancels the request, but a sent message may still arrive.
 pub(super) struct PublishFuture(SharedReply);
 
-/// Asks for a message to be published. Where the caller's patience `has_timeout`, the writer sees to it.
+/// Creates a request and the future for its result. With `has_timeout`, the writer enforces the timeouts.
 pub(super) fn new_request(message: Message, has_timeout: bool) -> (PublishRequest, PublishFuture) {
     let reply = SharedReply::new(Mutex::new(ReplyState { stage: Stage::Queued, answer: None, waker: None }));
     let future = PublishFuture(reply.clone());
@@ -75,7 +77,7 @@ fn lock(reply: &SharedReply) -> MutexGuard<'_, ReplyState> {
 }
 
 impl PublishRequest {
-    /// Claims the request for the wire; from then on the message may be there. False where nobody waits for it any more.
+    /// Marks the request as sent. Returns false if the request is finished and must be skipped.
     pub(super) fn mark_sent(&self) -> bool {
         let mut shared = lock(&self.reply);
         if shared.stage == Stage::Queued {
@@ -84,12 +86,12 @@ impl PublishRequest {
         shared.stage == Stage::Sent
     }
 
-    /// Whether nobody waits for the answer any more.
+    /// Returns true if the request has its result or was cancelled.
     pub(super) fn is_finished(&self) -> bool {
         lock(&self.reply).stage == Stage::Finished
     }
 
-    /// Answers the caller; only the first answer counts.
+    /// Sends the result to the caller, unless the request is already finished.
     pub(super) fn complete(&self, result: Result<()>) {
         let mut shared = lock(&self.reply);
         if shared.stage == Stage::Finished {
@@ -103,8 +105,7 @@ impl PublishRequest {
         }
     }
 
-    /// Answers the caller that the message was not sent or not taken now. Where it was written before, that leaves it in
-    /// doubt.
+    /// Fails the request with `error`, or with [`Error::Unconfirmed`] if an earlier publish may have arrived.
     pub(super) fn fail(&self, error: Error) {
         let in_doubt = Error::Unconfirmed { job_id: self.message.id };
         self.complete(Err(if self.in_doubt { in_doubt } else { error }));
@@ -112,7 +113,7 @@ impl PublishRequest {
 }
 
 impl Drop for PublishRequest {
-    /// The writer is gone, and the backend with it.
+    /// Fails an unfinished request, which is dropped only if the writer has stopped.
     fn drop(&mut self) {
         self.fail(Error::ShutDown);
     }
@@ -134,7 +135,7 @@ impl Publishable for PublishRequest {
 }
 
 impl PublishFuture {
-    /// Takes the request back. False where it was handed over, so that the message may be there.
+    /// Cancels a queued request. Returns false if the request is already sent or finished.
     pub(super) fn try_cancel(&self) -> bool {
         let mut shared = lock(&self.0);
         let was_waiting = shared.stage == Stage::Queued;
@@ -144,7 +145,7 @@ impl PublishFuture {
         was_waiting
     }
 
-    /// The answer, where it is there.
+    /// Takes the result without waiting. `None` if there is no result yet.
     pub(super) fn take(&self) -> Option<Result<()>> {
         lock(&self.0).answer.take()
     }
@@ -171,11 +172,11 @@ impl Drop for PublishFuture {
     }
 }
 
-/// Since when a caller waits.
+/// Reading of the [`PublishTimeout`] clock when a request started to wait.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WaitStart {
     at: Instant,
-    /// For how long the broker had taken messages by then.
+    /// Total unblocked time on the clock at that moment.
     unblocked_time: Duration,
 }
 
@@ -201,7 +202,7 @@ impl PublishTimeout {
         }
     }
 
-    /// Takes in whether the broker takes no messages at present.
+    /// Advances the clock to `now`, and records whether the broker blocks publishers.
     pub(super) fn update(&mut self, now: Instant, blocked: bool) {
         if self.blocked_since.is_none() {
             self.unblocked_time += now.saturating_duration_since(self.updated_at);
@@ -210,12 +211,12 @@ impl PublishTimeout {
         self.blocked_since = blocked.then(|| self.blocked_since.unwrap_or(now));
     }
 
-    /// A caller begins to wait.
+    /// Starts the timeout of a request.
     pub(super) fn start(&self, now: Instant) -> WaitStart {
         WaitStart { at: now, unblocked_time: self.unblocked_time }
     }
 
-    /// Whether a caller has waited for long enough.
+    /// Returns true if the request had timed out at the last `update`.
     pub(super) fn has_expired(&self, wait_start: WaitStart) -> bool {
         match self.blocked_since {
             Some(since) => self.blocked_timeout.is_some_and(|limit| {

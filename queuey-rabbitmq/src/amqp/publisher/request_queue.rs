@@ -1,5 +1,7 @@
-//! The queue of publish requests, and [`Publisher`], its sending side. Each queued request has a waiting caller, so the
-//! queue needs no bound.
+//! The queue of publish requests, and [`Publisher`], its sending side.
+//!
+//! The queue needs no bound, because each request has a waiting caller. The writer drops cancelled requests
+//! within 100 ms.
 
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
@@ -15,7 +17,7 @@ use super::{
 };
 use crate::amqp::{connection::ConnectionHandle, message::Message};
 
-/// Publishes over the channels of one link.
+/// Handle for publishing with confirms on one connection. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Publisher {
     sender: Arc<RequestSender>,
@@ -27,14 +29,15 @@ impl Publisher {
         Publisher { sender: Arc::new(RequestSender(request_queue)), connection }
     }
 
-    /// Publishes a message, with the patience of a producer.
+    /// Publishes a message and waits for its confirm, within `publish_timeout` and `blocked_timeout`.
     ///
     /// # Errors
     ///
-    /// [`Error::NotConnected`] and [`Error::Blocked`] mean that nothing was sent, [`Error::Unconfirmed`] that it may be
-    /// there; else what the broker said.
+    /// [`Error::NotConnected`] and [`Error::Blocked`] mean that nothing was sent. [`Error::Unconfirmed`]
+    /// means that the message may have arrived. Other errors come from the broker or a permanently closed
+    /// connection.
     pub(crate) fn publish(&self, message: Message) -> impl Future<Output = Result<()>> + Send + use<'_> {
-        // The message is put away at once: a future that holds it would be a large one, and be moved about.
+        // Move the message to the heap first, to keep the future small.
         let (request, future) = new_request(message, true);
         async move {
             self.sender.0.push(Batch::One(request));
@@ -42,7 +45,8 @@ impl Publisher {
         }
     }
 
-    /// Publishes a message, and gives up when `cancel` resolves, with its reason where nothing was sent.
+    /// Publishes a message and waits for its confirm until `cancel` resolves. Then fails with the error from
+    /// `cancel` if nothing was sent, otherwise with [`Error::Unconfirmed`].
     pub(crate) async fn publish_until(
         &self,
         message: Message,
@@ -55,11 +59,11 @@ impl Publisher {
             answer = &mut future => return answer.map_err(|error| self.with_close_reason(error)),
             reason = cancel => if future.try_cancel() { return Err(reason) },
         }
-        // It was handed over: the answer may have come at this very moment.
+        // Too late to cancel, but the result may have just arrived.
         future.take().unwrap_or(Err(Error::Unconfirmed { job_id }))
     }
 
-    /// Publishes messages in their order, with the patience of a producer, and gives each its own result.
+    /// Publishes messages in order, with the timeouts of [`Self::publish`]. Returns one result per message.
     pub(crate) async fn publish_many(&self, messages: Vec<Message>) -> Vec<Result<()>> {
         let (requests, futures): (_, Vec<_>) =
             messages.into_iter().map(|message| new_request(message, true)).unzip();
@@ -71,20 +75,20 @@ impl Publisher {
         results
     }
 
-    /// Without a writer, the link knows why there is none.
+    /// Replaces [`Error::ShutDown`] with the reason why the connection was closed.
     fn with_close_reason(&self, error: Error) -> Error {
         if matches!(error, Error::ShutDown) { self.connection.close_reason() } else { error }
     }
 }
 
-/// Where callers put their requests, and the writer gets them.
+/// Queue of requests from the callers to the writer.
 #[derive(Default)]
 pub(super) struct RequestQueue {
-    /// `None` once there is no writer any more.
+    /// `None` after the writer has stopped.
     batches: Mutex<Option<Vec<Batch<PublishRequest>>>>,
-    /// Nobody can ask any more.
+    /// True after the last [`Publisher`] was dropped.
     is_closed: AtomicBool,
-    /// The writer's task.
+    /// Waker of the writer task.
     pub(super) task: Arc<AtomicWaker>,
 }
 
@@ -93,7 +97,7 @@ impl RequestQueue {
         RequestQueue { batches: Mutex::new(Some(Vec::new())), ..Self::default() }
     }
 
-    /// Without a writer the request is answered by being dropped.
+    /// Queues a batch. If the writer has stopped, drops the batch, which fails its requests.
     fn push(&self, batch: Batch<PublishRequest>) {
         if let Some(batches) = &mut *self.lock() {
             batches.push(batch);
@@ -101,18 +105,19 @@ impl RequestQueue {
         }
     }
 
-    /// Moves what is there into `into`, which is empty.
+    /// Moves all queued batches into `into`, which must be empty.
     pub(super) fn take(&self, into: &mut Vec<Batch<PublishRequest>>) {
         if let Some(batches) = &mut *self.lock() {
             std::mem::swap(batches, into);
         }
     }
 
+    /// Returns true after the last [`Publisher`] was dropped.
     pub(super) fn is_closed(&self) -> bool {
         self.is_closed.load(SeqCst)
     }
 
-    /// There is no writer any more.
+    /// Fails all queued and future requests. Called when the writer stops.
     pub(super) fn close(&self) {
         let batches = self.lock().take();
         drop(batches);
@@ -123,7 +128,7 @@ impl RequestQueue {
     }
 }
 
-/// The callers' end: the writer stops once the last clone of it is gone, and all is written.
+/// Sending side shared by all clones of a [`Publisher`]. Dropping it lets the writer exit when idle.
 struct RequestSender(Arc<RequestQueue>);
 
 impl Drop for RequestSender {

@@ -25,41 +25,41 @@ use super::{
 };
 use crate::amqp::{channels::Channel, connection::LiveConnection, message::Message};
 
-/// A publish until its confirm, in a box that is used again: it takes a kilobyte, for each message.
+/// Future that publishes a message and waits for its confirm. It takes a kilobyte, so its box is reused.
 type ConfirmFuture = ReusableBoxFuture<'static, lapin::Result<Confirmation>>;
 
 struct Publish {
     request: PublishRequest,
     since: Instant,
-    /// Keeps the connection from being taken for silent while a large body is written. `None` for a small one.
+    /// Suspends the liveness probe while a large body is in flight. `None` for a small body.
     _large: Option<Arc<()>>,
 }
 
-/// The publishes under way on one channel.
+/// The in-flight publishes of one channel.
 pub(super) struct PublishWindow {
     publishes: ConfirmTracker<Publish>,
-    /// By the places of the publishes.
+    /// Future and waker for each slot of `publishes`.
     confirms: Vec<(ConfirmFuture, WakeHandle)>,
     wake_set: WakeSet,
     woken: Vec<usize>,
-    /// What the channel died of.
+    /// The error that closed the channel, if any.
     error: Option<lapin::Error>,
-    /// The broker has refused a message.
+    /// True if the broker nacked a message since the last `take_refused`.
     refused: bool,
 }
 
-/// What a window is left with.
+/// Publishes without a certain outcome when their channel was closed or abandoned.
 pub(super) struct UnconfirmedPublishes {
-    /// They may have arrived; their callers wait.
+    /// Requests that may have arrived, and whose callers still wait.
     pub(super) in_doubt: Vec<PublishRequest>,
-    /// What the channel died of, where it did.
+    /// The error that closed the channel. `None` if the channel was abandoned without an error.
     pub(super) error: Option<lapin::Error>,
-    /// Whether no other message was under way on the channel.
+    /// True if exactly one message was in flight on the channel.
     pub(super) was_alone_on_channel: bool,
 }
 
 impl PublishWindow {
-    /// `task` is woken when there is something to look at.
+    /// Creates an empty window that wakes `task` when a confirm needs polling.
     pub(super) fn new(task: &Arc<AtomicWaker>) -> Self {
         let (publishes, wake_set) = (ConfirmTracker::new(), WakeSet::new(task));
         PublishWindow {
@@ -72,8 +72,8 @@ impl PublishWindow {
         }
     }
 
-    /// Publishes a request with the next look, after those before it. Nothing is waited for: else each message would cost a
-    /// write to the socket.
+    /// Adds a request, which the next `poll_confirms` publishes in order. Awaiting each publish here would
+    /// cost one socket write per message.
     pub(super) fn publish(
         &mut self,
         live: &LiveConnection,
@@ -97,8 +97,8 @@ impl PublishWindow {
         }
     }
 
-    /// Looks at the confirms that were woken, and answers the callers for whom it is certain what to. Gives what is settled
-    /// to `settled`; true where there was anything to look at.
+    /// Polls the woken confirms, and completes the requests whose outcome is certain. Calls `settled` for
+    /// each publish that leaves the window. Returns true if any confirm was woken.
     pub(super) fn poll_confirms(&mut self, mut settled: impl FnMut(Footprint)) -> bool {
         let mut any = false;
         loop {
@@ -130,7 +130,7 @@ impl PublishWindow {
                 ConfirmPoll::Confirmed { acked: confirmation.is_ack(), returned: confirmation.take_message() }
             }
             Poll::Ready(Err(error)) => {
-                // What is published while a channel dies is only told that it is closed.
+                // Prefer the broker's error: a publish on a closing channel only fails with "closed".
                 if self.error.as_ref().is_none_or(|known| is_broker_error(&error) && !is_broker_error(known))
                 {
                     self.error = Some(error);
@@ -142,33 +142,33 @@ impl PublishWindow {
             .record_poll(index, polled, |publish, returned| publish.request.message.matches_return(returned));
     }
 
-    /// Whether the broker has refused a message since this was asked last.
+    /// Returns true if the broker nacked a message since the last call.
     pub(super) fn take_refused(&mut self) -> bool {
         std::mem::take(&mut self.refused)
     }
 
-    /// Whether nothing is under way.
+    /// Returns true if no confirm is pending.
     pub(super) fn is_idle(&self) -> bool {
         self.publishes.pending() == 0
     }
 
-    /// Whether the channel died.
+    /// Returns true if a publish failed with a channel or connection error.
     pub(super) fn is_broken(&self) -> bool {
         self.error.is_some()
     }
 
-    /// For how long the oldest confirm has been waited for.
+    /// Returns the age of the oldest pending confirm, or zero if none is pending.
     pub(super) fn longest_wait(&mut self, now: Instant) -> Duration {
         let oldest = self.publishes.all_pending().map(|publish| publish.since).min();
         oldest.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
 
-    /// Begins to wait anew for all that is under way.
+    /// Resets the age of all pending confirms.
     pub(super) fn restart_timers(&mut self, now: Instant) {
         self.publishes.all_pending().for_each(|publish| publish.since = now);
     }
 
-    /// The queues whose confirms have been waited for as long.
+    /// Returns the queues with a confirm that has been pending for at least `wait`.
     pub(super) fn late_queues(&mut self, now: Instant, wait: Duration) -> HashSet<ShortString> {
         let late = self
             .publishes
@@ -177,19 +177,20 @@ impl PublishWindow {
         late.map(|publish| publish.request.message.queue().clone()).collect()
     }
 
-    /// How many were written so lately that their connection may break of them.
+    /// Counts the unconfirmed publishes that are recent enough to have caused a connection error.
     pub(super) fn count_recent(&mut self, now: Instant) -> usize {
         let is_recent =
             |publish: &&mut Publish| now.saturating_duration_since(publish.since) < ATTRIBUTION_PERIOD;
         self.publishes.all_in_doubt().filter(is_recent).count()
     }
 
-    /// The requests that have no confirm.
+    /// Returns the requests whose confirm is pending.
     pub(super) fn requests(&mut self) -> impl Iterator<Item = &PublishRequest> {
         self.publishes.all_pending().map(|publish| &publish.request)
     }
 
-    /// Ends it; the channel must be given up where it is not idle.
+    /// Completes the requests with a certain outcome, and returns the others. Unless the window was idle, its
+    /// channel must be discarded.
     pub(super) fn finish(self) -> UnconfirmedPublishes {
         let mut in_doubt: Vec<_> =
             self.publishes.finish(report_outcome).map(|publish| publish.request).collect();
@@ -200,6 +201,7 @@ impl PublishWindow {
     }
 }
 
+/// Completes the request. With an unknown outcome, the request stays open for republishing.
 fn report_outcome(publish: &mut Publish, outcome: PublishOutcome) {
     let request = &publish.request;
     match outcome {
@@ -212,7 +214,7 @@ fn report_outcome(publish: &mut Publish, outcome: PublishOutcome) {
     }
 }
 
-/// Whether the broker gave the reason.
+/// Returns true if the broker sent the error.
 fn is_broker_error(error: &lapin::Error) -> bool {
     matches!(error.kind(), lapin::ErrorKind::ProtocolError(_))
 }
@@ -224,17 +226,17 @@ async fn publish(channel: Channel, message: Arc<Message>) -> lapin::Result<Confi
     channel.basic_publish(exchange, key, options, &message.body, properties).await?.await
 }
 
-/// The places of a window whose publishes were woken, in the order of that.
+/// Indexes of the woken slots of a window, in wake order.
 #[derive(Clone)]
 struct WakeSet(Arc<WokenList>);
 
 struct WokenList {
     woken: Mutex<Vec<usize>>,
-    /// The task that looks.
+    /// Waker of the task that polls the window.
     task: Arc<AtomicWaker>,
 }
 
-/// Wakes the task for one place, which is listed once however often that happens.
+/// Waker of one slot. Adds the slot to the [`WakeSet`] at most once between two polls.
 struct WakeHandle {
     state: Arc<WakeState>,
     waker: Waker,
@@ -251,25 +253,25 @@ impl WakeSet {
         WakeSet(Arc::new(WokenList { woken: Mutex::default(), task: task.clone() }))
     }
 
-    /// The alarm of a place, for as many publishes as there are in it, one after the other.
+    /// Creates the waker of a slot. All successive publishes in the slot use it.
     fn wake_handle(&self, index: usize) -> WakeHandle {
         let state = Arc::new(WakeState { index, is_listed: AtomicBool::new(false), shared: self.0.clone() });
         WakeHandle { waker: state.clone().into(), state }
     }
 
-    /// Moves the places that were woken into `into`, which is empty.
+    /// Moves the woken indexes into `into`, which must be empty.
     fn take(&self, into: &mut Vec<usize>) {
         std::mem::swap(&mut *self.0.woken.lock().unwrap_or_else(PoisonError::into_inner), into);
     }
 }
 
 impl WakeHandle {
-    /// Lists the place, as if it was woken.
+    /// Schedules the slot for polling.
     fn mark_woken(&self) {
         self.state.mark_woken();
     }
 
-    /// What wakes the place from now on lists it again. Called before the look, so that nothing is missed.
+    /// Lets the next wake add the slot again. Call this before polling, so that no wake is missed.
     fn rearm(&self) {
         self.state.is_listed.store(false, SeqCst);
     }

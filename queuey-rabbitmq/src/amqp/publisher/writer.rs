@@ -1,4 +1,5 @@
-//! The task that alone writes to the channels: it carries out what the [`channel_scheduler`](super::channel_scheduler) says.
+//! The only task that writes to the publishing channels. It executes the steps of the
+//! [`channel_scheduler`](super::channel_scheduler).
 
 use std::{
     future::{Future, poll_fn},
@@ -29,22 +30,22 @@ use crate::{
     error::{Refusal, clone_reason, describe},
 };
 
-/// How often it is looked at who has waited for too long.
+/// Interval for checking request timeouts and late confirms.
 const TIMEOUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often a channel is replaced on which the broker refuses messages. Some versions go on with that for ever, once a queue has
-/// lost its leader while the channel published there first (seen on 3.10).
+/// Minimum time between two replacements of a channel after a nack. RabbitMQ 3.10 may nack forever on a
+/// channel whose first publish to a queue happened while that queue lost its leader.
 const MIN_REPLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often in a row the task looks for more before others of the runtime have their turn.
+/// Maximum number of rounds of work before the writer yields to other tasks.
 const MAX_ROUNDS_PER_POLL: usize = 32;
 
-/// A channel with confirms, and the connection it is on.
+/// A channel in confirm mode, and its connection.
 #[derive(Clone)]
 struct ConfirmChannel {
     channel: Channel,
     live: Arc<LiveConnection>,
-    /// Another channel may do better.
+    /// True if the broker nacked a publish here. See [`MIN_REPLACEMENT_INTERVAL`].
     needs_replacement: bool,
 }
 
@@ -60,12 +61,12 @@ impl ConfirmChannel {
 
 type OpenChannelFuture = Pin<Box<dyn Future<Output = Result<ConfirmChannel>> + Send>>;
 
-/// A place for a channel, over all the channels that it has.
+/// One of the writer's channels with its in-flight publishes. The AMQP channel is opened on demand.
 struct ChannelSlot {
     current: Option<ConfirmChannel>,
     opening: Option<OpenChannelFuture>,
     window: PublishWindow,
-    /// When its channel was replaced for refusing messages.
+    /// Last time that a nack caused a replacement of the channel.
     replaced_at: Option<Instant>,
 }
 
@@ -79,7 +80,7 @@ impl ChannelSlot {
         }
     }
 
-    /// Has another channel take the place of one on which messages are refused, now and then.
+    /// Marks the channel for replacement after a nack, at most once per [`MIN_REPLACEMENT_INTERVAL`].
     fn request_replacement(&mut self, now: Instant) {
         let is_time = |before: Instant| now.saturating_duration_since(before) >= MIN_REPLACEMENT_INTERVAL;
         if let Some(current) = &mut self.current
@@ -89,7 +90,7 @@ impl ChannelSlot {
         }
     }
 
-    /// How it stands while the link takes messages, or does not.
+    /// Returns the status for the scheduler. `accepts_publishes` is the state of the connection.
     fn status(&self, accepts_publishes: bool) -> ChannelStatus {
         let is_usable = || self.current.as_ref().is_some_and(ConfirmChannel::is_usable);
         match () {
@@ -101,13 +102,13 @@ impl ChannelSlot {
                     ChannelStatus::Closed
                 }
             }
-            // What is under way has to come to its end before there can be another channel.
+            // Pending confirms must resolve before the channel is replaced.
             () if !self.window.is_idle() => ChannelStatus::Busy,
             () => ChannelStatus::Closed,
         }
     }
 
-    /// Takes the channel that was opened, unless another one still has something under way.
+    /// Makes `new` the current channel, unless a different channel still has publishes in flight.
     fn install(&mut self, new: ConfirmChannel) {
         let is_same = self.current.as_ref().is_some_and(|old| old.channel.ptr_eq(&new.channel));
         if is_same || self.window.is_idle() {
@@ -116,20 +117,20 @@ impl ChannelSlot {
     }
 }
 
-/// Publishes what is asked for, as far as there is room.
+/// State of the task that publishes queued requests and waits for their confirms.
 pub(super) struct PublishWriter {
     connection: ConnectionHandle,
     request_queue: Arc<RequestQueue>,
     scheduler: ChannelScheduler<PublishRequest>,
-    /// By their number in the schedule.
+    /// One slot per channel index of the scheduler.
     slots: Vec<ChannelSlot>,
     publish_timer: PublishTimeout,
     tick: Interval,
-    /// Until when nobody tries to write, and what the broker said.
+    /// Time until which new requests fail after an `ACCESS_REFUSED`, and the broker's refusal.
     forbidden: Option<(Instant, Refusal)>,
-    /// The connection that broke last, and whether a message was alone on it.
+    /// The connection that broke last, and the cached result of `was_alone` for it.
     broken: Option<(Weak<LiveConnection>, bool)>,
-    /// Kept for their allocations.
+    /// Scratch buffer, like `statuses`; kept to reuse the allocation.
     batches: Vec<Batch<PublishRequest>>,
     statuses: Vec<ChannelStatus>,
 }
@@ -154,7 +155,7 @@ impl PublishWriter {
         }
     }
 
-    /// Writes until nobody can ask any more.
+    /// Runs until all publishers are dropped and all requests are done.
     pub(super) async fn run(mut self) {
         poll_fn(|cx| self.poll(cx)).await;
     }
@@ -175,7 +176,7 @@ impl PublishWriter {
         Poll::Pending
     }
 
-    /// Nothing more can be done at this moment.
+    /// Polls the timer while requests or lanes exist. Returns `Ready` when the writer should exit.
     fn poll_idle(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
         if self.scheduler.is_idle() {
             if self.request_queue.is_closed() {
@@ -192,6 +193,7 @@ impl PublishWriter {
         Poll::Pending
     }
 
+    /// Moves new requests to the scheduler and starts their timeouts. Fails them while `forbidden` is set.
     fn accept_requests(&mut self, now: Instant) {
         self.request_queue.take(&mut self.batches);
         if self.batches.is_empty() {
@@ -212,7 +214,7 @@ impl PublishWriter {
         }
     }
 
-    /// Looks at the confirms; true where there were any.
+    /// Polls the confirms of all channels, and handles nacks and closed channels. Returns true on progress.
     fn poll_confirms(&mut self, now: Instant) -> bool {
         let mut any = false;
         for index in 0..self.slots.len() {
@@ -231,7 +233,8 @@ impl PublishWriter {
         any
     }
 
-    /// True where a channel was opened, or never will be.
+    /// Polls the channels that are being opened, and returns true if any attempt finished. An error is
+    /// permanent, and fails all waiting requests.
     fn poll_openings(&mut self, cx: &mut Context<'_>) -> bool {
         let mut any = false;
         for index in 0..self.slots.len() {
@@ -250,7 +253,7 @@ impl PublishWriter {
         any
     }
 
-    /// Writes what waits and has room; true where there was any.
+    /// Executes the scheduler's steps. Returns true if there was at least one step.
     fn write(&mut self, now: Instant) -> bool {
         if !self.scheduler.has_waiting() {
             return false;
@@ -281,20 +284,21 @@ impl PublishWriter {
         let ChannelSlot { current, window, .. } = &mut self.slots[index];
         match current {
             Some(on) if request.mark_sent() => window.publish(&on.live, &on.channel, request, now),
-            // Nobody waits for it any more.
+            // The request is already finished, so release its capacity.
             _ => self.scheduler.on_confirm(index, &request.footprint()),
         }
     }
 }
 
 impl Drop for PublishWriter {
-    /// Without its task nobody would answer.
+    /// Fails queued and future requests, whose callers would otherwise wait forever.
     fn drop(&mut self) {
         self.request_queue.close();
     }
 }
 
-/// The channel at hand where it is good, else a new one; waits for a connection that takes messages.
+/// Waits until the connection accepts publishes. Returns `existing` if it is usable, otherwise a new channel.
+/// Fails only if the connection is permanently closed.
 async fn open_channel(
     connection: ConnectionHandle,
     existing: Option<ConfirmChannel>,
@@ -306,7 +310,7 @@ async fn open_channel(
         }
         match open_with_confirms(&live).await {
             Ok(channel) => return Ok(ConfirmChannel { channel, live, needs_replacement: false }),
-            // The connection broke under it; wait for the next one.
+            // The connection probably broke; wait for the next connection.
             Err(error) => {
                 debug!(error = describe(&error), "no channel to publish on");
                 tokio::time::sleep(Duration::from_millis(100)).await;

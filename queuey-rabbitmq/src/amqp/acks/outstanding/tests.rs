@@ -14,7 +14,7 @@ fn one(tag: u64) -> Frame {
     Frame::one(tag, Ack)
 }
 
-/// A flush: what has ended, and the frames it comes to.
+/// The settlements of one flush, and the expected frames.
 type Flush<'a> = (&'a [(u64, AckMethod)], &'a [Frame]);
 
 #[test]
@@ -81,7 +81,7 @@ fn a_run_is_one_frame_and_all_else_is_one_by_one() {
     }
 }
 
-/// The broker: it closes the channel for a tag it does not know, and remembers how each delivery was settled.
+/// Model of the broker: fails on an unknown tag, and records how each delivery was settled.
 #[derive(Default)]
 struct Broker {
     out: BTreeSet<u64>,
@@ -106,7 +106,7 @@ impl Broker {
     }
 }
 
-/// What becomes of a delivery: its end, `None` where it is never seen.
+/// Generates the settlement of a delivery. `None` if lapin never passes the delivery on.
 fn fate() -> impl Strategy<Value = Option<AckMethod>> {
     prop_oneof![
         16 => Just(Some(Ack)),
@@ -117,7 +117,7 @@ fn fate() -> impl Strategy<Value = Option<AckMethod>> {
     ]
 }
 
-/// Deliveries in the order of their ends: each tag with its fate, moved by no more than a prefetch.
+/// Generates tags with their settlements, out of order by at most a prefetch of 20.
 fn endings() -> impl Strategy<Value = Vec<(u64, Option<AckMethod>)>> {
     prop::collection::vec((fate(), 0..20_u64), 0..300).prop_map(|fates| {
         let mut endings: Vec<_> =
@@ -128,7 +128,7 @@ fn endings() -> impl Strategy<Value = Vec<(u64, Option<AckMethod>)>> {
 }
 
 proptest! {
-    /// The broker's word decides, in whatever order the frames of a flush are written.
+    /// Checks the broker's state after each flush, with the frames written in either order.
     #[test]
     fn every_delivery_is_settled_once_and_as_it_ended(
         endings in endings(),
@@ -150,7 +150,7 @@ proptest! {
             for frame in frames {
                 broker.take(frame).map_err(TestCaseError::fail)?;
             }
-            // Not one that has not ended, and none left over but those that wait for one flush.
+            // The broker has settled exactly the requested tags, except acks postponed in this flush.
             let postponed: BTreeSet<u64> = outstanding.postponed.iter().copied().collect();
             prop_assert!(postponed.iter().all(|tag| asked[tag] == Ack && flush.contains(&(*tag, Ack))));
             let expected = asked.iter().filter(|(tag, _)| !postponed.contains(tag)).map(|(tag, method)| (*tag, *method));

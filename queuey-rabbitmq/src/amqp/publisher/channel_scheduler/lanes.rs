@@ -9,11 +9,12 @@ use lapin::types::ShortString;
 
 use super::{Batch, ChannelScheduler, ChannelState, Publishable, Role};
 
-/// How many channels may be lanes. Where there are more queues that are late, they stay with the others.
+/// Maximum number of lanes. Further late queues stay on the ordinary channels.
 const MAX_LANES: usize = 16;
 
 impl<T: Publishable> ChannelScheduler<T> {
-    /// Confirms of these queues are late on a channel. True where it became their lane.
+    /// Records that `queues` confirm late on a channel, and makes the channel their lane. Returns false if
+    /// the channel is already a lane, or [`MAX_LANES`] is reached.
     pub(crate) fn on_late_confirms(
         &mut self,
         index: usize,
@@ -24,7 +25,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         (channel.late, channel.last_late_at) = (true, now);
         let lanes = self.channels.iter().filter(|channel| channel.role == Role::Lane).count();
         let role = self.channels[index].role;
-        // What a channel dies of, it dies of at once.
+        // A suspect would have caused its error by now, so the isolation can end.
         self.is_isolating &= role != Role::Probe;
         if role == Role::Lane || lanes >= MAX_LANES {
             return false;
@@ -34,7 +35,7 @@ impl<T: Publishable> ChannelScheduler<T> {
             self.lanes.entry(queue.clone()).or_insert(index);
         }
         self.add_channel(role, now);
-        // What waits for those queues waits there, and what waits there for others goes on.
+        // Move messages for the late queues into the lane, and all other messages out of it.
         let assigned = std::mem::take(&mut self.channels[index].assigned);
         let waiting = std::mem::take(&mut self.waiting);
         let others = self.sort_into_lanes(assigned);
@@ -51,7 +52,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// Moves to the lanes what is for them, and gives the others.
+    /// Assigns messages to the lanes of their queues, and returns the messages without a lane.
     pub(super) fn sort_into_lanes(&mut self, messages: VecDeque<T>) -> VecDeque<T> {
         let mut others = VecDeque::new();
         for message in messages {
@@ -63,7 +64,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         others
     }
 
-    /// Time has passed. A lane on which no confirm was late for `cooldown` is not needed any more.
+    /// Closes the lanes that had no late confirm for `cooldown`.
     pub(crate) fn tick(&mut self, now: Instant, cooldown: Duration) {
         for index in 0..self.channels.len() {
             let channel = &self.channels[index];
@@ -73,7 +74,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// What comes for its queues from now on goes the common way again.
+    /// Routes new messages for the lane's queues to ordinary channels again. Frees the channel if it is idle.
     pub(super) fn close_lane(&mut self, index: usize) {
         self.lanes.retain(|_, lane| *lane != index);
         if self.channels[index].is_idle() {

@@ -1,4 +1,4 @@
-//! The schedule beside a plain model: lists of what was asked for, written and confirmed, looked through from end to end.
+//! Checks the scheduler against a simple model that lists the waiting and in-flight messages.
 
 use std::collections::HashSet;
 
@@ -12,7 +12,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Sent {
     number: usize,
-    /// Which call it belongs to.
+    /// Number of the publish call that the message belongs to.
     call: usize,
     queue: ShortString,
     footprint: Footprint,
@@ -41,11 +41,11 @@ enum Event {
     Confirms {
         which: usize,
     },
-    /// Nothing is heard of a channel for a second.
+    /// A channel gets no confirm for a second.
     SlowGuard {
         which: usize,
     },
-    /// A channel dies; what was under way on it is under suspicion.
+    /// A channel closes, and its in-flight messages get this isolation.
     Dies {
         which: usize,
         isolation: Isolation,
@@ -75,19 +75,19 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// What is under way: on which channel, since when.
+/// An in-flight message with its channel and publish time.
 type UnderWay = (usize, Sent, Instant);
 
 struct Model {
     scheduler: ChannelScheduler<Sent>,
     now: Instant,
     open: HashSet<usize>,
-    /// Asked for and not written.
+    /// Messages that are requested but not yet published.
     waiting: Vec<Sent>,
     under_way: Vec<UnderWay>,
-    /// How much had been asked for when a queue got its lane.
+    /// Number of messages requested before each queue got its lane.
     lanes: HashMap<ShortString, usize>,
-    /// The calls of which something was in doubt: what was written before may come after the rest.
+    /// Calls with a republished message. Their order isn't guaranteed.
     in_doubt: HashSet<usize>,
     future: usize,
     calls: usize,
@@ -214,7 +214,7 @@ impl Model {
             Isolation::None => {
                 let suspect = |one: &&UnderWay| one.1.isolation != Isolation::None && is_recent(one);
                 assert!(!beside.iter().any(suspect), "beside a suspect");
-                // Those of one call for one queue keep their order.
+                // The messages of one call for one queue keep their order.
                 let before = |other: &Sent| {
                     other.call == sent.call
                         && other.number < sent.number
@@ -224,7 +224,7 @@ impl Model {
                 assert!(!keeps_order || !self.waiting.iter().any(before), "out of order: {sent:?}");
                 let lanes = &self.scheduler.lanes;
                 match lanes.get(&sent.queue) {
-                    // What had been taken before goes on where it was.
+                    // Messages from before the lane existed may stay on their channel.
                     Some(lane) if sent.number >= self.lanes[&sent.queue] => {
                         assert_eq!(index, *lane, "beside its lane");
                     }
@@ -240,7 +240,7 @@ impl Model {
         self.under_way.push((index, sent, self.now));
     }
 
-    /// All is confirmed, and time passes: then all is written.
+    /// Confirms messages and advances time until all messages are published and confirmed.
     fn finish(&mut self) {
         for _ in 0..100 + 3 * self.future {
             if self.waiting.is_empty() && self.under_way.is_empty() {
@@ -281,7 +281,6 @@ proptest! {
 
 #[test]
 fn the_channels_take_turns_and_a_lone_caller_stays_on_one() {
-    // B03
     let mut model = Model::new(2);
     for _ in 0..64 {
         model.happen(&Event::Asks { queue: 0, bytes: vec![10] });
@@ -298,7 +297,6 @@ fn the_channels_take_turns_and_a_lone_caller_stays_on_one() {
 
 #[test]
 fn what_is_left_of_a_call_goes_before_all_that_comes_after_a_lane_is_closed() {
-    // B04
     let mut model = Model::new(1);
     model.happen(&Event::Asks { queue: 0, bytes: vec![10; 500] });
     model.happen(&Event::SlowGuard { which: 0 });

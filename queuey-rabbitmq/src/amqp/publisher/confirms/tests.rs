@@ -1,4 +1,4 @@
-//! A model of the broker and of the client library between it and us, in every order that they allow.
+//! Checks the tracker against a model of the broker and lapin, with events in any order that they allow.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -6,21 +6,21 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What happens on the other side.
+/// An event in the broker or in lapin.
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// The next return comes, where one is due.
+    /// The next return arrives, if one is due.
     Return,
-    /// The confirm of one that is there resolves, after the returns that must come before. Who waits for it is woken a
-    /// moment later, and before the next one resolves.
+    /// A pending confirm resolves, after the returns that must precede it. Its waker is called later, but
+    /// before the next confirm resolves.
     ConfirmState(prop::sample::Index),
     Wake,
 }
 
-/// Messages are published, then something happens, then those are looked at who are awake; meanwhile more happens.
+/// One test round: publish, apply `before`, then poll the woken confirms while applying `during`.
 #[derive(Debug, Clone)]
 struct Round {
-    /// Which messages are for a queue that is missing.
+    /// One entry per message: true if its queue is missing.
     missing: Vec<bool>,
     before: Vec<Event>,
     during: Vec<Vec<Event>>,
@@ -41,7 +41,7 @@ fn round() -> impl Strategy<Value = Round> {
     (missing, events(), during).prop_map(|(missing, before, during)| Round { missing, before, during })
 }
 
-/// The broker, and the client library: a return waits for the next confirm that resolves, whichever that is.
+/// Model of the broker and lapin. A return is attached to whichever confirm resolves next.
 #[derive(Default)]
 struct World {
     missing: Vec<bool>,
@@ -50,7 +50,7 @@ struct World {
     to_return: VecDeque<usize>,
     waiting: VecDeque<usize>,
     resolved: HashMap<usize, Option<usize>>,
-    /// Resolved last, and not woken for.
+    /// The last resolved confirm, until its waker is called.
     to_wake: Option<usize>,
     wake_set: Vec<usize>,
 }
@@ -63,7 +63,7 @@ impl World {
         if missing {
             self.to_return.push_back(number);
         }
-        // Each is looked at once when it is published.
+        // Each confirm is polled once right after its publish.
         self.wake_set.push(number);
         number
     }
@@ -101,7 +101,7 @@ impl World {
     }
 }
 
-/// What everybody was told.
+/// The reported outcomes, by message number.
 #[derive(Default)]
 struct Told(HashMap<usize, PublishOutcome>);
 
@@ -111,7 +111,7 @@ impl Told {
     }
 }
 
-/// Looks at all that are awake, until nobody is.
+/// Polls woken confirms until none is left, then reports the outcomes.
 fn poll_confirms(
     world: &mut World,
     matching: &mut ConfirmTracker<usize>,
@@ -172,7 +172,7 @@ proptest! {
     }
 }
 
-/// Notes what looks at places show, and gives what is told then.
+/// Records poll results by slot, and returns the newly reported outcomes.
 fn reported(
     matching: &mut ConfirmTracker<usize>,
     shows: Vec<(usize, ConfirmPoll<usize>)>,

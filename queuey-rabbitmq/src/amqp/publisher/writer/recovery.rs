@@ -18,14 +18,14 @@ use crate::{
     error::clone_reason,
 };
 
-/// A confirm that takes longer than this is late.
+/// Age at which a pending confirm is late, and its queue gets a lane.
 const LATE_CONFIRM_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// How long nobody tries to write after the broker has said that nobody may.
+/// Time for which new requests fail immediately after the broker denied the permission to publish.
 const ACCESS_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 impl PublishWriter {
-    /// A channel died, and nothing more will be heard of what was under way.
+    /// Fails or reschedules the unconfirmed publishes of a closed channel.
     pub(super) fn on_channel_closed(&mut self, index: usize, now: Instant) {
         let alone = self.was_alone(index, now);
         let Attribution { to_republish, forbidden } =
@@ -41,8 +41,8 @@ impl PublishWriter {
         }
     }
 
-    /// Whether a message was alone on the connection of this line when that broke. All of its lines die at once, and are
-    /// buried one after the other: what the first of them saw holds.
+    /// Returns true if the connection of slot `index` had exactly one recent publish in flight. The result is
+    /// cached for a broken connection, because its channels fail together but are cleared one by one.
     fn was_alone(&mut self, index: usize, now: Instant) -> bool {
         let Some(ConfirmChannel { live, .. }) = self.slots[index].current.clone() else { return false };
         if let Some((_, alone)) =
@@ -61,12 +61,13 @@ impl PublishWriter {
         count_recent == 1
     }
 
-    /// Takes what is under way, and gives its channel up: no other window may be on it.
+    /// Takes the window of a slot and drops its channel, because a channel must never get a second window.
     fn take_window(&mut self, index: usize) -> PublishWindow {
         let slot = std::mem::replace(&mut self.slots[index], ChannelSlot::new(&self.request_queue));
         slot.window
     }
 
+    /// Expires requests, moves late queues to lanes, and abandons channels whose confirms have timed out.
     pub(super) fn on_timer(&mut self, now: Instant) {
         self.publish_timer.update(now, self.connection.is_blocked());
         self.expire_requests();
@@ -74,10 +75,10 @@ impl PublishWriter {
             (self.connection.accepts_publishes(), self.connection.timeouts().0);
         for index in 0..self.slots.len() {
             let ChannelSlot { current, window, .. } = &mut self.slots[index];
-            // A connection that was replaced ends once nobody holds it.
+            // A replaced connection closes only after its channels are dropped.
             current.take_if(|current| window.is_idle() && !current.is_usable());
             if !accepts_publishes {
-                // Another channel would be no better.
+                // The whole connection is blocked or down, so another channel wouldn't help.
                 window.restart_timers(now);
                 continue;
             }
@@ -93,7 +94,7 @@ impl PublishWriter {
                     "publishes were not confirmed for a second: these queues have a channel of their own now"
                 );
             } else if waited >= timeout {
-                // A confirm will not come any more.
+                // Treat the confirms as lost, and republish on a new channel.
                 let left = self.take_window(index).finish();
                 self.scheduler.on_channel_closed(index, left.in_doubt);
             }
@@ -101,7 +102,7 @@ impl PublishWriter {
         self.scheduler.tick(now, timeout);
     }
 
-    /// Answers those who have waited for long enough, and forgets those who wait no more.
+    /// Fails the requests that have timed out, and removes cancelled requests from the scheduler.
     fn expire_requests(&mut self) {
         let (publish_timer, reason) = (&self.publish_timer, self.connection.timeout_reason());
         let is_over = |request: &PublishRequest| {
