@@ -86,7 +86,7 @@ fn fatal() -> Settlement {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn verify_names_every_queue_that_is_missing_and_makes_none() {
+async fn verify_mode_reports_all_missing_queues_and_creates_none() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Verify);
     let Some(scene) = Scene::set("verify", options).await else { return };
     let name = scene.config.name.clone();
@@ -108,7 +108,7 @@ fn queuey_error(error: &Error) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn assume_asks_nothing() {
+async fn assume_mode_neither_checks_nor_creates_queues() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Assume);
     let Some(scene) = Scene::set("assume", options).await else { return };
     scene.declare().await.unwrap();
@@ -138,7 +138,7 @@ async fn rejected_dead_letters_take_the_route_of_the_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_letter_queue_that_was_deleted_is_made_again() {
+async fn a_deleted_dead_letter_queue_is_recreated() {
     let Some(scene) = Scene::set("dead", RabbitMqOptions::default()).await else { return };
     scene.declare().await.unwrap();
     let (delivery, dead) = (scene.delivery().await, format!("{}.dead", scene.config.name));
@@ -149,7 +149,7 @@ async fn a_dead_letter_queue_that_was_deleted_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn o02_a_full_queue_refuses_an_enqueue_and_keeps_a_retry_waiting() {
+async fn a_full_queue_refuses_an_enqueue_and_keeps_a_retry_waiting() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Assume);
     let Some(scene) = Scene::set("full", options).await else { return };
     let full = [

@@ -100,8 +100,8 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c01_a_lost_connection_comes_back_with_its_consumers() {
-    let Some(scene) = Scene::set("c01", RabbitMqOptions::default()).await else { return };
+async fn a_lost_connection_is_restored_with_its_consumers() {
+    let Some(scene) = Scene::set("lost", RabbitMqOptions::default()).await else { return };
     let mut stream = scene.consume().await;
     scene.publish("first").await;
     let held = next(&mut stream).await;
@@ -129,8 +129,8 @@ async fn c01_a_lost_connection_comes_back_with_its_consumers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c06_a_queue_that_is_deleted_is_made_again_and_consumed() {
-    let Some(scene) = Scene::set("c06", RabbitMqOptions::default()).await else { return };
+async fn a_deleted_queue_is_recreated_and_consumed() {
+    let Some(scene) = Scene::set("deleted", RabbitMqOptions::default()).await else { return };
     let mut stream = scene.consume().await;
     for round in 0..3 {
         scene.delete(&scene.config.name).await;
@@ -146,8 +146,8 @@ async fn c06_a_queue_that_is_deleted_is_made_again_and_consumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c09_a_hold_queue_somebody_else_made_fails_only_what_needs_it() {
-    let Some(scene) = Scene::set("c09", RabbitMqOptions::default()).await else { return };
+async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
+    let Some(scene) = Scene::set("mismatch", RabbitMqOptions::default()).await else { return };
     let foreign = format!("{}.deferred.3000", scene.config.name);
     let mut arguments = FieldTable::default();
     arguments.insert("x-message-ttl".into(), AMQPValue::LongInt(5));
@@ -184,8 +184,8 @@ async fn c09_a_hold_queue_somebody_else_made_fails_only_what_needs_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r02_a_hold_whose_confirm_comes_late_is_made_again() {
-    let Some(scene) = Scene::set("r02", RabbitMqOptions::default()).await else { return };
+async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
+    let Some(scene) = Scene::set("late", RabbitMqOptions::default()).await else { return };
     let mut stream = scene.consume().await;
     for stall in [0, 400, 700, 1_200, 1_700, 1_900, 2_300] {
         let start = Instant::now();
@@ -213,9 +213,9 @@ async fn r02_a_hold_whose_confirm_comes_late_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c11_an_enqueue_while_the_broker_is_away_is_bounded_and_certain() {
+async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
     let options = RabbitMqOptions::default().publish_timeout(2 * SECOND);
-    let Some(scene) = Scene::set("c11", options).await else { return };
+    let Some(scene) = Scene::set("outage", options).await else { return };
     scene.relay.refuse(true);
     scene.relay.cut();
     until("the loss is noticed", || {

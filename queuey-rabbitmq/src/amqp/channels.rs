@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn some_are_left_when_a_connection_is_to_be_replaced() {
+    fn a_connection_runs_low_when_only_reserved_channels_are_left() {
         assert!(!is_running_low(1791, 2047) && is_running_low(1792, 2047));
         assert!(
             !is_running_low(63, 128)

@@ -145,14 +145,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_value_comes_back_as_it_was(value in any_value()) {
+        fn every_value_survives_a_round_trip(value in any_value()) {
             let text = serde_json::to_string(&to_json(&value)).unwrap();
             prop_assert_eq!(from_json(&serde_json::from_str(&text).unwrap()), Some(value));
         }
     }
 
     #[test]
-    fn what_means_nothing_is_left_out() {
+    fn invalid_entries_are_skipped() {
         let object = json!({ "a": {"$u8": 300}, "b": {"$what": 1}, "c": 1.5, "d": "x" });
         let read = table(object.as_object().unwrap());
         let names: Vec<&str> = read.inner().keys().map(ShortString::as_str).collect();

@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_comes_back_as_it_was() {
+    fn a_message_survives_a_round_trip() {
         let mut headers = FieldTable::default();
         headers.insert("x-attempts".into(), AMQPValue::LongUInt(3));
         headers.insert("tenant".into(), AMQPValue::LongString("acme".into()));
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_lead_it_elsewhere_stays_behind() {
+    fn routing_headers_are_not_republished() {
         let mut message = Message::new("x");
         message.headers = serde_json::json!({ "CC": ["other"], "BCC": ["another"], "kept": 1 })
             .as_object()
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_broker_tells_of_what_it_has_dropped() {
+    fn the_cause_is_read_from_the_newest_x_death_entry() {
         let death = |reason: &str, queue: &str, at| {
             let mut death = FieldTable::default();
             death.insert("reason".into(), AMQPValue::LongString(reason.into()));

@@ -32,12 +32,12 @@ impl EventReporter {
         if self.may_log() {
             log(label, &event, reason);
         } else {
-            debug!(who = label, ?event, reason, "many events: left out of the log");
+            debug!(who = label, ?event, reason, "too many connection events; logging this event at DEBUG only");
         }
         if let Some(callback) = &self.options.on_event
             && std::panic::catch_unwind(AssertUnwindSafe(|| callback(event))).is_err()
         {
-            error!("the function given to `on_event` panicked: gone on without it");
+            error!("the `on_event` callback panicked; ignoring the panic");
         }
     }
 
@@ -62,8 +62,8 @@ fn log(label: &str, event: &ConnectionEvent, reason: &str) {
             info!(who = label, ?downtime, "connection to the broker is back");
         }
         ConnectionEvent::GaveUp => error!(who = label, reason, "connection to the broker given up"),
-        ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker takes no messages"),
-        ConnectionEvent::Unblocked => info!(who = label, "the broker takes messages again"),
+        ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker blocks publishers"),
+        ConnectionEvent::Unblocked => info!(who = label, "the broker has unblocked publishers"),
         ConnectionEvent::ConsumerCancelled { queue } => {
             error!(who = label, queue, reason, "consumer ended by the broker: was its queue deleted?");
         }
@@ -72,7 +72,7 @@ fn log(label: &str, event: &ConnectionEvent, reason: &str) {
                 who = label,
                 queue,
                 reason,
-                "deliveries can't be settled until that is changed on the broker: kept, and tried again"
+                "cannot settle deliveries; keeping them and retrying until the cause is fixed on the broker"
             );
         }
         ConnectionEvent::SettlingResumed { queue } => {

@@ -105,7 +105,7 @@ impl ConnectionHandle {
                         }
                         // The broker may be at its connection limit, so close the old connection first.
                         None if live.channels.are_exhausted() && self.reconnects() => ConnectionLoss {
-                            reason: "it has no channels left".to_owned(),
+                            reason: "the connection has no channels left".to_owned(),
                             lost_to_parse_error: false,
                         },
                         None => {
@@ -128,7 +128,7 @@ impl ConnectionHandle {
             if in_flight > 0 {
                 error!(
                     in_hand = in_flight,
-                    "the broker hands out again what was in hand: jobs that run will run twice"
+                    "the broker redelivers all unacknowledged jobs; running jobs will run twice"
                 );
             }
             if live.since.elapsed() >= MIN_HEALTHY_UPTIME {
@@ -183,7 +183,7 @@ impl ConnectionHandle {
                 reason = &mut detect_unresponsive => return WatchOutcome::Lost(ConnectionLoss { reason, lost_to_parse_error: false }),
                 () = tokio::time::sleep(STATUS_POLL_INTERVAL) => match (connection.status().blocked(), self.is_blocked()) {
                     // The event was sent before the listener existed.
-                    (true, false) => self.on_blocked("it does not say why".to_owned()),
+                    (true, false) => self.on_blocked("reason unknown".to_owned()),
                     (false, true) => self.on_unblocked(),
                     _ => {}
                 },
@@ -196,7 +196,7 @@ impl ConnectionHandle {
 
     /// Opens a new connection and makes it the current one. `None` if that fails or the backend is closed.
     async fn replace_connection(&self) -> Option<Arc<LiveConnection>> {
-        debug!(who = self.label, "connection has few channels left: another one takes its place");
+        debug!(who = self.label, "replacing a connection with few channels left");
         let dialled = tokio::select! {
             dialled = self.dial_and_redeclare() => dialled,
             () = self.context.closed.cancelled() => return None,
@@ -209,7 +209,7 @@ impl ConnectionHandle {
             Err(error) => {
                 warn!(
                     who = self.label,
-                    error, "no connection to take the place of one with few channels left"
+                    error, "cannot replace a connection with few channels left; retrying"
                 );
                 None
             }
@@ -310,7 +310,7 @@ impl ConnectionHandle {
             Err(_) => {
                 warn!(
                     who = self.label,
-                    "not all queues are declared again yet: their nodes may be down; gone on with the others"
+                    "some queues are not redeclared yet, and their nodes may be down; continuing meanwhile"
                 );
                 Ok(live)
             }

@@ -74,7 +74,7 @@ fn refusal_error(request: &PublishRequest, refusal: &Refusal, error: &lapin::Err
         Some((size, limit)) => Error::TooLarge { size, limit },
         None => {
             let queue = request.message.queue();
-            failure(format!("the broker would not have a message for queue `{queue}`: {}", describe(error)))
+            failure(format!("the broker refused a message for queue `{queue}`: {}", describe(error)))
         }
     }
 }
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_certainly_the_cause_is_told_so() {
+    fn a_request_fails_only_if_it_certainly_caused_the_error() {
         for (messages, kind, was_alone_on_channel, alone, refused, isolation) in [
             (1, REFUSED, true, true, true, Isolation::None),
             (1, REFUSED, false, false, false, Isolation::Channel),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_was_not_alone_answers_for_no_broken_connection() {
+    fn a_connection_loss_counts_only_if_the_message_was_alone() {
         // A message on another channel may have been the cause each time.
         let (mut left, future) = left(1, BROKEN, true);
         for (alone, connection_losses) in [(false, 0), (true, 1), (false, 1), (true, 2)] {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_exchange_refuses_is_refused_to_all() {
+    fn a_forbidden_default_exchange_fails_all_requests() {
         let (left, future) = left(3, FORBIDDEN, false);
         let verdict = attribute_failure(left, false);
         assert!(verdict.to_republish.is_empty() && verdict.forbidden.is_some());

@@ -102,26 +102,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_under_way_is_bounded_in_number_and_in_bytes() {
+    fn in_flight_messages_are_limited_by_count_and_bytes() {
         assert_eq!(sizes((0..500).map(|_| footprint(0))), [200, 200, 100]);
         assert_eq!(sizes((0..40).map(|_| footprint(60_000))), [17, 17, 6]);
     }
 
     #[test]
-    fn a_large_message_and_one_that_is_no_job_go_alone() {
+    fn large_and_foreign_messages_are_published_alone() {
         assert_eq!(sizes([0, 0, 70_000, 0, 2_000_000, 70_000].map(footprint)), [2, 1, 1, 1, 1]);
         let foreign = Footprint { is_foreign: true, ..footprint(0) };
         assert_eq!(sizes([footprint(0), foreign, footprint(0), footprint(0)]), [1, 1, 2]);
     }
 
     #[test]
-    fn two_copies_of_a_job_are_not_under_way_at_once() {
+    fn two_copies_of_a_job_are_not_in_flight_at_once() {
         let twin = footprint(0);
         assert_eq!(sizes([footprint(0), twin, footprint(0), twin, footprint(0)]), [3, 2]);
     }
 
     #[test]
-    fn what_is_confirmed_leaves_its_room() {
+    fn a_confirm_frees_capacity() {
         let (mut load, all) = (ChannelLoad::default(), [70_000, 0, 0].map(footprint));
         load.add(&all[0]);
         assert!(!load.has_room() && !load.fits(&all[1]));

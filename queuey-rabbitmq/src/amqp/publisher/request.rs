@@ -238,14 +238,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_back_is_never_written() {
+    fn a_cancelled_request_is_never_sent() {
         let (request, future) = future();
         assert!(future.try_cancel());
         assert!(!request.mark_sent() && request.is_finished());
     }
 
     #[test]
-    fn what_was_handed_over_can_not_be_taken_back() {
+    fn a_sent_request_cannot_be_cancelled() {
         let (request, future) = future();
         assert!(request.mark_sent());
         assert!(!future.try_cancel());
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_that_goes_away_takes_its_request_back() {
+    fn dropping_the_future_cancels_the_request() {
         for written in [false, true] {
             let (request, future) = future();
             assert!(!written || request.mark_sent());
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_before_is_never_said_not_to_be_there() {
+    fn a_request_in_doubt_fails_as_unconfirmed() {
         for in_doubt in [false, true] {
             let (mut request, future) = future();
             request.in_doubt = in_doubt;
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_counts_and_a_request_that_is_dropped_has_one() {
+    fn the_first_result_wins_and_a_dropped_request_fails() {
         let (request, future) = future();
         request.complete(Ok(()));
         request.complete(Err(Error::NotConnected));
@@ -287,7 +287,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn only_the_time_in_which_the_broker_takes_messages_counts_and_an_alarm_has_its_own() {
+    fn blocked_and_unblocked_time_have_separate_timeouts() {
         let start = Instant::now();
         let mut publish_timer = PublishTimeout::new(10 * SECOND, Some(5 * SECOND), start);
         let first = publish_timer.start(start);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_can_be_waited_out_or_end_a_call_at_once() {
+    fn the_blocked_timeout_can_be_unlimited_or_zero() {
         let start = Instant::now();
         for (timeout, over) in [(None, false), (Some(Duration::ZERO), true)] {
             let mut publish_timer = PublishTimeout::new(SECOND, timeout, start);

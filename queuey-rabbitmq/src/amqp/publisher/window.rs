@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_listed_once_until_it_is_looked_at() {
+    fn a_slot_is_listed_once_until_it_is_rearmed() {
         let wake_set = WakeSet::new(&Arc::default());
         let (first, second) = (wake_set.wake_handle(0), wake_set.wake_handle(1));
         let mut woken = Vec::new();

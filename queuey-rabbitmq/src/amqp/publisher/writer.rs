@@ -312,7 +312,7 @@ async fn open_channel(
             Ok(channel) => return Ok(ConfirmChannel { channel, live, needs_replacement: false }),
             // The connection probably broke; wait for the next connection.
             Err(error) => {
-                debug!(error = describe(&error), "no channel to publish on");
+                debug!(error = describe(&error), "cannot open a channel for publishing; retrying");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }

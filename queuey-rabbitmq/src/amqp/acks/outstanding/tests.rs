@@ -18,7 +18,7 @@ fn one(tag: u64) -> Frame {
 type Flush<'a> = (&'a [(u64, AckMethod)], &'a [Frame]);
 
 #[test]
-fn a_run_is_one_frame_and_all_else_is_one_by_one() {
+fn consecutive_acks_share_a_frame_and_other_settlements_do_not() {
     let table: &[(&str, &[Flush<'_>])] = &[
         ("nothing", &[(&[], &[])]),
         ("a lone one needs no run", &[(&[(1, Ack)], &[one(1)])]),
@@ -165,7 +165,7 @@ proptest! {
     }
 
     #[test]
-    fn in_order_a_flush_is_one_frame(sizes in prop::collection::vec(1..50_u64, 1..50)) {
+    fn ordered_acks_need_one_frame_per_flush(sizes in prop::collection::vec(1..50_u64, 1..50)) {
         let (mut outstanding, mut next) = (Outstanding::new(), 1);
         for size in sizes {
             let frames = outstanding.frames_for((next..next + size).map(|tag| (tag, Ack)), true);

@@ -42,7 +42,7 @@ enum Event {
         which: usize,
     },
     /// A channel gets no confirm for a second.
-    SlowGuard {
+    ConfirmsLate {
         which: usize,
     },
     /// A channel closes, and its in-flight messages get this isolation.
@@ -68,7 +68,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (0..4_usize, 150..500_usize)
             .prop_map(|(queue, many)| Event::Asks { queue, bytes: vec![100; many] }),
         8 => any::<usize>().prop_map(|which| Event::Confirms { which }),
-        1 => any::<usize>().prop_map(|which| Event::SlowGuard { which }),
+        1 => any::<usize>().prop_map(|which| Event::ConfirmsLate { which }),
         1 => (any::<usize>(), isolation).prop_map(|(which, isolation)| Event::Dies { which, isolation }),
         1 => any::<usize>().prop_map(|which| Event::IsGivenUp { which }),
         1 => (0..3_000_u64).prop_map(|ms| Event::Passes { ms }),
@@ -115,7 +115,7 @@ impl Model {
         match event {
             Event::Asks { queue, bytes } => self.ask(*queue, bytes),
             Event::Confirms { which } => self.confirm(*which),
-            Event::SlowGuard { which } => self.be_late(*which),
+            Event::ConfirmsLate { which } => self.be_late(*which),
             Event::Dies { which, isolation } => self.die(*which, *isolation),
             Event::IsGivenUp { which } => {
                 if let Some(number) = pick(&self.waiting, *which).map(|sent| sent.number) {
@@ -262,7 +262,7 @@ fn pick<T>(from: &[T], which: usize) -> Option<&T> {
 
 proptest! {
     #[test]
-    fn all_is_written_in_order_and_nobody_is_held_up_by_a_queue_that_is_late(
+    fn messages_are_published_in_order_and_a_late_queue_delays_no_other(
         channels in 1..4_usize,
         events in prop::collection::vec(event(), 0..80),
     ) {
@@ -296,10 +296,10 @@ fn the_channels_take_turns_and_a_lone_caller_stays_on_one() {
 }
 
 #[test]
-fn what_is_left_of_a_call_goes_before_all_that_comes_after_a_lane_is_closed() {
+fn a_batch_keeps_its_order_when_its_lane_is_closed() {
     let mut model = Model::new(1);
     model.happen(&Event::Asks { queue: 0, bytes: vec![10; 500] });
-    model.happen(&Event::SlowGuard { which: 0 });
+    model.happen(&Event::ConfirmsLate { which: 0 });
     assert!(model.scheduler.has_lanes());
     model.pass(30 * SECOND);
     assert!(model.scheduler.lanes.is_empty());

@@ -13,7 +13,7 @@ enum Event {
     Return,
     /// A pending confirm resolves, after the returns that must precede it. Its waker is called later, but
     /// before the next confirm resolves.
-    ConfirmState(prop::sample::Index),
+    Confirm(prop::sample::Index),
     Wake,
 }
 
@@ -29,7 +29,7 @@ struct Round {
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let event = prop_oneof![
         1 => Just(Event::Return),
-        3 => any::<prop::sample::Index>().prop_map(Event::ConfirmState),
+        3 => any::<prop::sample::Index>().prop_map(Event::Confirm),
         1 => Just(Event::Wake),
     ];
     prop::collection::vec(event, 0..3)
@@ -71,10 +71,10 @@ impl World {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Return => self.send_return(),
-            Event::ConfirmState(which) if !self.unconfirmed.is_empty() => {
+            Event::Confirm(which) if !self.unconfirmed.is_empty() => {
                 self.confirm_at(which.index(self.unconfirmed.len()));
             }
-            Event::ConfirmState(_) => {}
+            Event::Confirm(_) => {}
             Event::Wake => self.wake_set.extend(self.to_wake.take()),
         }
     }
@@ -140,7 +140,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(5_000))]
 
     #[test]
-    fn no_message_is_said_to_have_arrived_that_was_returned(
+    fn a_returned_message_is_never_reported_as_arrived(
         rounds in prop::collection::vec(round(), 1..8),
         dies in any::<bool>(),
     ) {
@@ -195,7 +195,7 @@ const ACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: true, returned
 const NACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: false, returned: None };
 
 #[test]
-fn a_slow_confirm_holds_nobody() {
+fn a_slow_confirm_does_not_delay_other_outcomes() {
     let mut matching = three();
     let all = reported(&mut matching, vec![(0, ACKED), (2, NACKED)]);
     assert_eq!(all, [(0, PublishOutcome::Arrived), (2, PublishOutcome::Refused)]);
@@ -204,7 +204,7 @@ fn a_slow_confirm_holds_nobody() {
 }
 
 #[test]
-fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
+fn an_unconfirmed_return_keeps_other_acks_in_doubt() {
     let mut matching = three();
     let carrying = ConfirmPoll::Confirmed { acked: true, returned: Some(1) };
     assert_eq!(reported(&mut matching, vec![(0, carrying)]), [(1, PublishOutcome::Returned)]);
@@ -217,7 +217,7 @@ fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
 }
 
 #[test]
-fn a_place_is_used_again_and_the_order_is_that_of_the_publishes() {
+fn reusing_a_slot_keeps_the_publish_order() {
     let mut matching = three();
     reported(&mut matching, vec![(0, ACKED)]);
     assert_eq!(matching.push(3), 0);

@@ -32,7 +32,7 @@ impl PublishWriter {
             attribute_failure(self.take_window(index).finish(), alone);
         self.scheduler.on_channel_closed(index, to_republish);
         if let Some(refusal) = forbidden {
-            warn!(said = refusal.text, "the broker lets this user publish nothing");
+            warn!(said = refusal.text, "this user may not publish; check its write permission on the broker");
             self.scheduler.remove_waiting(|request| {
                 request.fail(refusal.access_refused());
                 true
