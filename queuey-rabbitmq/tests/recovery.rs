@@ -1,5 +1,5 @@
-//! What is lost comes back: connections, subscriptions, queues; and what is held is held. Needs the broker that `AMQP_URL`
-//! names.
+//! Tests that connections, subscriptions, queues and delayed jobs recover from failures. They need a broker
+//! at `AMQP_URL`.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -29,13 +29,13 @@ struct Scene {
     backend: RabbitMqBackend,
     events: Arc<Mutex<Vec<ConnectionEvent>>>,
     config: QueueConfig,
-    /// Past the relay.
+    /// Direct channel to the broker, bypassing the relay.
     operator: Channel,
     _operators: Connection,
 }
 
 impl Scene {
-    /// A backend behind a relay, with one queue declared; `None` without a broker.
+    /// Connects a backend through a relay, and declares one queue. `None` if `AMQP_URL` is unset.
     async fn set(label: &str, options: RabbitMqOptions) -> Option<Self> {
         let Ok(url) = std::env::var("AMQP_URL") else {
             assert!(std::env::var_os("QUEUEY_BROKER_REQUIRED").is_none(), "AMQP_URL names no broker");
@@ -100,8 +100,8 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c01_a_lost_connection_comes_back_with_its_consumers() {
-    let Some(scene) = Scene::set("c01", RabbitMqOptions::default()).await else { return };
+async fn a_lost_connection_is_restored_with_its_consumers() {
+    let Some(scene) = Scene::set("lost", RabbitMqOptions::default()).await else { return };
     let mut stream = scene.consume().await;
     scene.publish("first").await;
     let held = next(&mut stream).await;
@@ -115,7 +115,7 @@ async fn c01_a_lost_connection_comes_back_with_its_consumers() {
     while labels.len() < 4 {
         let delivery = next(&mut stream).await;
         labels.push(label(&*delivery));
-        // A cut that comes late may still lose this one.
+        // A late cut may still lose this delivery.
         if delivery.ack().await.is_err() {
             labels.pop();
         }
@@ -129,8 +129,8 @@ async fn c01_a_lost_connection_comes_back_with_its_consumers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c06_a_queue_that_is_deleted_is_made_again_and_consumed() {
-    let Some(scene) = Scene::set("c06", RabbitMqOptions::default()).await else { return };
+async fn a_deleted_queue_is_recreated_and_consumed() {
+    let Some(scene) = Scene::set("deleted", RabbitMqOptions::default()).await else { return };
     let mut stream = scene.consume().await;
     for round in 0..3 {
         scene.delete(&scene.config.name).await;
@@ -146,8 +146,8 @@ async fn c06_a_queue_that_is_deleted_is_made_again_and_consumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c09_a_hold_queue_somebody_else_made_fails_only_what_needs_it() {
-    let Some(scene) = Scene::set("c09", RabbitMqOptions::default()).await else { return };
+async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
+    let Some(scene) = Scene::set("mismatch", RabbitMqOptions::default()).await else { return };
     let foreign = format!("{}.deferred.3000", scene.config.name);
     let mut arguments = FieldTable::default();
     arguments.insert("x-message-ttl".into(), AMQPValue::LongInt(5));
@@ -168,7 +168,7 @@ async fn c09_a_hold_queue_somebody_else_made_fails_only_what_needs_it() {
         scene.publish(&format!("bystander {round}")).await;
         next(&mut stream).await.ack().await.unwrap();
     }
-    // A wait may be a little longer; who enqueues is told instead.
+    // A retry falls back to a slightly longer delay, whereas an enqueue fails.
     settling.await.unwrap().unwrap();
     let again = loop {
         let delivery = next(&mut stream).await;
@@ -184,8 +184,8 @@ async fn c09_a_hold_queue_somebody_else_made_fails_only_what_needs_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r02_a_hold_whose_confirm_comes_late_is_made_again() {
-    let Some(scene) = Scene::set("r02", RabbitMqOptions::default()).await else { return };
+async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
+    let Some(scene) = Scene::set("late", RabbitMqOptions::default()).await else { return };
     let mut stream = scene.consume().await;
     for stall in [0, 400, 700, 1_200, 1_700, 1_900, 2_300] {
         let start = Instant::now();
@@ -198,7 +198,7 @@ async fn r02_a_hold_whose_confirm_comes_late_is_made_again() {
         };
         let (held, ()) = tokio::join!(holding, stalling);
         held.unwrap();
-        // It may have come twice; never early, and never not at all.
+        // The job arrives at least once, and never early.
         let delivery = loop {
             let delivery = next(&mut stream).await;
             if label(&*delivery) == stall.to_string() {
@@ -213,9 +213,9 @@ async fn r02_a_hold_whose_confirm_comes_late_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c11_an_enqueue_while_the_broker_is_away_is_bounded_and_certain() {
+async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
     let options = RabbitMqOptions::default().publish_timeout(2 * SECOND);
-    let Some(scene) = Scene::set("c11", options).await else { return };
+    let Some(scene) = Scene::set("outage", options).await else { return };
     scene.relay.refuse(true);
     scene.relay.cut();
     until("the loss is noticed", || {

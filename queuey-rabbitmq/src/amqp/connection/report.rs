@@ -1,4 +1,4 @@
-//! What is told of the connections: to the application's own function, and to the log at a bounded rate.
+//! Reports connection events to the `on_event` callback and, rate-limited, to the log.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -10,15 +10,15 @@ use tracing::{debug, error, info, warn};
 
 use crate::{event::ConnectionEvent, options::RabbitMqOptions};
 
-/// The log gets at most this many events per [`LOG_PERIOD`]; the function gets all.
+/// Maximum number of events per [`LOG_PERIOD`] that are logged above DEBUG. The callback gets all events.
 const MAX_LOGS_PER_PERIOD: u32 = 20;
 const LOG_PERIOD: Duration = Duration::from_secs(10);
 
-/// Tells of events.
+/// Passes events to the log and the `on_event` callback.
 #[derive(Debug, Clone)]
 pub(crate) struct EventReporter {
     options: Arc<RabbitMqOptions>,
-    /// Since when the log counts, and how much it got since.
+    /// Start of the current log period, and the number of events in that period.
     logged: Arc<Mutex<(Instant, u32)>>,
 }
 
@@ -27,20 +27,21 @@ impl EventReporter {
         EventReporter { options, logged: Arc::new(Mutex::new((Instant::now(), 0))) }
     }
 
-    /// Tells of an event of a connection or a subscription, with the reason where there is one.
+    /// Reports an event of a connection or a subscription. `reason` may be empty.
     pub(crate) fn report(&self, label: &str, event: ConnectionEvent, reason: &str) {
         if self.may_log() {
             log(label, &event, reason);
         } else {
-            debug!(who = label, ?event, reason, "many events: left out of the log");
+            debug!(who = label, ?event, reason, "too many connection events; logging this event at DEBUG only");
         }
         if let Some(callback) = &self.options.on_event
             && std::panic::catch_unwind(AssertUnwindSafe(|| callback(event))).is_err()
         {
-            error!("the function given to `on_event` panicked: gone on without it");
+            error!("the `on_event` callback panicked; ignoring the panic");
         }
     }
 
+    /// Counts an event, and returns true if it is within the rate limit.
     fn may_log(&self) -> bool {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.0.elapsed() >= LOG_PERIOD {
@@ -61,8 +62,8 @@ fn log(label: &str, event: &ConnectionEvent, reason: &str) {
             info!(who = label, ?downtime, "connection to the broker is back");
         }
         ConnectionEvent::GaveUp => error!(who = label, reason, "connection to the broker given up"),
-        ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker takes no messages"),
-        ConnectionEvent::Unblocked => info!(who = label, "the broker takes messages again"),
+        ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker blocks publishers"),
+        ConnectionEvent::Unblocked => info!(who = label, "the broker has unblocked publishers"),
         ConnectionEvent::ConsumerCancelled { queue } => {
             error!(who = label, queue, reason, "consumer ended by the broker: was its queue deleted?");
         }
@@ -71,7 +72,7 @@ fn log(label: &str, event: &ConnectionEvent, reason: &str) {
                 who = label,
                 queue,
                 reason,
-                "deliveries can't be settled until that is changed on the broker: kept, and tried again"
+                "cannot settle deliveries; keeping them and retrying until the cause is fixed on the broker"
             );
         }
         ConnectionEvent::SettlingResumed { queue } => {

@@ -1,4 +1,4 @@
-//! A model of the broker and of the client library between it and us, in every order that they allow.
+//! Checks the tracker against a model of the broker and lapin, with events in any order that they allow.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -6,21 +6,21 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What happens on the other side.
+/// An event in the broker or in lapin.
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// The next return comes, where one is due.
+    /// The next return arrives, if one is due.
     Return,
-    /// The confirm of one that is there resolves, after the returns that must come before. Who waits for it is woken a
-    /// moment later, and before the next one resolves.
-    ConfirmState(prop::sample::Index),
+    /// A pending confirm resolves, after the returns that must precede it. Its waker is called later, but
+    /// before the next confirm resolves.
+    Confirm(prop::sample::Index),
     Wake,
 }
 
-/// Messages are published, then something happens, then those are looked at who are awake; meanwhile more happens.
+/// One test round: publish, apply `before`, then poll the woken confirms while applying `during`.
 #[derive(Debug, Clone)]
 struct Round {
-    /// Which messages are for a queue that is missing.
+    /// One entry per message: true if its queue is missing.
     missing: Vec<bool>,
     before: Vec<Event>,
     during: Vec<Vec<Event>>,
@@ -29,7 +29,7 @@ struct Round {
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let event = prop_oneof![
         1 => Just(Event::Return),
-        3 => any::<prop::sample::Index>().prop_map(Event::ConfirmState),
+        3 => any::<prop::sample::Index>().prop_map(Event::Confirm),
         1 => Just(Event::Wake),
     ];
     prop::collection::vec(event, 0..3)
@@ -41,7 +41,7 @@ fn round() -> impl Strategy<Value = Round> {
     (missing, events(), during).prop_map(|(missing, before, during)| Round { missing, before, during })
 }
 
-/// The broker, and the client library: a return waits for the next confirm that resolves, whichever that is.
+/// Model of the broker and lapin. A return is attached to whichever confirm resolves next.
 #[derive(Default)]
 struct World {
     missing: Vec<bool>,
@@ -50,7 +50,7 @@ struct World {
     to_return: VecDeque<usize>,
     waiting: VecDeque<usize>,
     resolved: HashMap<usize, Option<usize>>,
-    /// Resolved last, and not woken for.
+    /// The last resolved confirm, until its waker is called.
     to_wake: Option<usize>,
     wake_set: Vec<usize>,
 }
@@ -63,7 +63,7 @@ impl World {
         if missing {
             self.to_return.push_back(number);
         }
-        // Each is looked at once when it is published.
+        // Each confirm is polled once right after its publish.
         self.wake_set.push(number);
         number
     }
@@ -71,10 +71,10 @@ impl World {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Return => self.send_return(),
-            Event::ConfirmState(which) if !self.unconfirmed.is_empty() => {
+            Event::Confirm(which) if !self.unconfirmed.is_empty() => {
                 self.confirm_at(which.index(self.unconfirmed.len()));
             }
-            Event::ConfirmState(_) => {}
+            Event::Confirm(_) => {}
             Event::Wake => self.wake_set.extend(self.to_wake.take()),
         }
     }
@@ -101,7 +101,7 @@ impl World {
     }
 }
 
-/// What everybody was told.
+/// The reported outcomes, by message number.
 #[derive(Default)]
 struct Told(HashMap<usize, PublishOutcome>);
 
@@ -111,7 +111,7 @@ impl Told {
     }
 }
 
-/// Looks at all that are awake, until nobody is.
+/// Polls woken confirms until none is left, then reports the outcomes.
 fn poll_confirms(
     world: &mut World,
     matching: &mut ConfirmTracker<usize>,
@@ -140,7 +140,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(5_000))]
 
     #[test]
-    fn no_message_is_said_to_have_arrived_that_was_returned(
+    fn a_returned_message_is_never_reported_as_arrived(
         rounds in prop::collection::vec(round(), 1..8),
         dies in any::<bool>(),
     ) {
@@ -172,7 +172,7 @@ proptest! {
     }
 }
 
-/// Notes what looks at places show, and gives what is told then.
+/// Records poll results by slot, and returns the newly reported outcomes.
 fn reported(
     matching: &mut ConfirmTracker<usize>,
     shows: Vec<(usize, ConfirmPoll<usize>)>,
@@ -195,7 +195,7 @@ const ACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: true, returned
 const NACKED: ConfirmPoll<usize> = ConfirmPoll::Confirmed { acked: false, returned: None };
 
 #[test]
-fn a_slow_confirm_holds_nobody() {
+fn a_slow_confirm_does_not_delay_other_outcomes() {
     let mut matching = three();
     let all = reported(&mut matching, vec![(0, ACKED), (2, NACKED)]);
     assert_eq!(all, [(0, PublishOutcome::Arrived), (2, PublishOutcome::Refused)]);
@@ -204,7 +204,7 @@ fn a_slow_confirm_holds_nobody() {
 }
 
 #[test]
-fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
+fn an_unconfirmed_return_keeps_other_acks_in_doubt() {
     let mut matching = three();
     let carrying = ConfirmPoll::Confirmed { acked: true, returned: Some(1) };
     assert_eq!(reported(&mut matching, vec![(0, carrying)]), [(1, PublishOutcome::Returned)]);
@@ -217,7 +217,7 @@ fn a_return_whose_publish_is_open_keeps_the_others_in_doubt() {
 }
 
 #[test]
-fn a_place_is_used_again_and_the_order_is_that_of_the_publishes() {
+fn reusing_a_slot_keeps_the_publish_order() {
     let mut matching = three();
     reported(&mut matching, vec![(0, ACKED)]);
     assert_eq!(matching.push(3), 0);
