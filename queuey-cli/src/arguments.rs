@@ -1,4 +1,4 @@
-//! What can be asked for.
+//! The top-level commands and arguments.
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
@@ -14,7 +14,7 @@ use crate::{
     workers::{WorkerCommand, WorkersArgs},
 };
 
-/// Looks at and mends what jobs leave on RabbitMQ.
+/// Inspects and manages queuey's queues, workers and dead letters on RabbitMQ.
 #[derive(Debug, Parser)]
 #[command(name = "queuey", version, after_help = EXIT_CODES_HELP, arg_required_else_help = true)]
 pub(crate) struct Arguments {
@@ -26,29 +26,29 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Dead letters: why jobs died, and what becomes of them. Without a command: how many each queue has, which takes `--spec`
-    /// or the management API
+    /// Inspects, replays and deletes dead letters. Without a subcommand, counts them by queue and cause,
+    /// which needs `--spec` or the management API
     Dead(Box<DeadArgs>),
-    /// Queues while their workers run
+    /// Pauses, resumes, inspects, moves and deletes queues
     #[command(subcommand)]
     Queue(QueueCommand),
-    /// Lists the workers, and what each does
+    /// Lists the workers with their queues and running jobs
     Workers(WorkersArgs),
-    /// One worker
+    /// Controls a single worker
     #[command(subcommand)]
     Worker(WorkerCommand),
-    /// How much each queue has, and who works on it
+    /// Shows job counts, consumers and rates for each queue
     Stats(StatsArgs),
-    /// The queues that programs declare
+    /// Prints, checks and creates the queues that a program declares
     #[command(subcommand)]
     Topology(TopologyCommand),
-    /// The schedules of a queue: when each was fired last, and when it comes round next
+    /// Lists the schedules of a queue with their last and next runs
     Schedules(SchedulesArgs),
-    /// Says what is wrong with the broker, or will be
+    /// Checks the broker for alarms and for settings that can lose or delay jobs
     Doctor,
-    /// Writes the completions of a shell
+    /// Prints a shell completion script
     Completions {
-        /// Which shell
+        /// The shell to generate the script for
         shell: Shell,
     },
     /// Writes the manual page

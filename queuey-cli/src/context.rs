@@ -1,4 +1,4 @@
-//! The way to the broker.
+//! Access to the broker and its management API.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,13 +11,14 @@ use crate::{
     options::GlobalOptions,
 };
 
-/// Where the broker is, and what is known without it.
+/// Settings and broker connections of one command.
 pub(crate) struct Context {
     url: Option<String>,
     mgmt_url: Option<String>,
     dead_suffix: String,
+    /// `true` with `--yes`, which skips confirmation prompts.
     pub(crate) assume_yes: bool,
-    /// The queues that the program or a file names.
+    /// Queues from the embedding program and from `--spec`.
     pub(crate) known_queues: Vec<QueueConfig>,
     /// Connections of the command, to close at its end.
     connections: Mutex<Vec<RabbitMqBackend>>,
@@ -36,7 +37,8 @@ impl Context {
         }
     }
 
-    /// Closes all connections with the AMQP handshake. The broker logs a warning for each connection without it.
+    /// Closes all connections with the AMQP handshake. The broker logs a warning for each connection without
+    /// it.
     pub(crate) async fn close(&self) {
         let connected = std::mem::take(&mut *self.connections.lock().unwrap_or_else(PoisonError::into_inner));
         for backend in connected {
@@ -55,8 +57,8 @@ impl Context {
         self.connect_with(RabbitMqOptions::default()).await
     }
 
-    /// Connects to publish what was taken from elsewhere. An alarm is waited for, however long it lasts: what is on its way then arrives after
-    /// it, and would come twice if it were published again.
+    /// Connects with no timeout for publishes that a broker alarm blocks. A message in flight arrives when
+    /// the alarm ends, so publishing it again after a timeout would duplicate it.
     pub(crate) async fn connect_to_publish(&self) -> Result<RabbitMqBackend, Failure> {
         self.connect_with(RabbitMqOptions::default().blocked_timeout(None)).await
     }
@@ -72,11 +74,11 @@ impl Context {
         Ok(backend)
     }
 
-    /// The management API. Whether it answers is another matter.
+    /// Creates a client for the management API without sending a request.
     ///
     /// # Errors
     ///
-    /// [`Exit::Usage`] for an address that is none.
+    /// [`Exit::Usage`] if the broker URL is missing or a URL is invalid.
     pub(crate) fn management(&self) -> Result<Management, Failure> {
         let proxy = std::env::var("QUEUEY_MGMT_PROXY").ok().filter(|proxy| !proxy.is_empty());
         let management = Management::new(self.url()?, self.mgmt_url.as_deref());
@@ -88,12 +90,13 @@ impl Context {
     }
 
     pub(crate) async fn dead_letters(&self, queue: &str) -> Result<DeadLetters, Failure> {
-        // The name of the dead-letter queue is what the management UI shows.
+        // Accept the name of the dead-letter queue too, because the management UI shows that name.
         let queue = queue.strip_suffix(&self.dead_suffix).unwrap_or(queue);
         Ok(DeadLetters::open(&Arc::new(self.connect_to_publish().await?), queue).await?)
     }
 
-    /// The queues that have dead letters, or may have: those that are known, else those that the management API tells of.
+    /// Returns the known queues. If there are none, asks the management API for all queues that have a
+    /// dead-letter queue.
     pub(crate) async fn queues_with_dead_letters(&self) -> Result<Vec<String>, Failure> {
         if !self.known_queues.is_empty() {
             return Ok(self.known_queues.iter().map(|queue| queue.name.clone()).collect());

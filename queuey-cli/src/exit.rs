@@ -1,28 +1,29 @@
-//! What the program ends with.
+//! Exit codes and the error type of commands.
 
 use std::{path::Path, process::ExitCode};
 
 use queuey_core::{__private::with_sources, Error};
 
-/// What the code of an end means. It is a promise to scripts.
+/// Exit code of the process. Scripts rely on these values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
     Done = 0,
     Failed = 1,
     Usage = 2,
-    /// It has found something: a problem, a difference.
+    /// A check found a problem or a difference, or `queue wait` timed out.
     ProblemFound = 3,
-    /// Some is done, and the report says how far.
+    /// The command did part of its work; the report says how much.
     PartlyDone = 4,
-    /// It was refused for safety.
+    /// A safety check refused the command, or the user did not confirm it.
     Refused = 5,
     /// No connection, or no permission.
     NoAccess = 6,
-    /// It was interrupted. Everything was returned, unless a second signal ended it at once.
+    /// A signal stopped the command. Unprocessed messages were requeued, unless a second signal forced the
+    /// exit.
     Interrupted = 130,
 }
 
-/// For `--help`.
+/// Description of the exit codes in `--help`.
 pub(crate) const EXIT_CODES_HELP: &str = "\
 Ends with 0: done; 1: failed; 2: wrong usage; 3: found something (a problem, a difference); 4: partly done, the report says \
 how far; 5: refused for safety; 6: no connection or no permission; 130: interrupted; everything was returned, unless a second Ctrl-C ended it at once.";
@@ -33,7 +34,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Why a command ended early.
+/// Exit code and message of a command that ended early. An empty message is not printed.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,
@@ -53,12 +54,12 @@ pub(crate) fn display_path(path: &Path) -> String {
 }
 
 impl Failure {
-    /// Somebody has ended it by a signal.
+    /// Creates the silent failure for Ctrl-C or SIGTERM.
     pub(crate) fn interrupted() -> Self {
         Failure::new(Exit::Interrupted, "")
     }
 
-    /// Whoever read the data has had enough, as `head` does. There is nobody to tell, and nothing is wrong.
+    /// Creates a silent exit with code 0, for a reader that closed standard output early, as `head` does.
     pub(crate) fn broken_pipe() -> Self {
         Failure::new(Exit::Done, "")
     }

@@ -1,4 +1,4 @@
-//! The way to all workers: which control logs they hear.
+//! Finds and joins the control logs that workers listen to.
 
 use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
 
@@ -15,15 +15,15 @@ use crate::{
 /// Time limit for the answers of workers.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Which workers are meant.
+/// The `--log` option, which selects workers by their control log.
 #[derive(Debug, Args)]
 pub(crate) struct ControlLogArg {
-    /// The control log that they hear, such as myapp.control. Without it, the one that the queue leads to
+    /// The workers' control log, such as myapp.control. Default: derived from the queue name
     #[arg(long, value_name = "LOG")]
     pub(crate) log: Option<String>,
 }
 
-/// Who somebody is to others: `ana@host`.
+/// Returns `user@host`, which is recorded as the author of control messages.
 pub(crate) fn operator_name() -> String {
     let user = ["USER", "LOGNAME", "USERNAME"].into_iter().find_map(|name| std::env::var(name).ok());
     format!("{}@{}", user.unwrap_or_else(|| "somebody".to_owned()), host())
@@ -33,7 +33,7 @@ pub(crate) fn operator_name() -> String {
 ///
 /// # Errors
 ///
-/// The reason for missing answers.
+/// [`Exit::NoAccess`] on a timeout or if the broker blocks publishers, otherwise the error of `request`.
 pub(crate) async fn await_replies<T, E: Into<Failure>>(
     backend: &RabbitMqBackend,
     request: impl Future<Output = Result<T, E>>,
@@ -54,7 +54,7 @@ pub(crate) async fn await_replies<T, E: Into<Failure>>(
     Err(blocked().await.unwrap_or(failure))
 }
 
-/// Joins the workers of a queue.
+/// Joins the control log given by `--log`, or by default the control log of `queue`.
 pub(crate) async fn join_for_queue(
     backend: &Arc<RabbitMqBackend>,
     queue: &str,
@@ -69,7 +69,8 @@ pub(crate) async fn join_for_queue(
     Ok(Fleet::join(backend, &log, &operator_name()).await?)
 }
 
-/// Joins all workers there are: those of the known queues, else all that the management API tells of.
+/// Joins control logs and returns them with their names. Uses `--log` if given, otherwise the logs of the
+/// known queues. Without known queues, uses all logs that the management API lists.
 pub(crate) async fn join_all(
     context: &Context,
     backend: &Arc<RabbitMqBackend>,
@@ -96,7 +97,7 @@ pub(crate) async fn join_all(
     Ok(fleets)
 }
 
-/// The control logs that the management API knows.
+/// Lists the control logs over the management API.
 async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failure> {
     let queues = context.management()?.queues().await.map_err(|error| {
         let hint = "name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
@@ -111,7 +112,7 @@ async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failur
     Ok(logs.map(|queue| queue.name).collect())
 }
 
-/// What all of them report.
+/// Collects the status reports of the workers in all fleets.
 pub(crate) async fn worker_reports(fleets: &mut [(String, Fleet)]) -> Result<Vec<WorkerReport>, Failure> {
     let mut reports = Vec::new();
     for (_, fleet) in fleets {

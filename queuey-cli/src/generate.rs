@@ -1,4 +1,4 @@
-//! What shells and readers of manuals want.
+//! Generates shell completions and the manual page.
 
 use std::io::{self, Write};
 

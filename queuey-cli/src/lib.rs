@@ -1,7 +1,8 @@
-//! The command line `queuey`, for its own program and for those who embed it: `queuey::ops::main::<(Emails, Reports)>()`.
+//! The `queuey` command line. It runs as its own binary, or embedded in an application with
+//! `queuey::ops::main::<(Emails, Reports)>()`.
 //!
-//! Data goes to standard output, talk to standard error; `--json` writes one object a line, with `"v":1`. What a code means
-//! that it ends with is in `queuey --help`.
+//! Data goes to standard output and messages go to standard error. `--json` writes one object per line, each
+//! with `"v":1`. `queuey --help` lists the exit codes.
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -34,7 +35,11 @@ use exit::{Exit, Failure};
 use output::Output;
 use signal::unless_interrupted;
 
-/// Runs the program with the arguments of this process, and gives the code to end with.
+/// Runs the command line with the arguments of this process and returns the exit code.
+///
+/// # Panics
+///
+/// If called from async code, because it starts its own runtime. Use [`run`] there.
 pub fn main() -> ExitCode {
     match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime.block_on(run(std::env::args_os(), Vec::new())),
@@ -45,12 +50,13 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Runs one command within a program that knows these queues. The first argument is the name of the program.
+/// Runs one command and returns its exit code. The first argument is the program name, and `known` lists the
+/// queues of the application.
 pub async fn run(arguments: impl IntoIterator<Item = OsString>, known: Vec<QueueConfig>) -> ExitCode {
     let arguments = match Arguments::try_parse_from(arguments) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // Where nobody reads what is printed, there is nobody to tell.
+            // A failure to print can't be reported anywhere.
             let _ = error.print();
             let is_help_or_version =
                 matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);

@@ -7,25 +7,25 @@ use clap::{Args, ValueEnum};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "For every command")]
 pub(crate) struct GlobalOptions {
-    /// The broker, amqp://user:password@host:port/vhost. Without it, $QUEUEY_URL or $AMQP_URL
+    /// The broker URL: amqp://user:password@host:port/vhost. Default: $QUEUEY_URL, then $AMQP_URL
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) url: Option<String>,
-    /// The management API, where it is not on port 15672 of the broker. Without it, $QUEUEY_MGMT_URL
+    /// The management API URL. Default: $QUEUEY_MGMT_URL, then port 15672 of the broker (15671 with TLS)
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) mgmt_url: Option<String>,
-    /// The queues that there are, as `topology print` writes them
+    /// A file with the application's queues, written by `topology print`
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) spec: Option<PathBuf>,
-    /// What is behind the name of a queue in that of its dead letters
+    /// The suffix of dead-letter queue names
     #[arg(long, global = true, value_name = "SUFFIX", default_value = ".dead", hide = true)]
     pub(crate) dead_suffix: String,
-    /// One JSON object a line, for programs
+    /// Print one JSON object per line
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// Leave out the column names that data in a file or a pipe begins with
+    /// Omit the header line when writing to a file or a pipe
     #[arg(long, global = true)]
     pub(crate) no_headers: bool,
-    /// Do it without asking. Needed where there is no terminal
+    /// Skip confirmation prompts. Required for changes if there is no terminal
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
     /// Colours and progress bars

@@ -1,4 +1,4 @@
-//! What is written: data to standard output, talk to standard error.
+//! Prints data to standard output and messages to standard error.
 
 use std::{
     cell::{Cell, RefCell},
@@ -10,15 +10,14 @@ use serde_json::{Map, Value};
 
 use crate::options::{ColorMode, GlobalOptions};
 
-/// Where answers go, and in which form.
+/// Printer for results: JSON with `--json`, a table on a terminal, otherwise tab-separated lines.
 #[derive(Debug)]
 pub(crate) struct Output {
     json: bool,
-    /// Whether somebody sees the data.
     stdout_is_terminal: bool,
-    /// Whether somebody reads the talk, and likes it to move.
+    /// `true` if progress bars are drawn on standard error.
     pub(crate) shows_progress: bool,
-    /// The rows of a table, until it is whole.
+    /// Rows buffered until the table is finished.
     rows: RefCell<Vec<Vec<String>>>,
     /// `true` until the column names are written. Only a file or a pipe gets them as a line of their own.
     needs_header: Cell<bool>,
@@ -43,19 +42,19 @@ impl Output {
         }
     }
 
-    /// Says something to a person.
+    /// Prints a line to standard error.
     pub(crate) fn print_message(&self, text: &str) {
-        // There is nobody to tell that nobody can be told.
+        // A failure to print can't be reported anywhere.
         let _ = writeln!(io::stderr(), "{text}");
     }
 
-    /// Writes one thing: an object, or a row under these heads. On a terminal the rows are shown by [`finish_table`](Self::finish_table), for the
-    /// widths depend on all of them.
+    /// Prints `object` as JSON, or its `columns` as a row. On a terminal, rows are buffered until
+    /// [`finish_table`](Self::finish_table), because the column widths depend on all rows.
     pub(crate) fn row(&self, columns: &[&str], object: &Value) -> io::Result<()> {
         self.row_with(columns, object, |_| {})
     }
 
-    /// The same, with an object that is changed for people.
+    /// Prints a row like [`row`](Self::row), but first applies `adjust_for_table` unless the output is JSON.
     pub(crate) fn row_with(
         &self,
         columns: &[&str],
@@ -82,7 +81,7 @@ impl Output {
         writeln!(io::stdout(), "{}", cells.join("\t"))
     }
 
-    /// Ends a list of rows.
+    /// Prints the buffered rows, if any, as a table.
     pub(crate) fn finish_table(&self, columns: &[&str]) -> io::Result<()> {
         let rows = std::mem::take(&mut *self.rows.borrow_mut());
         if rows.is_empty() {
@@ -92,7 +91,7 @@ impl Output {
         writeln!(io::stdout(), "{}", layout_table(column_titles(columns), rows, width))
     }
 
-    /// Writes a whole list. What the command ends with is known by then, whether somebody reads all of it or not.
+    /// Prints all objects and finishes the table. Ignores a closed pipe, so the command keeps its exit code.
     pub(crate) fn list(&self, columns: &[&str], objects: impl IntoIterator<Item = Value>) -> io::Result<()> {
         let mut objects = objects.into_iter();
         ignore_broken_pipe(
@@ -102,7 +101,8 @@ impl Output {
         )
     }
 
-    /// Writes a report: an object, or a sentence about it. What the command ends with is known by then.
+    /// Prints `object` with `--json`, otherwise `sentence`. Ignores a closed pipe, so the command keeps its
+    /// exit code.
     pub(crate) fn report(&self, sentence: &str, object: &Value) -> io::Result<()> {
         ignore_broken_pipe(match self.json {
             true => {
@@ -118,21 +118,21 @@ fn column_titles(columns: &[&str]) -> Vec<String> {
     columns.iter().map(|column| column.replace('_', " ").to_uppercase()).collect()
 }
 
-/// Whoever has read enough, as `head` does, changes nothing.
+/// Treats a pipe that its reader closed early, as `head` does, as success.
 fn ignore_broken_pipe(written: io::Result<()>) -> io::Result<()> {
     written.or_else(|error| if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) })
 }
 
-/// A last column of at most so many characters stays in its row, however narrow the terminal is.
+/// Maximum width, in characters, of a last column that is never wrapped below its row.
 const MAX_INLINE_COLUMN_WIDTH: usize = 16;
 
-/// How far in what stands under its row begins.
+/// Indentation of a last column that is wrapped below its row.
 const INDENT: &str = "   ";
 
 /// Formats a table for a terminal with `width` characters in a line.
 ///
-/// If the rows are too wide, a long last column moves to a line below each row. Columns that still don't fit go into
-/// another table below, which repeats the first column.
+/// If the rows are too wide, a long last column moves to a line below each row. Columns that still don't fit
+/// go into another table below, which repeats the first column.
 fn layout_table(mut columns: Vec<String>, mut rows: Vec<Vec<String>>, width: usize) -> String {
     let widest = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column)).chain([&columns[column]]);
@@ -158,7 +158,7 @@ fn layout_table(mut columns: Vec<String>, mut rows: Vec<Vec<String>>, width: usi
     both.collect::<Vec<_>>().join("\n")
 }
 
-/// Splits columns into tables that fit into `width`. Each table has the first column and at least one other. Pure.
+/// Splits columns into tables that fit into `width`. Each table has the first column and at least one other.
 fn split_columns(widths: &[usize], width: usize) -> Vec<Vec<usize>> {
     let mut parts = vec![vec![0]];
     let mut used = widths[0];
@@ -182,13 +182,13 @@ fn render_table(columns: Vec<String>, rows: Vec<Vec<String>>) -> String {
     table.trim_fmt()
 }
 
-/// The version is the first key, whatever the order of the others.
+/// Serializes an object with the format version, `"v":1`, as its first key.
 fn with_version(object: Map<String, Value>) -> String {
     let rest = Value::Object(object).to_string();
     if rest == "{}" { r#"{"v":1}"#.to_owned() } else { format!(r#"{{"v":1,{}"#, &rest[1..]) }
 }
 
-/// A value in a cell, on one line: what others wrote must not move the cursor.
+/// Formats a value as a single-line cell. Strings are sanitized because they come from other programs.
 fn format_cell(value: Option<&Value>) -> String {
     match value {
         None | Some(Value::Null) => "–".to_owned(),
@@ -197,13 +197,14 @@ fn format_cell(value: Option<&Value>) -> String {
     }
 }
 
-/// A text on one line, with nothing in it that a terminal obeys.
+/// Trims `text` and collapses control characters and white space to single spaces, which disables terminal
+/// escape sequences.
 pub(crate) fn sanitize_line(text: &str) -> String {
     let words = text.split(|c: char| c.is_control() || c.is_whitespace()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// A number with its thousands apart: `1,204`.
+/// Formats a number with thousands separators: `1,204`.
 pub(crate) fn format_count(number: u64) -> String {
     let digits = number.to_string();
     let groups = digits.as_bytes().rchunks(3).rev();

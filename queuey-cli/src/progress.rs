@@ -1,4 +1,4 @@
-//! Something that takes its time: a bar that shows how far it is, and a signal that ends it in order.
+//! Progress bar and graceful interruption for long operations.
 
 use std::{future::Future, time::Duration};
 
@@ -7,18 +7,18 @@ use queuey_ops::Progress;
 
 use crate::{output::Output, signal::shutdown_signal};
 
-/// How long something may take before a bar is shown.
+/// Time that an operation runs before its progress bar appears.
 const PROGRESS_BAR_DELAY: Duration = Duration::from_secs(1);
 
-/// Time after a signal in which further signals belong to the same request: process groups may deliver one stop as two
-/// signals.
+/// Time after a signal in which further signals belong to the same request: process groups may deliver one
+/// stop as two signals.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
-/// How often the bar moves.
+/// Time between two redraws of the progress bar.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits for `work`. The first signal stops it in order: all messages that it has read are returned to their queue.
-/// Another signal, at least a second later, ends the process at once.
+/// Runs `work` with a progress bar. The first signal stops it gracefully, which requeues unprocessed
+/// messages. Another signal, at least a second later, exits the process immediately.
 pub(crate) async fn with_progress<T>(
     output: &Output,
     progress: &Progress,
@@ -27,7 +27,7 @@ pub(crate) async fn with_progress<T>(
     tokio::pin!(work);
     let started = tokio::time::Instant::now();
     let bar = ProgressBar::hidden();
-    // Heard all the time, for a signal may come at any moment.
+    // Created outside the loop, so that no signal is missed between iterations.
     let mut signal = Box::pin(shutdown_signal());
     let mut stopped_at: Option<tokio::time::Instant> = None;
     loop {

@@ -1,4 +1,4 @@
-//! Asking before something is changed.
+//! Confirmation prompts.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
@@ -10,16 +10,16 @@ use crate::{
     signal::shutdown_signal,
 };
 
-/// Whether somebody could answer.
+/// Returns `true` if standard input and standard error are both terminals.
 pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Refuses what nobody has agreed to and nobody can.
+/// Checks that `action` can be confirmed, either by `--yes` or at a prompt.
 ///
 /// # Errors
 ///
-/// [`Exit::Refused`] without `--yes` where there is no terminal.
+/// [`Exit::Refused`] if there is neither `--yes` nor a terminal.
 pub(crate) fn ensure_confirmable(context: &Context, action: &str) -> Result<(), Failure> {
     if context.assume_yes || is_interactive() {
         return Ok(());
@@ -27,11 +27,11 @@ pub(crate) fn ensure_confirmable(context: &Context, action: &str) -> Result<(), 
     Err(Failure::new(Exit::Refused, format!("{action} needs `--yes` where there is no terminal to ask on")))
 }
 
-/// Asks, unless `--yes` was given.
+/// Asks a yes/no question, unless `--yes` was given. `Ok` means confirmed.
 ///
 /// # Errors
 ///
-/// [`Exit::Refused`] for every answer but yes; [`Exit::Interrupted`] after a signal.
+/// [`Exit::Refused`] for any answer except yes, and [`Exit::Interrupted`] after a signal.
 pub(crate) async fn confirm(context: &Context, question: &str) -> Result<(), Failure> {
     if context.assume_yes {
         return Ok(());
@@ -39,7 +39,7 @@ pub(crate) async fn confirm(context: &Context, question: &str) -> Result<(), Fai
     eprint!("{question} [y/N] ");
     io::stderr().flush()?;
     let (sender, answer) = oneshot::channel();
-    // A thread that the end of the program does not wait for: nobody can end a read.
+    // The read can't be cancelled, so it runs on a detached thread that doesn't delay the exit.
     std::thread::spawn(move || {
         let mut line = String::new();
         let _ = sender.send(io::stdin().lock().read_line(&mut line).map(|_| line));

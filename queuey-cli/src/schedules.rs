@@ -30,13 +30,13 @@ pub(crate) struct SchedulesArgs {
 
 #[derive(Debug, Subcommand)]
 enum ScheduleCommand {
-    /// Enqueues the job of a schedule now. The next scheduled run stays
+    /// Enqueues the job of a schedule now. The next scheduled run is unaffected
     Run {
         /// The queue, such as myapp.reports
         queue: String,
         /// The name of the schedule, as `queuey schedules QUEUE` shows it
         schedule: String,
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
@@ -93,7 +93,7 @@ async fn list(queue: &str, context: &Context, output: &Output) -> Result<Exit, F
         Err(failure) => return show_if_blocked(&backend, failure, Some(queue), context, output).await,
     };
     if listing.schedules.is_empty() {
-        // A queue that does not exist has none either.
+        // Report a missing queue as an error instead of an empty list.
         backend.level(queue).await?;
     }
     for firing in &listing.schedules {

@@ -4,7 +4,7 @@ use std::future::Future;
 
 use crate::exit::Failure;
 
-/// Waits for something that may be left at any moment.
+/// Runs `work`, but cancels it and fails on Ctrl-C or SIGTERM. `work` must be cancel safe.
 pub(crate) async fn unless_interrupted<T>(
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
@@ -15,7 +15,7 @@ pub(crate) async fn unless_interrupted<T>(
     }
 }
 
-/// Resolves at Ctrl-C, and when a platform wants the program to end.
+/// Waits for Ctrl-C or, on Unix, SIGTERM.
 pub(crate) async fn shutdown_signal() {
     #[cfg(unix)]
     let terminated = async {

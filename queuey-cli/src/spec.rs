@@ -1,4 +1,4 @@
-//! The queues of a program as a file, so that other programs know them.
+//! The `--spec` file, which lists an application's queues as JSON.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ struct Spec {
     queues: Vec<QueueConfig>,
 }
 
-/// Adds the queues of a file to those that are known.
+/// Appends the queues from the spec file, if there is one, to `known`.
 pub(crate) fn extend_from_file(
     mut known: Vec<QueueConfig>,
     file: Option<&Path>,
@@ -42,7 +42,7 @@ fn parse(bytes: &[u8]) -> Result<Spec, String> {
         .map_err(|error| format!("it is not what `topology print` writes: {error}"))
 }
 
-/// The queues as such a file.
+/// Serializes queues as a spec file.
 pub(crate) fn to_json(queues: &[QueueConfig]) -> String {
     let spec = Spec { v: VERSION, queues: queues.to_vec() };
     let text = serde_json::to_string_pretty(&spec);

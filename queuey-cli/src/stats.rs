@@ -34,13 +34,13 @@ const COLUMNS: [&str; 12] = [
 
 #[derive(Debug, Args)]
 pub(crate) struct StatsArgs {
-    /// The queue; all there are without it
+    /// The queue to show. Default: all queues
     #[arg(value_name = "QUEUE")]
     queue: Option<String>,
-    /// Again and again, with such a pause
+    /// Repeat at this interval until interrupted: 5s, 1m
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     watch: Option<Duration>,
-    /// As the text that Prometheus reads
+    /// Print in the Prometheus text format
     #[arg(long, conflicts_with = "json")]
     prometheus: bool,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context, output: &Output) ->
         Err(_) => Vec::new(),
     };
     let mut sources = Sources { context, output, backend, fleets };
-    // Heard from the beginning, for a signal may come at any moment.
+    // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
     tokio::pin!(signal);
     loop {
@@ -94,11 +94,11 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context, output: &Output) ->
     }
 }
 
-/// Shows the broker's figures instead of an answer of workers, if the broker blocks the publishes of `backend`.
+/// Prints the broker's statistics instead of the workers' replies if the broker blocks publishers.
 ///
 /// # Errors
 ///
-/// `failure` if the broker accepts publishes, or the reason why the figures are missing.
+/// `failure` if the broker accepts publishes, or the error from fetching the statistics.
 pub(crate) async fn show_if_blocked(
     backend: &RabbitMqBackend,
     failure: Failure,
@@ -149,7 +149,7 @@ impl Sources<'_> {
         for name in names {
             match self.row(&name, workers.as_deref(), &api, listed.as_deref()).await {
                 Ok(row) => rows.push(row),
-                // It is known here, and was never declared there.
+                // A known queue may not be declared on this broker yet.
                 Err(Error::NoQueue(_)) if queue.is_none() => {}
                 Err(error) => return Err(error.into()),
             }
@@ -171,8 +171,8 @@ impl Sources<'_> {
             .ok()
     }
 
-    /// Returns the number of dead letters of a queue. Only the management API also counts those that a scan reads at
-    /// the moment.
+    /// Returns the number of dead letters of a queue. Only the management API also counts those that a scan
+    /// reads at the moment.
     async fn dead_letter_count(&self, queue: &str, listed: Option<&[QueueSeen]>) -> Option<u64> {
         let dead_queue = self.backend.dead_letter_queue(queue);
         let level = self.backend.level(&dead_queue).await.ok()?;
@@ -183,7 +183,7 @@ impl Sources<'_> {
         Some(all.max(level.ready))
     }
 
-    /// The queue that has these dead letters, if they are some.
+    /// Returns the work queue of the dead-letter queue `name`, or `None` if `name` lacks the suffix.
     fn work_queue(&self, name: &str) -> Option<String> {
         let dead = self.backend.dead_letter_queue("");
         name.strip_suffix(&dead).map(str::to_owned)
@@ -205,7 +205,7 @@ impl Sources<'_> {
             Some(_) => api.rates(name).await.unwrap_or_default(),
             None => Rates::default(),
         };
-        // Whoever consumes it without having been asked is not known.
+        // The worker columns are unknown if the queue has consumers and none of them replied.
         let is_known = workers.is_some() && (!reports.is_empty() || level.consumers == 0);
         let known = is_known.then_some(());
         Ok(json!({
@@ -225,7 +225,7 @@ impl Sources<'_> {
     }
 }
 
-/// The numbers of each queue as gauges.
+/// Formats the known numbers of each queue as Prometheus gauges.
 fn format_prometheus(rows: &[Value]) -> String {
     let mut text = String::new();
     for column in &COLUMNS[1..] {

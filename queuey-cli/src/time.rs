@@ -1,11 +1,11 @@
-//! Times as people give them.
+//! Parses and formats times and durations.
 
 use std::time::{Duration, SystemTime};
 
 use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
 
-/// Parses a point in time. Accepts `2026-12-18T03:00:00Z`, the same text without an offset for UTC, and how long ago it
-/// was: `90m`, `2h 30m`, `30d`.
+/// Parses a point in time. Accepts `2026-12-18T03:00:00Z`, the same text without an offset for UTC, and how
+/// long ago it was: `90m`, `2h 30m`, `30d`.
 pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return to_system_time(time);
@@ -22,7 +22,7 @@ pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
     SystemTime::now().checked_sub(ago).ok_or_else(invalid)
 }
 
-/// Reads a length of time: `30s`, `10m`, `2h 30m`.
+/// Parses a positive duration: `30s`, `10m`, `2h 30m`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let invalid = || format!("`{text}` is no time; write `30s`, `10m` or `2h 30m`");
     let span = text.parse::<Span>().map_err(|_| invalid())?;
@@ -30,7 +30,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     length.try_into().ok().filter(|length: &Duration| !length.is_zero()).ok_or_else(invalid)
 }
 
-/// A length of time as people read it, in its largest unit: `45s`, `12m`, `3h`.
+/// Formats a duration, rounded down to one unit: `45s`, `12m`, `3h`.
 pub(crate) fn format_duration(length: Duration) -> String {
     match length.as_secs() {
         seconds @ 0..120 => format!("{seconds}s"),
@@ -43,7 +43,7 @@ fn to_system_time(time: Timestamp) -> Result<SystemTime, String> {
     time.try_into().map_err(|_| format!("{time} is no time that this machine knows"))
 }
 
-/// A time as it is written in every answer.
+/// Formats a time as RFC 3339 in UTC. `None` if it is out of range.
 pub(crate) fn format_time(time: SystemTime) -> Option<String> {
     Timestamp::try_from(time).ok().map(|time| time.to_string())
 }

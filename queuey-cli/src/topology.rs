@@ -18,21 +18,21 @@ const COLUMNS: [&str; 3] = ["state", "queue", "detail"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopologyCommand {
-    /// Writes them as JSON, for `--spec`. No broker is needed
+    /// Prints the program's queues as JSON, for `--spec`. Needs no broker
     Print,
-    /// Compares them with those that there are, and says what to do. It changes nothing
+    /// Compares the program's queues with those on the broker and suggests fixes. Changes nothing
     Plan,
-    /// The same, for a pipeline: only what is wrong
+    /// Runs the same comparison as `plan` but prints only the problems, for use in CI
     Verify,
-    /// Makes those that are missing. Those that are there stay as they are
+    /// Creates the missing queues and leaves existing queues unchanged
     Declare {
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
     },
     /// Deletes the delay queues and schedules of queues that no longer exist. Needs the management API
     Prune {
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
     },
@@ -134,7 +134,7 @@ async fn run_prune(dry_run: bool, context: &Context, output: &Output) -> Result<
     };
     output.report(&sentence, &json!({ "dry_run": dry_run, "queues": gone, "left": left }))?;
     for queue in &left {
-        // A queue without a reason is no longer gone, or has got a job meanwhile.
+        // Without a reason, the queue was recreated or received a delayed job in the meantime.
         let reason = reasons.iter().find(|(name, _)| name == queue);
         let why = reason.map_or("it is in use again", |(_, why)| why);
         output.print_message(&format!("queuey: what belonged to {queue} stays: {why}"));

@@ -19,13 +19,13 @@ use crate::{
     time::format_duration,
 };
 
-/// How long a worker may take to begin its shutdown.
+/// Time limit for a worker to begin its shutdown.
 const DRAIN_START_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct WorkersArgs {
-    /// Those that hear of this queue, such as myapp.emails. Without it all that can be found, which takes `--spec`, `--log` or
-    /// the management API
+    /// List the workers on the control log of this queue, such as myapp.emails. Default: all workers, which
+    /// needs `--spec`, `--log` or the management API
     queue: Option<String>,
     #[command(flatten)]
     control: ControlLogArg,
@@ -33,11 +33,11 @@ pub(crate) struct WorkersArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WorkerCommand {
-    /// Shuts one worker down, as SIGTERM does: its jobs may finish, and the rest goes to others
+    /// Shuts a worker down gracefully, as SIGTERM does. Running jobs may finish, and the rest are requeued
     Drain {
-        /// Its id, as `queuey workers` shows it
+        /// The worker id, as shown by `queuey workers`
         id: String,
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
@@ -120,7 +120,7 @@ pub(crate) async fn run(command: WorkerCommand, context: &Context, output: &Outp
         let started = Instant::now();
         while started.elapsed() < DRAIN_START_TIMEOUT {
             let workers = fleet.workers().await?;
-            // One that has gone does not answer.
+            // A worker that has already exited sends no report.
             if workers.iter().find(|worker| worker.id == id).is_none_or(|worker| worker.drains) {
                 output.report(
                     &format!("worker {id} shuts down"),

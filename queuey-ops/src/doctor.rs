@@ -1,4 +1,4 @@
-//! What is wrong with a broker, or will be.
+//! Checks a broker for alarms and harmful settings.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,23 +13,23 @@ use crate::{
     version::major_and_minor,
 };
 
-/// How long the broker may take to answer somebody who publishes.
+/// Time limit for the publish that probes for a broker alarm.
 const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How much a finding matters.
+/// Severity of a [`Finding`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Severity {
-    /// It is as it should be.
+    /// The check passed.
     Fine,
-    /// It could not be seen.
+    /// The check could not be run.
     Unseen,
-    /// It loses or delays jobs, or will.
+    /// The check found a condition that can lose or delay jobs.
     Problem,
 }
 
 impl Severity {
-    /// `fine`, `unseen` or `problem`.
+    /// Returns `fine`, `unseen` or `problem`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Fine => "fine",
@@ -39,15 +39,15 @@ impl Severity {
     }
 }
 
-/// What was found out about one thing.
+/// Result of one check by [`examine`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Finding {
-    /// How much it matters.
+    /// Outcome of the check.
     pub severity: Severity,
-    /// What was looked at: `connection`, `version`, `permissions`…
+    /// Subject of the check, such as `connection`, `version` or `permissions`.
     pub about: &'static str,
-    /// What was found, and what to do.
+    /// Description of the result, with advice for a problem.
     pub detail: String,
 }
 
@@ -55,8 +55,10 @@ fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -
     Finding { severity, about, detail: detail.into() }
 }
 
-/// Looks at a broker: its version, its alarms, the permissions of the user, and the policies that touch queues which must be left
-/// alone. Without the management API most of it can't be seen, and that is told.
+/// Checks a broker's alarms, version, queue settings and policies, and the user's permissions.
+///
+/// Without the management API, only the connection and alarms are checked. The rest is reported as
+/// [`Severity::Unseen`].
 pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> Vec<Finding> {
     probe_for_alarm(backend).await;
     let mut findings = vec![check_connection(&backend.health().await)];
@@ -100,7 +102,7 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
     findings
 }
 
-/// Publishes something to nowhere: of an alarm the broker tells only those who publish.
+/// Publishes to a nonexistent queue, because the broker reports alarms only to connections that publish.
 async fn probe_for_alarm(backend: &dyn Operate) {
     let missing_queue = format!("queuey.doctor.{}", Uuid::now_v7());
     let probe = Envelope::raw("doctor", missing_queue, Default::default());
@@ -187,11 +189,11 @@ fn check_durability(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> 
     (!found.is_empty()).then(|| finding(Severity::Problem, "durability", detail))
 }
 
-/// The exchange that every job goes over, as permissions call it.
+/// Name of the default exchange in permission patterns.
 const DEFAULT_EXCHANGE: &str = "amq.default";
 
-/// A user needs all three on each queue that workers and producers use, and on those that hold jobs; and to write to the default
-/// exchange.
+/// Checks that the user has configure, write and read permission on all work and delay queues, and write
+/// permission on the default exchange.
 fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesByRole>) -> Vec<Finding> {
     let queues: Vec<&str> =
         queues.iter().flat_map(|queues| queues.hold.iter().chain(&queues.work)).map(String::as_str).collect();
@@ -202,7 +204,7 @@ fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesBy
         ("write", &*granted.write, and_exchange()),
         ("read", &*granted.read, queues.clone()),
     ] {
-        // To RabbitMQ an empty pattern is one that nothing fits.
+        // In RabbitMQ, an empty pattern matches no name.
         let Ok(matcher) = Regex::new(if pattern.is_empty() { "^$" } else { pattern }) else {
             unseen.push(format!("the pattern `{pattern}` for `{right}` could not be read"));
             continue;
@@ -225,7 +227,7 @@ fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesBy
     unseen.into_iter().map(|why| finding(Severity::Unseen, "permissions", why)).collect()
 }
 
-/// The policies that catch queues which must be left alone.
+/// Reports harmful policies, and policies whose pattern can't be parsed.
 fn check_policies(all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
     let unread = all.iter().filter(|policy| Regex::new(&policy.pattern).is_err()).map(
         |Policy { name, pattern, .. }| {
@@ -381,7 +383,7 @@ mod tests {
             lacking.detail.starts_with("`me` lacks `configure` on `app.mails.deferred.1000`"),
             "{lacking:?}"
         );
-        // An empty pattern fits nothing there, though it fits all here.
+        // An empty pattern matches nothing in RabbitMQ, but everything in the `regex` crate.
         assert_eq!(check_permissions("me", &granted(""), Some(&there))[0].severity, Severity::Problem);
         assert_eq!(check_permissions("me", &granted("(?!a)"), Some(&there))[0].severity, Severity::Unseen);
         assert_eq!(check_permissions("me", &granted(".*"), None)[0].severity, Severity::Unseen);

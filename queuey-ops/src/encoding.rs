@@ -1,4 +1,4 @@
-//! Detects text files that are not plain UTF-8. Pure.
+//! Detects text files that are not plain UTF-8.
 
 /// Editors and shells on Windows put this mark before a text in UTF-8.
 const BYTE_ORDER_MARK: char = '\u{feff}';

@@ -1,4 +1,4 @@
-//! A dead letter as a line of an export, and back, byte for byte.
+//! Converts dead letters to and from export lines, preserving the body byte for byte.
 
 use std::time::SystemTime;
 
@@ -15,13 +15,13 @@ use crate::{
 
 const VERSION: u32 = 1;
 
-/// The fault of a line without an end.
+/// Reason reported for a line whose JSON ends early.
 pub(crate) const TRUNCATED_REASON: &str = "it is cut off";
 
-/// Reads differently once a program has taken UTF-8 for another encoding, or has saved it in one that lacks characters.
+/// Sample text that changes if a program decodes the export wrongly or saves it in a lossy encoding.
 const UTF_8_SAMPLE: &str = "ß𝄞";
 
-/// A line. The body is there as it is where it is a job that fits on a line, else in Base64.
+/// One line of an export. The body is in `envelope` if it is a single-line job, otherwise in `body_base64`.
 #[derive(Serialize, Deserialize)]
 struct ExportRecord {
     v: u32,
@@ -41,12 +41,13 @@ struct ExportRecord {
     /// [`UTF_8_SAMPLE`] if the line has more than ASCII.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     utf8: Option<String>,
-    /// The line without this field, as text, if it has numbers that other programs round. They leave text as it is.
+    /// Copy of the line as a JSON string, set if it has numbers that other programs round. Numbers inside a
+    /// string are safe from rounding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     original: Option<String>,
 }
 
-/// Writes a dead letter as a line, with its end.
+/// Serializes a dead letter as one line, including the newline.
 pub(crate) fn write(letter: &Letter) -> Vec<u8> {
     let Letter { info, envelope, message } = letter;
     let text = envelope.as_ref().and_then(|_| std::str::from_utf8(&message.body).ok());
@@ -82,12 +83,12 @@ pub(crate) fn write(letter: &Letter) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads a line. If another program has only rounded its numbers, they are read as they were exported. `is_edited` reads a line that was
-/// edited beyond that as it is now.
+/// Parses a line, and restores its numbers if another program has only rounded them. A line that differs from
+/// its `original` in other ways is accepted, unchanged, only if `is_edited` is set.
 ///
 /// # Errors
 ///
-/// What is wrong with it, without quoting it.
+/// A description of the fault. It never quotes the line, which may contain sensitive data.
 pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
     let mut line = parse(text)?;
     if line.utf8.as_ref().is_some_and(|sample| sample != UTF_8_SAMPLE) {

@@ -1,4 +1,4 @@
-//! Which dead letters are meant.
+//! Selects dead letters.
 
 use std::time::SystemTime;
 
@@ -6,7 +6,14 @@ use uuid::Uuid;
 
 use crate::{json_pointer::has_value_at, letter::Letter};
 
-/// Which dead letters are meant: those that fit all that is set. Nothing is set at first, and all are meant.
+/// Conditions that a dead letter must all match. The default filter matches every dead letter.
+///
+/// ```
+/// use queuey_ops::Filter;
+///
+/// let filter = Filter::new().job_type("emails.send").payload("/order/id", "17");
+/// assert!(!filter.is_empty());
+/// ```
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Filter {
@@ -21,60 +28,60 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// All dead letters.
+    /// Creates a filter that matches every dead letter.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Whether all dead letters are meant.
+    /// Returns `true` if no condition is set.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Jobs of this name.
+    /// Matches jobs of this type.
     pub fn job_type(self, name: impl Into<String>) -> Self {
         Filter { job_type: Some(name.into()), ..self }
     }
 
-    /// Those of this cause: `exhausted`, `fatal`, `malformed`…
+    /// Matches this cause, such as `exhausted`, `fatal` or `malformed`.
     pub fn cause(self, cause: impl Into<String>) -> Self {
         Filter { cause: Some(cause.into()), ..self }
     }
 
-    /// Those whose reason has this text in it.
+    /// Matches reasons that contain this text. The comparison is case-sensitive.
     pub fn reason_contains(self, text: impl Into<String>) -> Self {
         Filter { reason_contains: Some(text.into()), ..self }
     }
 
-    /// Those that died at this time or later. A time of death has whole seconds.
+    /// Matches jobs dead-lettered at or after `time`. Dead letters record their time in whole seconds.
     pub fn dead_after(self, time: SystemTime) -> Self {
         Filter { dead_after: Some(time), ..self }
     }
 
-    /// Those that died before this time.
+    /// Matches jobs dead-lettered before `time`.
     pub fn dead_before(self, time: SystemTime) -> Self {
         Filter { dead_before: Some(time), ..self }
     }
 
-    /// Those that came to this attempt.
+    /// Matches jobs dead-lettered on exactly this attempt.
     pub fn attempts(self, attempts: u32) -> Self {
         Filter { attempts: Some(attempts), ..self }
     }
 
-    /// The one with this id. Set several times, any of them.
+    /// Matches this job id. If called several times, matches any of the ids.
     pub fn id(mut self, id: Uuid) -> Self {
         self.ids.push(id);
         self
     }
 
-    /// Those that have this value at this place of their payload, a JSON pointer (RFC 6901) such as `/order/id`. A number is
-    /// compared as text, so that every digit counts. Set several times, all of them must fit.
+    /// Matches payloads with `value` at a JSON pointer (RFC 6901) such as `/order/id`. Numbers are compared
+    /// as text, without rounding. If called several times, all values must match.
     pub fn payload(mut self, pointer: impl Into<String>, value: impl Into<String>) -> Self {
         self.payload.push((pointer.into(), value.into()));
         self
     }
 
-    /// Whether a dead letter is meant.
+    /// Returns `true` if the dead letter meets all conditions.
     pub fn matches(&self, letter: &Letter) -> bool {
         let (info, envelope) = (&letter.info, letter.envelope.as_ref());
         let is =

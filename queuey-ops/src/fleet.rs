@@ -1,4 +1,4 @@
-//! All workers of a queue set at once: what they do, and what they are told.
+//! Queries and controls all workers that share a control log.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -12,13 +12,15 @@ use queuey_core::{
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-/// After so much silence everybody has answered: a worker that is busy takes half a second.
+/// Time without a reply after which all workers are assumed to have replied. A busy worker needs half a
+/// second.
 const REPLY_IDLE_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Time limit for the first answer of a worker.
 const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The workers that have [`control`](queuey_core::WorkerBuilder::control) on, and hear one control log.
+/// Handle to the workers that enable [`control`](queuey_core::WorkerBuilder::control) and share a control
+/// log.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -41,29 +43,29 @@ pub struct Fleet {
     by: String,
 }
 
-/// How far a change has come.
+/// Progress of a pause or resume across the workers that replied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Reached {
-    /// How many workers consume one of the queues.
+    /// Number of workers that consume at least one of the queues.
     pub workers: usize,
-    /// How many of them do what they were told.
+    /// Number of those workers that have applied the change.
     pub done: usize,
-    /// How many jobs of the queues still run.
+    /// Number of jobs from the queues that are still running.
     pub running: u64,
 }
 
 impl Fleet {
-    /// Joins the workers that hear this log. It is made where there is none. `by` is who they are told by.
+    /// Joins a control log, creating it if necessary. `by` is recorded as the author of changes.
     ///
     /// # Errors
     ///
-    /// Where the log can't be had, or the state of the connection.
+    /// Fails if the log can't be declared or read, or on a connection error.
     pub async fn join(backend: &Arc<impl Backend + ?Sized>, log: &str, by: &str) -> Result<Self> {
         Ok(Fleet { member: Member::join(&**backend, log, ControlState::default()).await?, by: by.to_owned() })
     }
 
-    /// The control log that the workers of a queue hear, if there is one.
+    /// Returns the name of a queue's control log, or `None` if the broker has none.
     ///
     /// # Errors
     ///
@@ -79,34 +81,35 @@ impl Fleet {
         Ok(None)
     }
 
-    /// The queues that are paused for all.
+    /// Returns the pauses that apply to all workers, by queue name.
     pub fn paused(&self) -> &BTreeMap<String, Pause> {
         &self.member.state().paused
     }
 
-    /// Pauses queues for all workers, those included that begin later.
+    /// Pauses queues on all workers, including workers that start later.
     ///
     /// # Errors
     ///
-    /// [`Error::Overtaken`] where somebody else was quicker, or the state of the connection.
+    /// [`Error::Overtaken`] if a concurrent change came first, or a connection error.
     pub async fn pause(&mut self, queues: Vec<String>, pause: Pause) -> Result<()> {
         self.member.change(&Change::Pause(queues, pause), &self.by).await
     }
 
-    /// Has all workers go on with queues.
+    /// Resumes queues on all workers.
     ///
     /// # Errors
     ///
-    /// As [`pause`](Self::pause).
+    /// The errors of [`pause`](Self::pause).
     pub async fn resume(&mut self, queues: Vec<String>) -> Result<()> {
         self.member.change(&Change::Resume(queues), &self.by).await
     }
 
-    /// What each worker does, by their machines and processes. It takes about a second: nobody knows how many there are.
+    /// Returns the workers' status reports, sorted by host and process id. Takes about a second, because the
+    /// number of replies to wait for is unknown.
     ///
     /// # Errors
     ///
-    /// Where nobody could be asked.
+    /// Fails if the request can't be sent.
     pub async fn workers(&mut self) -> Result<Vec<WorkerReport>> {
         let (mut replies, mut workers) = (self.member.ask().await?, Vec::new());
         while let Ok(Some(reply)) = timeout(REPLY_IDLE_TIMEOUT, replies.next()).await {
@@ -116,11 +119,12 @@ impl Fleet {
         Ok(workers)
     }
 
-    /// Waits until all workers have paused these queues, or go on with them, as long as `patience` allows.
+    /// Waits until all workers have paused `queues`, or resumed them if `is_paused` is `false`. After about
+    /// `patience`, returns `Ok` with the progress so far.
     ///
     /// # Errors
     ///
-    /// Where nobody could be asked.
+    /// Fails if a status request can't be sent.
     pub async fn until(&mut self, queues: &[String], is_paused: bool, patience: Duration) -> Result<Reached> {
         let deadline = Instant::now() + patience;
         loop {
@@ -131,7 +135,8 @@ impl Fleet {
         }
     }
 
-    /// Returns the job that a schedule would enqueue now, or `None` if no worker has the schedule. Enqueues nothing.
+    /// Returns the job that a schedule would enqueue now, or `None` if no worker has the schedule. Enqueues
+    /// nothing.
     ///
     /// # Errors
     ///
@@ -144,8 +149,8 @@ impl Fleet {
         reply.map(|job| Envelope::from_bytes(&job)).transpose().map_err(Error::backend)
     }
 
-    /// Enqueues the job of a schedule once, now, and returns its id. Returns `None` if no worker has the schedule. The
-    /// next scheduled run stays.
+    /// Enqueues the job of a schedule once, now, and returns its id. Returns `None` if no worker has the
+    /// schedule. The next scheduled run stays.
     ///
     /// # Errors
     ///
@@ -161,11 +166,12 @@ impl Fleet {
         Ok(Some(job.job_id))
     }
 
-    /// Shuts a worker down, as SIGTERM does. Whether there is one with this id is for [`workers`](Self::workers) to say.
+    /// Asks a worker to shut down, as SIGTERM does. Also succeeds for an unknown id; check the result with
+    /// [`workers`](Self::workers).
     ///
     /// # Errors
     ///
-    /// Where it could not be told.
+    /// Fails if the request can't be sent.
     pub async fn drain(&mut self, id: &str) -> Result<()> {
         self.member.request(Request::Drain(id.to_owned())).await
     }

@@ -1,11 +1,13 @@
-//! Finds numbers in JSON that other programs change. Most programs store a number as a double, which has 53 bits. Pure.
+//! Finds numbers in JSON that other programs change. Most programs store a number as a double, which has 53
+//! bits.
 
 use serde_json::Value;
 
 /// Integers up to this one are exact as doubles.
 const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
-/// Returns `true` if a program that stores numbers as doubles would write every number of a JSON text unchanged.
+/// Returns `true` if a program that stores numbers as doubles would write every number of a JSON text
+/// unchanged.
 pub(crate) fn numbers_round_trip_as_doubles(json: &str) -> bool {
     let (bytes, mut index, mut in_string) = (json.as_bytes(), 0, false);
     while let Some(byte) = bytes.get(index) {

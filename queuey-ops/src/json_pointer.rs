@@ -1,15 +1,15 @@
-//! A value within JSON text, by its pointer (RFC 6901). The text is walked, never made a tree, so that every digit counts.
+//! Looks up JSON pointers (RFC 6901) in raw JSON text, so that numbers are never rounded.
 
 use std::{borrow::Cow, collections::HashMap};
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-/// A key as it stands in a text; a borrowed one may not have escapes.
+/// An object key, borrowed from the JSON text unless it contains escapes.
 #[derive(Deserialize, PartialEq, Eq, Hash)]
 struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// The text of the value that a pointer leads to.
+/// Returns the raw value at `pointer`, or `None` if there is none.
 fn find<'a>(json: &'a RawValue, pointer: &str) -> Option<&'a RawValue> {
     if pointer.is_empty() {
         return Some(json);
@@ -30,7 +30,8 @@ fn find<'a>(json: &'a RawValue, pointer: &str) -> Option<&'a RawValue> {
     })
 }
 
-/// Whether the value that a pointer leads to is this one: a string by what it says, all else by its text.
+/// Returns `true` if the value at `pointer` equals `value`. Strings are compared by their decoded content,
+/// other values by their JSON text.
 pub(crate) fn has_value_at(json: &RawValue, pointer: &str, value: &str) -> bool {
     let Some(found) = find(json, pointer) else { return false };
     match serde_json::from_str::<Cow<'_, str>>(found.get()) {

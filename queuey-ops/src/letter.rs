@@ -1,45 +1,45 @@
-//! A dead letter as an operator sees it.
+//! A decoded dead letter and its summary.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use queuey_core::{Envelope, operate::Message};
 use uuid::Uuid;
 
-/// What is told of a dead letter without its payload.
+/// Summary of a dead letter, without the payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadLetterInfo {
-    /// The id of the job; of a message that is none, the one it was given when it was put aside.
+    /// Job id, or the message id if the message is not a job. `None` if there is no valid id.
     pub id: Option<Uuid>,
-    /// The job's name. `None` for a message that is no job.
+    /// Job type. `None` if the message is not a job.
     pub job_type: Option<String>,
-    /// The queue it was consumed from.
+    /// Queue that the message was consumed from.
     pub queue: String,
-    /// Why it is dead, for programs: `exhausted`, `fatal`, `malformed`…
+    /// Machine-readable cause, such as `exhausted`, `fatal` or `malformed`.
     pub cause: String,
-    /// Why it is dead, for people.
+    /// Human-readable description of the failure.
     pub reason: String,
-    /// The attempt it had come to.
+    /// Attempt on which the job was dead-lettered, if known.
     pub attempts: Option<u32>,
-    /// How often it was replayed before.
+    /// Number of earlier replays.
     pub replays: u32,
-    /// When it was enqueued.
+    /// Time at which the job was enqueued, if known.
     pub enqueued_at: Option<SystemTime>,
-    /// When it died, in whole seconds.
+    /// Time at which the message was dead-lettered, in whole seconds, if known.
     pub dead_at: Option<SystemTime>,
-    /// How many bytes its body has.
+    /// Size of the message body in bytes.
     pub size: usize,
 }
 
-/// A dead letter with all that it came with.
+/// A dead letter or peeked job with its complete message.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Letter {
-    /// What is told of it.
+    /// Summary of the message.
     pub info: DeadLetterInfo,
-    /// The job. `None` where the message is none.
+    /// The decoded job. `None` if the message is not a job.
     pub envelope: Option<Envelope>,
-    /// The message that carries it.
+    /// The raw message with its headers and properties.
     pub message: Message,
 }
 

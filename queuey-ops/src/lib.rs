@@ -1,5 +1,7 @@
-//! Operating queuey: dead letters in hand, and what is wrong with a broker. It works by the names of queues and needs no type of
-//! yours; the command line `queuey` is built on it.
+//! Operations tools for queuey: manage dead letters, queues and workers, and check a broker for problems.
+//!
+//! The crate works with queue names and needs none of your job types. The `queuey` command line is built on
+//! it.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The management API of RabbitMQ, a handful of its answers. Every field may be missing: what a broker does not tell is not known
-//! here, and never taken for zero.
+//! Client for the parts of the RabbitMQ management API that queuey uses. A count that the broker omits is
+//! treated as unknown, never as zero.
 
 use std::{fmt, time::Duration};
 
@@ -25,14 +25,14 @@ pub use responses::{QueueSeen, Rates};
 /// Queues on a page. The broker returns at most 500.
 const PAGE_SIZE: usize = 500;
 
-/// Maximum number of counts until a count has all queues, and the pause between two counts.
+/// Maximum number of attempts to get message counts for all queues.
 const MAX_COUNT_ATTEMPTS: u32 = 3;
 const COUNT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most that is read of an answer.
+/// Maximum size of a response body.
 const MAX_RESPONSE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// The management API of a broker.
+/// Client for a broker's management API.
 #[derive(Clone)]
 pub struct Management {
     agent: Agent,
@@ -43,16 +43,19 @@ pub struct Management {
 }
 
 impl Management {
-    /// Maximum age of the statistics on a broker with the default settings, which collects them every five seconds.
-    /// [`refreshed`](Self::refreshed) waits for newer ones with any settings.
+    /// Maximum age of the statistics on a broker with the default settings, which collects them every five
+    /// seconds. [`refreshed`](Self::refreshed) waits for newer ones with any settings.
     pub const LATE: Duration = Duration::from_secs(12);
 
-    /// The API of the broker at an AMQP address, with the same login: port 15672, or 15671 for `amqps://`. `url` is another
-    /// address of it, such as `http://user:password@host:15672`; what it leaves out is that of the AMQP address.
+    /// Creates a client for the broker at the URL `amqp`, with the same login and virtual host. The default
+    /// port is 15672, or 15671 for `amqps://`.
+    ///
+    /// `url` overrides the address of the API, and also the login if it has one:
+    /// `http://user:password@host:15672`.
     ///
     /// # Errors
     ///
-    /// [`ManagementError::Unreachable`] for an address that is none.
+    /// [`ManagementError::Unreachable`] if a URL is invalid.
     pub fn new(amqp: &str, url: Option<&str>) -> Result<Self, ManagementError> {
         let parse = |text: &str| {
             let wrong = |why: String| ManagementError::Unreachable { at: "its address".to_owned(), why };
@@ -94,7 +97,7 @@ impl Management {
     ///
     /// # Errors
     ///
-    /// [`ManagementError::Unreachable`] for an address that is none.
+    /// [`ManagementError::Unreachable`] if the URL is invalid.
     pub fn proxy(self, url: &str) -> Result<Self, ManagementError> {
         let proxy = Proxy::new(url).map_err(|_| ManagementError::Unreachable {
             at: "its proxy".to_owned(),
@@ -107,12 +110,12 @@ impl Management {
     ///
     /// # Errors
     ///
-    /// Why there is no answer.
+    /// Fails if the API is unreachable, refuses the request or sends an invalid response.
     pub async fn queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
         let mut attempts = 1;
         loop {
-            // The broker leaves queues out of a count if one of them is busy for a second. The list without numbers has
-            // all queues.
+            // The broker leaves queues out of a count if one of them is busy for a second. The list without
+            // numbers has all queues.
             let (queues, is_complete) =
                 merge_queue_lists(self.list_queues().await?, self.list_queues_with_counts().await?);
             if is_complete || attempts == MAX_COUNT_ATTEMPTS {
@@ -123,7 +126,8 @@ impl Management {
         }
     }
 
-    /// Returns all queues without their numbers. One request returns all of them, because queues move between pages.
+    /// Returns all queues without their numbers. One request returns all of them, because queues move between
+    /// pages.
     async fn list_queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
         let path =
             format!("queues/{}?disable_stats=true&columns=name,durable,arguments", self.encoded_vhost());
@@ -150,16 +154,18 @@ impl Management {
         Ok(queues)
     }
 
-    /// Returns the number of messages that came to a queue in the last ten minutes, with an error of the few seconds between two counts.
+    /// Returns the number of messages that arrived in the last ten minutes. The period is accurate to the
+    /// sample interval of a few seconds.
     pub(crate) async fn recent_arrivals(&self, queue: &str) -> Result<u64, ManagementError> {
         Ok(self.stats(queue).await?.recent_arrivals())
     }
 
-    /// How much comes to a queue and goes. It is asked for each queue, for a list of all would cost the broker much more with it.
+    /// Returns the publish and ack rates of a queue. Rates are fetched per queue, because including them in
+    /// the queue list is expensive for the broker.
     ///
     /// # Errors
     ///
-    /// Why there is no answer.
+    /// Fails if the queue is missing, or for the same reasons as [`queues`](Self::queues).
     pub async fn rates(&self, queue: &str) -> Result<Rates, ManagementError> {
         let stats = self.stats(queue).await?.message_stats;
         Ok(Rates { incoming: stats.publish_details.rate, outgoing: stats.ack_details.rate })
@@ -195,7 +201,7 @@ impl Management {
         self.get(&format!("permissions/{}/{user}", self.encoded_vhost()), "the permissions of the user").await
     }
 
-    /// The policies of the virtual host, with those of its operators.
+    /// Returns the policies and operator policies of the virtual host.
     pub(crate) async fn policies(&self) -> Result<Vec<Policy>, ManagementError> {
         let vhost = self.encoded_vhost();
         let mut policies: Vec<Policy> = self.get(&format!("policies/{vhost}"), "the policies").await?;
@@ -215,8 +221,8 @@ impl Management {
         utf8_percent_encode(&self.vhost, NON_ALPHANUMERIC).to_string()
     }
 
-    /// Returns the first messages of a queue, at most `limit`. The broker requeues them at their old position, and
-    /// counts one delivery for each.
+    /// Returns the first messages of a queue, at most `limit`. The broker requeues them at their old
+    /// position, and counts one delivery for each.
     pub(crate) async fn messages(&self, queue: &str, limit: u64) -> Result<Vec<Message>, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let path = format!("queues/{}/{name}/get", self.encoded_vhost());
@@ -234,7 +240,7 @@ impl Management {
         self.request(path, what, None).await
     }
 
-    /// Sends a POST request if there is a body, otherwise a GET request.
+    /// Sends a POST request if there is a body, otherwise a GET request. `what` names the resource in errors.
     async fn request<T: DeserializeOwned + Send + 'static>(
         &self,
         path: &str,
@@ -286,7 +292,7 @@ struct RefusalBody {
     reason: String,
 }
 
-/// Returns the error for a refused request: the user lacks a tag, or the login is wrong. Pure.
+/// Returns the error for a refused request: the user lacks a tag, or the login is wrong.
 fn refusal_error(reason: &str, what: &str, user: &str) -> ManagementError {
     let tags = [
         ("Not administrator", "administrator"),

@@ -1,11 +1,11 @@
-//! Finds broker policies that drop jobs or release them early. Pure.
+//! Finds broker policies that drop jobs or release them early.
 
 use regex::Regex;
 use serde_json::Value;
 
 use crate::{management::Policy, queue_role::QueuesByRole, version::major_and_minor};
 
-/// What a policy must not set on queues that hold jobs, and what comes of it.
+/// Policy keys that are harmful on delay queues, with their effects.
 const HARMFUL_ON_DELAY_QUEUES: [(&str, &str); 6] = [
     ("message-ttl", "releases jobs early"),
     ("expires", "deletes queues with jobs in them"),
@@ -15,7 +15,7 @@ const HARMFUL_ON_DELAY_QUEUES: [(&str, &str); 6] = [
     ("overflow", "drops jobs"),
 ];
 
-/// The same for dead letters.
+/// Policy keys that are harmful on dead-letter queues, with their effects.
 const HARMFUL_ON_DEAD_LETTER_QUEUES: [(&str, &str); 5] = [
     ("message-ttl", "lets dead letters vanish"),
     ("expires", "deletes dead letters"),
@@ -24,7 +24,7 @@ const HARMFUL_ON_DEAD_LETTER_QUEUES: [(&str, &str); 5] = [
     ("delivery-limit", "drops dead letters that were read so often, up to RabbitMQ 4.2"),
 ];
 
-/// What it must not set on the queues that workers consume.
+/// Policy keys that are harmful on work queues, with their effects.
 const HARMFUL_ON_WORK_QUEUES: [(&str, &str); 5] = [
     ("message-ttl", "drops jobs that wait for longer"),
     ("expires", "deletes queues with jobs on them"),
@@ -36,8 +36,8 @@ const HARMFUL_ON_WORK_QUEUES: [(&str, &str); 5] = [
 /// Returns `false` if the value of a policy has no effect on a queue, or a harmless one.
 fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
     match key {
-        // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument, but only the
-        // lowest delay level and the classic hold queues also have a routing key.
+        // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument,
+        // but only the lowest delay level and the classic hold queues also have a routing key.
         "dead-letter-routing-key" => queue.contains(".delay.") && !queue.ends_with(".delay.00"),
         "delivery-limit" => value.as_i64().is_some_and(|limit| limit >= 0),
         "consumer-timeout" => value.as_u64().is_some_and(|ms| ms < DEFAULT_ACK_TIMEOUT_MS),
@@ -47,8 +47,8 @@ fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
 
 /// Removes the keys of policies that are harmless on this version of the broker.
 ///
-/// Since 4.3 a message that was only read doesn't count as delivered, and the consumers of workers set their own
-/// timeout.
+/// Since 4.3 a message that was only read doesn't count as delivered, and the consumers of workers set their
+/// own timeout.
 pub(crate) fn effective_policies(mut policies: Vec<Policy>, version: Option<&str>) -> Vec<Policy> {
     if version.and_then(major_and_minor).is_some_and(|version| version >= (4, 3)) {
         for policy in &mut policies {
@@ -63,16 +63,17 @@ pub(crate) fn effective_policies(mut policies: Vec<Policy>, version: Option<&str
 /// Default acknowledgement timeout of RabbitMQ.
 const DEFAULT_ACK_TIMEOUT_MS: u64 = 30 * 60 * 1_000;
 
-/// A policy that catches queues which must be left alone: its name, and what comes of it.
+/// Name of a harmful policy and a description of its effect.
 pub(crate) type HarmfulPolicy = (String, String);
 
-/// The harm that policies do to these queues. Of several that fit a queue, the one of the highest priority counts.
+/// Finds policies that harm `queues`. Only the matching policy and operator policy with the highest priority
+/// apply to a queue.
 pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Vec<HarmfulPolicy> {
     let matchers: Vec<_> = policies.iter().map(|policy| Regex::new(&policy.pattern).ok()).collect();
     let matches = |index: usize, queue: &str| {
         let is_for_queues = match &*policies[index].apply_to {
             "exchanges" | "streams" => false,
-            // What jobs wait in says by its name which of the two it is.
+            // Delay levels are quorum queues, and hold queues are classic queues.
             "classic_queues" => !queue.contains(".delay."),
             "quorum_queues" => !queue.contains(".deferred."),
             _ => true,

@@ -1,4 +1,4 @@
-//! How far a pass has come, and the wish that it ends.
+//! Progress counters and cancellation for long operations.
 
 use std::sync::{
     Arc,
@@ -7,7 +7,7 @@ use std::sync::{
 
 use tokio::sync::Notify;
 
-/// How far it has come with the dead letters of a queue, for those who show it; and a way to end it early. A clone shares it.
+/// Handle for observing and stopping an operation such as a scan, replay or move. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Progress(Arc<Shared>);
 
@@ -21,34 +21,35 @@ struct Shared {
 }
 
 impl Progress {
-    /// How many were looked at, in the pass that is under way.
+    /// Returns the number of messages read in the current pass over the queue.
     pub fn seen(&self) -> u64 {
         self.0.seen.load(Relaxed)
     }
 
-    /// How many there are to look at in it.
+    /// Returns the number of messages that were ready when the current pass started.
     pub fn all(&self) -> u64 {
         self.0.all.load(Relaxed)
     }
 
-    /// How many were found, replayed or removed.
+    /// Returns the total number of messages matched by scans or processed by other operations.
     pub fn done(&self) -> u64 {
         self.0.done.load(Relaxed)
     }
 
-    /// Ends what is under way: what is in hand is finished, all else goes back to where it was. That is for good: whoever goes on
-    /// opens the dead letters anew.
+    /// Stops the operation. The current batch is finished, and the other messages are requeued.
+    ///
+    /// A stop is permanent. To continue, open the dead letters again or use a new `Progress`.
     pub fn stop(&self) {
         self.0.is_stopped.store(true, Relaxed);
         self.0.stopped.notify_waiters();
     }
 
-    /// Whether it was told to stop.
+    /// Returns `true` if [`stop`](Self::stop) was called.
     pub fn is_stopped(&self) -> bool {
         self.0.is_stopped.load(Relaxed)
     }
 
-    /// Resolves when it is told to stop.
+    /// Waits until [`stop`](Self::stop) has been called.
     pub(crate) async fn stopped(&self) {
         let stopped = self.0.stopped.notified();
         tokio::pin!(stopped);

@@ -1,21 +1,21 @@
-//! Which queue another one belongs to, by its name. Pure.
+//! Derives the role of a queue, and the queue it belongs to, from its name.
 
 use std::collections::HashSet;
 
-/// What a queue is to the one that it belongs to.
+/// Purpose of an auxiliary queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum QueueRole {
-    /// It keeps its dead letters.
+    /// Stores dead letters.
     Dead,
-    /// Jobs for it wait there.
+    /// Stores delayed jobs, as a hold queue or a delay level.
     Hold,
-    /// It keeps its schedules.
+    /// Stores the state of schedules.
     Schedules,
-    /// Somebody reads it.
+    /// Marks a running scan.
     Scan,
 }
 
-/// The queue that this one belongs to, and what it is to it. Nothing for a queue with a name of its own.
+/// Returns the queue that `name` belongs to, and the role of `name`. `None` if it has no known suffix.
 pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'a str, QueueRole)> {
     for (suffix, role) in
         [(dead_suffix, QueueRole::Dead), (".cron", QueueRole::Schedules), (".scan", QueueRole::Scan)]
@@ -27,7 +27,7 @@ pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'
     Some((delay_queue_owner(name)?, QueueRole::Hold))
 }
 
-/// The queue whose jobs wait in this one.
+/// Returns `q` for `q.deferred.{ms}` and `q.delay.{level}`, and `None` for other names.
 pub(crate) fn delay_queue_owner(name: &str) -> Option<&str> {
     let (rest, number) = name.rsplit_once('.')?;
     let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
@@ -35,18 +35,19 @@ pub(crate) fn delay_queue_owner(name: &str) -> Option<&str> {
     (is_number && !owner.is_empty()).then_some(owner)
 }
 
-/// The queues that hold jobs, by what they are for.
+/// Queue names grouped by role.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct QueuesByRole {
-    /// Those that workers consume: they have dead letters.
+    /// Work queues, recognized by having a dead-letter queue.
     pub(crate) work: Vec<String>,
-    /// Where jobs wait for those, and where they will: the first job that waits makes such a queue.
+    /// Existing delay queues, plus sample names for each work queue, because delay queues are created on
+    /// demand.
     pub(crate) hold: Vec<String>,
     pub(crate) dead: Vec<String>,
 }
 
 impl QueuesByRole {
-    /// Of all queues that there are.
+    /// Groups the names of all queues in a virtual host.
     pub(crate) fn new(names: &[String], dead_suffix: &str) -> Self {
         let existing: HashSet<&str> = names.iter().map(String::as_str).collect();
         let (mut work, mut hold, mut dead) = (Vec::new(), Vec::new(), Vec::new());

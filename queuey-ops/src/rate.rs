@@ -1,9 +1,9 @@
-//! How many dead letters are moved in a time.
+//! Rate limiting for replays, imports and moves.
 
 use queuey_core::{__private::Pace as Rule, Rate};
 use tokio::time::{Instant, sleep_until};
 
-/// Holds whoever is faster than a rate.
+/// Rate limiter for batches of messages. Without a rate, it never waits.
 pub(crate) struct Pace(Option<Rule>);
 
 impl Pace {
@@ -11,7 +11,7 @@ impl Pace {
         Pace(rate.map(|rate| Rule::exact(rate, Instant::now())))
     }
 
-    /// Resolves when so many more may be moved. What was not used earlier is not made up for.
+    /// Waits until the next batch may be sent, and records its `count` messages. Idle time earns no burst.
     pub(crate) async fn wait(&mut self, count: usize) {
         if let Some(rule) = &mut self.0 {
             sleep_until(rule.next()).await;

@@ -21,30 +21,31 @@ pub(crate) struct DeadArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DeadCommand {
-    /// Lists dead letters, in their order on the queue. They stay as they are
+    /// Lists dead letters in queue order without removing them
     Ls {
         #[command(flatten)]
         queue: QueueArg,
         #[command(flatten)]
         filters: FilterArgs,
-        /// The most that are listed
+        /// The maximum number of dead letters to list
         #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u64).range(1..))]
         limit: u64,
     },
-    /// Shows one dead letter: why it died, and its job
+    /// Shows the details of one dead letter and its job
     Show {
         #[command(flatten)]
         queue: QueueArg,
         /// The id of the job
         #[arg(value_parser = parse_id)]
         id: Uuid,
-        /// The payload as well. It may hold what is nobody's business
+        /// Also show the payload, which may contain sensitive data
         #[arg(long)]
         payload: bool,
     },
-    /// Makes jobs of dead letters again. Nothing is lost if it is killed, but up to 256 jobs may run twice then
+    /// Enqueues dead letters as jobs again. If the command is killed, no job is lost, but up to 256 may run
+    /// twice
     Replay(ReplayArgs),
-    /// Deletes some dead letters for good
+    /// Permanently deletes the selected dead letters
     Rm {
         #[command(flatten)]
         queue: QueueArg,
@@ -52,44 +53,44 @@ pub(crate) enum DeadCommand {
         ids: IdArgs,
         #[command(flatten)]
         filters: FilterArgs,
-        /// All of them, where there is no filter
+        /// Delete all dead letters. Required if no id or filter is given
         #[arg(long)]
         all: bool,
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
     },
-    /// Deletes all dead letters of a queue for good, at once
+    /// Permanently deletes all dead letters of a queue in one operation
     Purge {
         #[command(flatten)]
         queue: QueueArg,
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
     },
-    /// Writes dead letters to standard output, one a line
+    /// Writes dead letters to standard output, one JSON object per line
     Export {
         #[command(flatten)]
         queue: QueueArg,
         #[command(flatten)]
         filters: FilterArgs,
-        /// Delete each here, once its line is on disk
+        /// Delete each dead letter after its line is synced to disk. Standard output must be a file
         #[arg(long)]
         remove: bool,
     },
-    /// Reads in what `export` has written: as jobs that run, or as dead letters
+    /// Imports the output of `export` as jobs or as dead letters
     Import(ImportArgs),
-    /// Deletes dead letters that are old
+    /// Permanently deletes old dead letters
     Prune {
         #[command(flatten)]
         queue: QueueArg,
-        /// How old: 30d, or the time before which they died
+        /// Delete dead letters older than this age (30d) or time (2026-12-18T03:00:00, UTC)
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         older_than: SystemTime,
-        /// Write them to this file first; it is added to
+        /// Append the dead letters to this file before deleting them
         #[arg(long, value_name = "FILE")]
         export: Option<PathBuf>,
-        /// Only say what would be done
+        /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
     },
@@ -105,13 +106,14 @@ pub(crate) struct ImportArgs {
     /// The maximum rate: 50/s, 100/m, 10/h
     #[arg(long)]
     pub(crate) rate: Option<Rate>,
-    /// Begin at this line, as after an import that was stopped
+    /// Start at this line, to resume a stopped import
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
     pub(crate) from_line: u64,
     /// Import to this queue instead of the original queues
     #[arg(long, value_name = "QUEUE")]
     pub(crate) to: Option<String>,
-    /// Accept edited lines with large numbers. Check the numbers first, because jq 1.6 and other programs round them
+    /// Accept edited lines with large numbers. Check the numbers first, because jq 1.6 and other programs
+    /// round them
     #[arg(long)]
     pub(crate) edited: bool,
     /// Read and check all lines, but import nothing
@@ -127,10 +129,10 @@ pub(crate) struct ReplayArgs {
     pub(crate) ids: IdArgs,
     #[command(flatten)]
     pub(crate) filters: FilterArgs,
-    /// At most so many, in their order on the queue
+    /// Replay at most this many dead letters, in queue order
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
-    /// All of them, where there is no filter
+    /// Replay all dead letters. Required if no id, filter or limit is given
     #[arg(long, conflicts_with = "limit")]
     pub(crate) all: bool,
     /// The maximum rate: 50/s, 100/m, 10/h
@@ -139,28 +141,28 @@ pub(crate) struct ReplayArgs {
     /// Replay to this queue instead of the original queues
     #[arg(long, value_name = "QUEUE")]
     pub(crate) to: Option<String>,
-    /// With the attempts that they have used up; not for those that died of that
+    /// Keep the attempt counts. Dead letters with the cause `exhausted` are skipped
     #[arg(long)]
     pub(crate) keep_attempts: bool,
-    /// Each under a new id
+    /// Give each job a new id
     #[arg(long)]
     pub(crate) new_id: bool,
-    /// Only say how many there would be; `ls` with the same filters lists them
+    /// Only count the jobs that would be replayed; `ls` with the same filters lists them
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct QueueArg {
-    /// The queue that the jobs were on, such as myapp.emails; its dead-letter queue, myapp.emails.dead, will do as well
+    /// The work queue, such as myapp.emails, or its dead-letter queue, myapp.emails.dead
     #[arg(value_name = "QUEUE")]
     pub(crate) name: String,
 }
 
-/// The same as `--id`, for one who has just seen them.
+/// Job ids as positional arguments, a shorthand for `--id`.
 #[derive(Debug, Args)]
 pub(crate) struct IdArgs {
-    /// Those with one of these ids
+    /// Select the dead letters with these job ids
     #[arg(value_name = "ID", value_parser = parse_id)]
     ids: Vec<Uuid>,
 }
@@ -176,37 +178,37 @@ impl IdArgs {
     }
 }
 
-/// Which dead letters are meant.
+/// Options that select dead letters.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Which dead letters (those that fit all of these)")]
 pub(crate) struct FilterArgs {
-    /// Those with one of these ids
+    /// Match any of these job ids
     #[arg(long, value_name = "ID", num_args = 1.., action = ArgAction::Append, value_parser = parse_id)]
     id: Vec<Uuid>,
-    /// Jobs of this name, such as emails.send
+    /// Match this job type, such as emails.send
     #[arg(long = "type", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     job_type: Option<String>,
-    /// Of this cause
+    /// Match this cause
     #[arg(long, value_parser = cause_parser())]
     cause: Option<String>,
-    /// With this text in their reason
+    /// Match reasons that contain this text
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     reason: Option<String>,
-    /// Died at this time or later: 2026-12-18T03:00:00 in UTC, or how long ago: 90m, 2h, 30d
+    /// Match jobs dead-lettered at or after this time: 2026-12-18T03:00:00 (UTC), or an age: 90m, 2h, 30d
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     after: Option<SystemTime>,
-    /// Died before this time
+    /// Match jobs dead-lettered before this time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     before: Option<SystemTime>,
-    /// That came to this attempt
+    /// Match jobs dead-lettered on exactly this attempt
     #[arg(long, value_name = "N")]
     attempts: Option<u32>,
-    /// With this value in their payload, by its JSON pointer: /order/id=17. `show --payload` shows what is there
+    /// Match a payload value by JSON pointer: /order/id=17. `show --payload` prints a payload
     #[arg(long, value_name = "POINTER=VALUE", value_parser = parse_payload_filter)]
     payload_has: Vec<(String, String)>,
 }
 
-/// What can be a cause: of workers, and of the broker.
+/// Returns a parser that accepts the dead-letter causes set by workers and by the broker.
 fn cause_parser() -> PossibleValuesParser {
     let of_workers = DeadLetterCause::ALL.into_iter().map(DeadLetterCause::as_str);
     of_workers.chain(["malformed", "maxlen", "rejected"]).collect::<Vec<_>>().into()

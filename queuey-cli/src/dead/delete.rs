@@ -18,14 +18,15 @@ use crate::{
     prompt,
 };
 
-/// How many letters are meant, and how many were not looked at.
+/// Numbers of dead letters that a scan matched and left unread.
 #[derive(Default)]
 struct MatchCount {
     matched: u64,
     unseen: u64,
 }
 
-/// Says what would be done, or asks whether it shall be. True where it shall.
+/// Asks the user to confirm the deletion and returns `true`; a refusal is an error. In a dry run, prints the
+/// count and returns `false`.
 async fn confirm_deletion(
     letters: &DeadLetters,
     MatchCount { matched, unseen }: MatchCount,
@@ -48,7 +49,7 @@ async fn confirm_deletion(
     Ok(true)
 }
 
-/// What is meant, where somebody wants to know.
+/// Counts matching dead letters for the prompt or a dry run. Returns zeros if neither needs the count.
 async fn count_matches(
     letters: &DeadLetters,
     filter: &Filter,
@@ -84,7 +85,7 @@ async fn print_report(letters: &DeadLetters, report: SweepReport, output: &Outpu
     Ok(interrupted_or(letters, if unseen > 0 { Exit::PartlyDone } else { Exit::Done }))
 }
 
-/// What is to be deleted.
+/// The dead letters that `rm` or `prune` should delete.
 pub(super) struct DeleteRequest<'a> {
     pub(super) queue: &'a QueueArg,
     pub(super) filter: Filter,
@@ -94,6 +95,8 @@ pub(super) struct DeleteRequest<'a> {
 }
 
 impl DeleteRequest<'_> {
+    /// Checks that a selection by id found at least one dead letter.
+    ///
     /// # Errors
     ///
     /// [`Exit::Failed`] if dead letters were selected by their ids and none exists.
@@ -104,7 +107,7 @@ impl DeleteRequest<'_> {
         }
     }
 
-    /// The letters, once it is agreed that they go; nothing where that was only tried.
+    /// Opens the dead letters and asks the user to confirm the deletion. Returns `None` after a dry run.
     async fn open_if_confirmed(
         &self,
         context: &Context,
@@ -136,7 +139,7 @@ pub(super) async fn remove(
     print_report(&letters, report, output).await
 }
 
-/// The same, once they are written to a file.
+/// Appends the matching dead letters to the file `export` and deletes them.
 pub(super) async fn prune(
     request: DeleteRequest<'_>,
     export: &Path,
@@ -162,7 +165,7 @@ pub(super) async fn purge(
         prompt::ensure_confirmable(context, "deleting dead letters")?;
     }
     let letters = context.dead_letters(&queue.name).await?;
-    // Those that somebody looks at are not counted, and would stay.
+    // Fail if another scan is running: the count and the purge would both miss its unacked messages.
     letters.scan(Filter::new(), 1).await?.end().await;
     let all = MatchCount { matched: letters.settled_count().await?, unseen: 0 };
     if !confirm_deletion(&letters, all, dry_run, context, output).await? {

@@ -21,10 +21,10 @@ use crate::{
     prompt,
 };
 
-/// Standard output, which may be a file: then what was written is on its disk before a letter is deleted.
+/// Buffered standard output that can be synced to disk if it is a file.
 struct StdoutWriter {
     file: BufWriter<File>,
-    /// Whether its reader is gone.
+    /// Set when a write fails because the reader closed the pipe.
     is_pipe_broken: Arc<AtomicBool>,
 }
 
@@ -41,13 +41,14 @@ impl StdoutWriter {
     }
 }
 
-/// Whether what is written there stays: only in a file. A program behind a pipe may end before it has written what it was given.
+/// Returns `true` if standard output is a regular file. A pipe is not durable, because its reader may exit
+/// before it has stored the data.
 fn stdout_is_file() -> io::Result<bool> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     Ok(output.metadata()?.is_file())
 }
 
-/// A file that is added to: where an earlier export was killed, its last line has no end.
+/// Writes a newline to a non-empty regular file, because a killed export may have left a partial last line.
 pub(super) fn start_new_line(mut file: File) -> io::Result<File> {
     let found = file.metadata()?;
     if found.is_file() && found.len() > 0 {
@@ -70,7 +71,7 @@ impl Durable for StdoutWriter {
     fn keep(&mut self) -> io::Result<()> {
         self.flush()?;
         match self.file.get_ref().sync_data() {
-            // A pipe and a terminal keep nothing.
+            // Pipes and terminals can't be synced.
             Err(error) if error.kind() == ErrorKind::InvalidInput => Ok(()),
             other => other,
         }

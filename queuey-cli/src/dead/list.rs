@@ -18,12 +18,14 @@ use crate::{
     time::format_time,
 };
 
-/// Why it is dead, without what the cause says already: `max attempts (5) exhausted after attempt 5: …`.
+/// Returns the reason without a prefix that repeats the cause, such as
+/// `max attempts (5) exhausted after attempt 5: `.
 fn short_reason(info: &DeadLetterInfo) -> &str {
     let repeats = matches!(&*info.cause, "exhausted" | "expired" | "deferred" | "undeliverable");
     info.reason.split_once(": ").filter(|_| repeats).map_or(&info.reason, |(_, why)| why)
 }
 
+/// Prints the number of dead letters for each queue and cause.
 pub(super) async fn overview(context: &Context, output: &Output) -> Result<Exit, Failure> {
     const COLUMNS: [&str; 4] = ["queue", "cause", "count", "oldest"];
     let (mut all, mut exit) = (0, Exit::Done);
@@ -32,7 +34,7 @@ pub(super) async fn overview(context: &Context, output: &Output) -> Result<Exit,
     for queue in queues {
         let letters = match DeadLetters::open(&backend, &queue).await {
             Ok(letters) => letters,
-            // It is known here, and was never declared there.
+            // A known queue may not be declared on this broker yet.
             Err(Error::NoQueue(_)) => continue,
             Err(error) => return Err(error.into()),
         };
@@ -71,10 +73,10 @@ pub(super) async fn overview(context: &Context, output: &Output) -> Result<Exit,
     Ok(exit)
 }
 
-/// How many there are of each cause, and when the oldest died.
+/// Number of dead letters and time of the oldest one, by cause.
 type CauseSummary = BTreeMap<String, (u64, Option<SystemTime>)>;
 
-/// The causes, and how many letters were not looked at.
+/// Groups the dead letters by cause. Also returns the number that the scan left unread.
 async fn summarize_causes(letters: &DeadLetters, output: &Output) -> Result<(CauseSummary, u64), Error> {
     let scanning = async {
         let mut causes = CauseSummary::new();

@@ -18,7 +18,7 @@ use crate::{
     prompt,
 };
 
-/// How many letters are named that stay.
+/// Maximum number of reasons printed for dead letters that were not replayed.
 const MAX_PRINTED_REASONS: usize = 10;
 
 pub(super) async fn run(
@@ -74,7 +74,8 @@ fn replay_options(filter: Filter, args: &arguments::ReplayArgs) -> Replay {
     if args.dry_run { replay.dry_run() } else { replay }
 }
 
-/// What is asked before anything is done: `Replay 1,204 jobs of emails.send to myapp.emails?`.
+/// Builds the confirmation prompt with the number and types of the matching jobs. `None` if the scan finds no
+/// match.
 async fn confirmation_question(
     letters: &DeadLetters,
     filter: &Filter,
@@ -88,7 +89,7 @@ async fn confirmation_question(
     let unseen = scan.unseen();
     scan.end().await;
     let all: u64 = types.values().sum();
-    // What a limit leaves out is not meant.
+    // Once the limit is reached, unread dead letters can't add to the count.
     let unseen = if Some(all) == args.limit { 0 } else { unseen };
     let of = match types.len() {
         0 => return Ok(None),

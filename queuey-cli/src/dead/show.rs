@@ -35,7 +35,7 @@ pub(super) async fn run(
     Ok(Exit::Done)
 }
 
-/// All that is known of it; the payload only where it was asked for.
+/// Converts a dead letter to its `--json` object. Includes the payload only if `payload` is set.
 fn letter_to_json(letter: &Letter, payload: bool) -> Value {
     let mut details = info_to_json(&letter.info);
     details["properties"] = letter.message.properties.clone().into();
@@ -48,7 +48,7 @@ fn letter_to_json(letter: &Letter, payload: bool) -> Value {
         });
     }
     if payload {
-        // As text, so that no digit changes.
+        // Keep the payload as a string, because parsing it could round large numbers.
         let body = || String::from_utf8_lossy(&letter.message.body).into_owned();
         let text = letter.envelope.as_ref().map_or_else(body, |job| job.payload.get().to_owned());
         details["payload"] = text.into();
@@ -56,11 +56,11 @@ fn letter_to_json(letter: &Letter, payload: bool) -> Value {
     details
 }
 
-/// What a person looks for first, in this order.
+/// Fields that are printed first, in this order.
 const LEADING_FIELDS: [&str; 8] =
     ["id", "type", "queue", "cause", "reason", "attempts", "dead_at", "enqueued_at"];
 
-/// One line for each thing that is known.
+/// Formats each non-null field as a `name: value` line.
 fn format_details(details: &Value) -> String {
     let mut lines = Vec::new();
     let first = LEADING_FIELDS.iter().filter_map(|name| Some((*name, details.get(*name)?)));
@@ -82,7 +82,7 @@ fn format_details(details: &Value) -> String {
 fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) => sanitize_line(text),
-        // A number with its type is a number to people.
+        // Print a typed header value, such as `{"$u32": 1}`, without its type.
         Value::Object(tagged) if tagged.len() == 1 && tagged.keys().all(|key| key.starts_with('$')) => {
             tagged.values().map(format_value).collect()
         }

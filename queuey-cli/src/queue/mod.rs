@@ -21,24 +21,24 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
-    /// Has all workers pause queues. What runs finishes, and jobs wait on their queue
+    /// Pauses queues on all workers. Running jobs finish, and other jobs stay queued
     Pause(pause::PauseArgs),
-    /// Has all workers go on with queues
+    /// Resumes paused queues on all workers
     Resume(pause::ResumeArgs),
-    /// Moves all jobs of a queue to another one. Nothing is lost if it is killed, but up to 256 jobs may run twice then
+    /// Moves all jobs to another queue. If the command is killed, no job is lost, but up to 256 may run twice
     Move(relocate::MoveArgs),
-    /// Deletes a queue that nobody needs any more, and refuses where somebody does
+    /// Deletes a queue after checking that it is no longer used
     Retire(retire::RetireArgs),
-    /// Shows the first jobs of a queue that workers consume, which costs each of them a delivery
+    /// Shows the first jobs of a work queue. This counts as one delivery of each job
     Peek(peek::PeekArgs),
-    /// Waits until a queue has nothing to do
+    /// Waits until a queue is empty
     Wait {
         /// The queue, such as myapp.emails
         queue: String,
-        /// Until nothing is ready, and no worker has any of it in hand. What is held for later does not count
+        /// Wait until no job is ready or in flight. Delayed jobs are ignored
         #[arg(long, required = true)]
         empty: bool,
-        /// For so long at most: 30s, 10m. It ends with 3 then
+        /// Exit with code 3 after this time: 30s, 10m
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "10m")]
         timeout: Duration,
         #[command(flatten)]

@@ -21,10 +21,10 @@ use crate::{
     time::{format_time, parse_duration},
 };
 
-/// How long workers may take to do what they are told.
+/// Time limit for workers to apply a pause or resume.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How often it is looked whether somebody consumes a paused queue all the same.
+/// Maximum number of polls for consumers that remain on a paused queue.
 const MAX_CONSUMER_POLLS: u32 = 10;
 const CONSUMER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -32,10 +32,10 @@ const CONSUMER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct PauseArgs {
     #[command(flatten)]
     selection: QueueSelection,
-    /// For so long: 30s, 10m, 2h. Without it, until somebody resumes them
+    /// The duration of the pause: 30s, 10m, 2h. Default: until resumed
     #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
     time: Option<Duration>,
-    /// Why, for all who wonder
+    /// The reason for the pause, shown by `queuey workers`
     #[arg(long, value_name = "TEXT", default_value = "")]
     why: String,
 }
@@ -54,7 +54,7 @@ struct QueueSelection {
     /// All queues that workers consume
     #[arg(long, conflicts_with = "queues")]
     all: bool,
-    /// Only say what would be done
+    /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -76,7 +76,7 @@ pub(crate) async fn resume(args: ResumeArgs, context: &Context, output: &Output)
     pause_or_resume(&args.selection, None, context, output).await
 }
 
-/// Tells the workers of each control log what becomes of its queues.
+/// Pauses the selected queues, or resumes them if `pause` is `None`, and reports how many workers did so.
 async fn pause_or_resume(
     selection: &QueueSelection,
     pause: Option<&Pause>,
@@ -130,7 +130,7 @@ async fn pause_or_resume(
     Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
 }
 
-/// Waits until workers have done what they were told.
+/// Waits up to [`APPLY_TIMEOUT`] per fleet for its workers to apply the change, and sums the results.
 async fn wait_until_applied(
     targets: &mut [(Fleet, Vec<String>)],
     is_pause: bool,
@@ -140,7 +140,7 @@ async fn wait_until_applied(
     for (fleet, queues) in targets {
         let of_fleet = fleet.until(queues, is_pause, APPLY_TIMEOUT).await?;
         if is_pause {
-            // Who hangs does not answer, but has not given up his consumer either.
+            // A hung worker sends no report, but the broker still counts its consumer.
             let known = (of_fleet.workers - of_fleet.done) as u64;
             reached.workers += count_unresponsive_consumers(backend, queues, known).await?;
         }
@@ -151,7 +151,8 @@ async fn wait_until_applied(
     Ok(reached)
 }
 
-/// How many consume queues that are paused, beside those that are `known` to do so.
+/// Returns the highest consumer count among the paused `queues`, minus the `known` consumers of workers that
+/// replied.
 async fn count_unresponsive_consumers(
     backend: &dyn Operate,
     queues: &[String],
@@ -160,7 +161,7 @@ async fn count_unresponsive_consumers(
     let mut most = 0;
     for queue in queues {
         let mut left = 0;
-        // A consumer that is given up is gone a moment later.
+        // The broker still counts a cancelled consumer for a moment.
         for _ in 0..MAX_CONSUMER_POLLS {
             left = backend.level(queue).await?.consumers.saturating_sub(known);
             if left == 0 {
@@ -173,7 +174,7 @@ async fn count_unresponsive_consumers(
     Ok(usize::try_from(most).unwrap_or(usize::MAX))
 }
 
-/// The workers to be told, each with the queues that it is about.
+/// Groups the selected queues by control log, and joins each log.
 async fn resolve_targets(
     selection: &QueueSelection,
     pause: Option<&Pause>,
@@ -188,7 +189,7 @@ async fn resolve_targets(
             if pause.is_none() {
                 queues.extend(fleet.paused().keys().cloned());
             }
-            // Those as well whose workers can't answer now.
+            // Include known queues, because their workers may be unable to reply right now.
             for known in context.known_queues.iter().filter(|queue| control_names(&queue.name).contains(&log))
             {
                 if backend.level(&known.name).await.is_ok() {

@@ -20,13 +20,13 @@ const COLUMNS: [&str; 5] = ["id", "type", "attempt", "enqueued_at", "size"];
 pub(crate) struct PeekArgs {
     /// The queue, such as myapp.emails
     queue: String,
-    /// The most that are looked at
+    /// The maximum number of jobs to show
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u64).range(1..=1000))]
     limit: u64,
-    /// The payloads as well. They may hold what is nobody's business
+    /// Also show the payloads, which may contain sensitive data
     #[arg(long)]
     payload: bool,
-    /// Needed, for a look is not free: the broker counts it as a delivery, and a job has a limited number of those
+    /// Required. Accept that peeking counts towards the delivery limit of each job shown
     #[arg(long)]
     count_a_delivery: bool,
 }

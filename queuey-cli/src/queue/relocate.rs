@@ -17,17 +17,17 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveArgs {
-    /// The queue that they are on
+    /// The source queue
     from: String,
-    /// The queue that they go to. It must be there
+    /// The destination queue, which must exist
     to: String,
-    /// Those that wait for their time as well, with what is left of it. It takes the management API
+    /// Also move delayed jobs, keeping their remaining delay. Needs the management API
     #[arg(long)]
     holds: bool,
     /// The maximum rate: 50/s, 100/m, 10/h
     #[arg(long)]
     rate: Option<Rate>,
-    /// Only say what would be done
+    /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
 }

@@ -18,13 +18,13 @@ use crate::{
     signal::shutdown_signal,
 };
 
-/// How often the queue is looked at.
+/// Pause between two polls of the queue.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Number of checks in a row that find jobs and no consumer before a warning is shown.
 const POLLS_BEFORE_WARNING: u32 = 4;
 
-/// Who knows what is in the hands of workers.
+/// Source of the number of jobs in flight.
 enum InFlightSource {
     Workers(Fleet),
     Management(Management),
@@ -41,7 +41,7 @@ pub(crate) async fn run(
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
     let deadline = Instant::now() + timeout;
-    // Heard from the beginning, for a signal may come at any moment.
+    // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
     tokio::pin!(signal);
     let (mut refresh, mut polls_without_consumer) = (None, 0);
@@ -59,7 +59,7 @@ pub(crate) async fn run(
             let why = "nothing is ready, and nobody tells what workers have in hand: that takes `WorkerBuilder::control(true)` or the management API";
             return Err(Failure::new(Exit::NoAccess, why));
         }
-        // What is ready may have been taken a moment ago.
+        // A queue without ready jobs may still have jobs in flight.
         let in_flight = if ready == 0 { source.in_flight(queue, consumers).await } else { None };
         let seems_empty = ready == 0 && in_flight == Some(0);
         refresh = refresh.filter(|_| seems_empty).or_else(|| seems_empty.then(|| source.refresh()));
@@ -91,7 +91,7 @@ impl InFlightSource {
         control: &ControlLogArg,
         context: &Context,
     ) -> Result<Self, Failure> {
-        // It counts what is received and does not run yet as well.
+        // Prefer the management API, because it also counts prefetched jobs that have not started.
         let management = context.management()?;
         if management.queues().await.is_ok() {
             return Ok(InFlightSource::Management(management));
@@ -101,8 +101,8 @@ impl InFlightSource {
             .map_or(InFlightSource::Unavailable, InFlightSource::Workers))
     }
 
-    /// Starts a task that ends when the number of unacknowledged jobs is newer than this call. Workers always report
-    /// the current number. The management API reports it with a delay.
+    /// Starts a task that ends when the number of unacknowledged jobs is newer than this call. Workers always
+    /// report the current number. The management API reports it with a delay.
     fn refresh(&self) -> JoinHandle<()> {
         let management = match self {
             InFlightSource::Management(management) => Some(management.clone()),
@@ -117,13 +117,14 @@ impl InFlightSource {
         })
     }
 
-    /// How many jobs of the queue its consumers have, where that can be told.
+    /// Returns the number of the queue's jobs in flight, or `None` if it is unknown.
     async fn in_flight(&mut self, queue: &str, consumers: u64) -> Option<u64> {
         match self {
             InFlightSource::Workers(fleet) => {
                 let workers = fleet.workers().await.ok()?;
                 let consuming: Vec<_> = workers.iter().filter(|one| one.queues.contains_key(queue)).collect();
-                // A worker tells what runs. One that is busy may have more in hand, and so may one that does not answer.
+                // Workers report only running jobs. A worker with all slots busy may have prefetched more,
+                // and so may a consumer that did not reply.
                 let is_busy = consuming.iter().any(|worker| worker.running >= worker.slots as u64);
                 (!is_busy && consumers <= consuming.len() as u64)
                     .then(|| consuming.iter().map(|worker| worker.queues[queue].running).sum())

@@ -1,4 +1,4 @@
-//! Writing them down, and deleting what is written.
+//! Exports dead letters as JSON lines, and optionally deletes them.
 
 use std::{
     fs::File,
@@ -14,13 +14,13 @@ use super::{
 };
 use crate::{export_record, filter::Filter, letter::Letter};
 
-/// A writer that can tell when what was written is kept for good.
+/// A writer that can sync its data to durable storage.
 pub trait Durable: Write {
-    /// Resolves what was written to where it outlives a crash, as far as there is such a place.
+    /// Syncs the written data so that it survives a crash. Does nothing if the writer has no durable storage.
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// The I/O error of the sync.
     fn keep(&mut self) -> io::Result<()>;
 }
 
@@ -49,6 +49,7 @@ struct Exporter<W> {
 }
 
 impl<W: Durable> Exporter<W> {
+    /// Writes one line per dead letter, then flushes and syncs the writer.
     fn write(&mut self, letters: &[Letter]) -> Result<()> {
         let mut write = || {
             letters.iter().try_for_each(|letter| self.writer.write_all(&export_record::write(letter)))?;

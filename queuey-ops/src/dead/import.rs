@@ -1,4 +1,4 @@
-//! Lines of an export, back on the broker.
+//! Publishes the lines of an export as jobs or dead letters.
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -21,7 +21,7 @@ const ORIGINAL_QUEUE_HEADER: &str = "x-original-queue";
 /// The header in which the broker lists the queues that it dropped a message from, the latest first.
 const DEATH_HEADER: &str = "x-death";
 
-/// How an export is read in.
+/// Options for [`import()`].
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Import {
@@ -35,17 +35,17 @@ pub struct Import {
 }
 
 impl Import {
-    /// As jobs again, as a replay makes them.
+    /// Imports the lines as jobs, with their attempts reset as in a replay. This is the default.
     pub fn as_jobs() -> Self {
         Self::default()
     }
 
-    /// As the dead letters that they were.
+    /// Imports the lines into their dead-letter queues.
     pub fn to_dead() -> Self {
         Import { to_dead: true, ..Self::default() }
     }
 
-    /// No faster than this.
+    /// Limits the publish rate. Default: unlimited.
     pub fn rate(self, rate: Rate) -> Self {
         Import { rate: Some(rate), ..self }
     }
@@ -60,10 +60,10 @@ impl Import {
         Import { to: Some(queue.into()), ..self }
     }
 
-    /// Imports lines that were edited after their export, and reads every line as it is.
+    /// Accepts lines with large numbers that were edited after their export.
     ///
-    /// By default an edited line with large numbers is refused, because many programs round such numbers. If only the
-    /// numbers of a line were rounded, the exported numbers are restored.
+    /// By default an edited line with large numbers is refused, because many programs round such numbers. If
+    /// only the numbers of a line were rounded, the exported numbers are restored.
     pub fn edited(self) -> Self {
         Import { is_edited: true, ..self }
     }
@@ -73,7 +73,7 @@ impl Import {
         Import { is_dry_run: true, ..self }
     }
 
-    /// Tells there how far it has come, and ends early when it is told to.
+    /// Reports progress to `progress`, and lets [`Progress::stop`] end the import early.
     pub fn progress(self, progress: &Progress) -> Self {
         Import { progress: progress.clone(), ..self }
     }
@@ -93,14 +93,14 @@ impl Import {
             .get_mut(DEATH_HEADER)
             .and_then(|deaths| deaths.get_mut(0)?.get_mut("queue"))
         {
-            // The broker dropped it, and no worker has written where it comes from.
+            // The broker dead-lettered this message, so only `x-death` names its queue.
             *queue = to.as_str().into();
         }
     }
 }
 
-/// Key of a line. It contains the time of death if dead letters are imported, because one job may have died several
-/// times.
+/// Key of a line. It contains the time of death if dead letters are imported, because one job may have died
+/// several times.
 type DedupKey = (String, Uuid, Option<SystemTime>);
 
 /// Checks the lines of an import and finds repeated ones.
@@ -156,7 +156,7 @@ fn not_a_job_error() -> Error {
     Error::backend("it is no job, and can only go back to the dead letters")
 }
 
-/// How far an import has come.
+/// Result of [`import()`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ImportReport {
@@ -164,22 +164,25 @@ pub struct ImportReport {
     pub imported: u64,
     /// Number of lines that were skipped because an earlier line has the same dead letter.
     pub repeated: u64,
-    /// The last line up to which all are; go on behind it.
+    /// Line number up to which the import is complete. Resume at the next line.
     pub last_line: u64,
-    /// How many of them stand behind that line, and come twice if it goes on there. Only a broker that fails meanwhile leaves some.
+    /// Number of lines after `last_line` that were imported and would be duplicated by resuming. Nonzero only
+    /// if publishing failed for part of a batch.
     pub behind: u64,
-    /// Number of dead letters that were sent but not confirmed when the import was stopped. They may have arrived, and
-    /// are then imported twice if the import continues after `last_line`.
+    /// Number of dead letters that were sent but not confirmed when the import was stopped. They may have
+    /// arrived, and are then imported twice if the import continues after `last_line`.
     pub unconfirmed: u64,
-    /// The line at which it ended early, and why.
+    /// Number of the first line that failed, and the reason. `None` if no line failed.
     pub stopped: Option<(u64, String)>,
-    /// True if that line is cut off and a complete one follows, as after an export that was killed and repeated. The later one has
-    /// written the same dead letter again, or has left it on the broker, so that the line can be left out.
+    /// `true` if the failed line is truncated and a complete line follows, as after an export that was killed
+    /// and rerun. The line can be skipped, because the second export wrote that dead letter again or left it
+    /// on the broker.
     pub is_cut_off: bool,
 }
 
-/// Reads an export in, line by line, each to the queue that it names, and ends at the first line that can't be had. What was
-/// confirmed is told, whatever ended it.
+/// Publishes each line of an export to its queue, and stops at the first line that fails.
+///
+/// The report contains that failure and always counts the messages that the broker confirmed.
 pub async fn import(
     backend: &(impl Operate + ?Sized),
     mut reader: impl BufRead + Send,
@@ -201,7 +204,7 @@ pub async fn import(
     while let Some((number, text)) = texts.next() {
         let text = match text {
             Ok(text) => text,
-            // No text, and nobody has asked for this line.
+            // Invalid UTF-8 is harmless in a skipped line.
             Err(error) if error.kind() == ErrorKind::InvalidData && number < options.from_line => continue,
             Err(error) => {
                 failure = Some((number, format!("it can't be read: {error}")));
@@ -246,8 +249,8 @@ pub async fn import(
     report
 }
 
-/// Returns the fault of a line with what follows from the next one, and whether the line can be left out. That is so only if it is cut off and
-/// an export has gone on behind it.
+/// Adds advice to `reason` if the line is truncated. Also returns `true` if the line can be skipped, which
+/// requires a truncated line followed by a complete one.
 fn diagnose_truncation(
     reason: String,
     later_lines: &mut dyn Iterator<Item = io::Result<String>>,
@@ -267,7 +270,7 @@ fn diagnose_truncation(
     }
 }
 
-/// Puts letters on their queues, and notes how far all are there.
+/// Empties `batch`, publishes it unless this is a dry run, and records the results in `report`.
 async fn publish_batch(
     backend: &(impl Operate + ?Sized),
     options: &Import,
@@ -299,7 +302,8 @@ async fn publish_batch(
     }
 }
 
-/// In rows of one queue, so that they keep their order.
+/// Publishes dead letters in order, batching consecutive lines of the same queue. Returns one result per
+/// line.
 async fn publish_dead_letters(
     backend: &(impl Operate + ?Sized),
     progress: &Progress,

@@ -1,4 +1,4 @@
-//! The dead letters of a queue, in hand.
+//! Lists, replays, exports, imports and deletes dead letters.
 
 use std::{fmt, sync::Arc};
 
@@ -29,10 +29,11 @@ pub(crate) use sweep::{LetterProcessor, MAX_BATCH_SIZE, Selection, sweep};
 
 use crate::{filter::Filter, letter::Letter, progress::Progress};
 
-/// The dead letters of a queue. A clone shares the [`Progress`].
+/// Handle to the dead letters of one queue. Clones share the [`Progress`]. See the [crate
+/// documentation](crate) for an example.
 ///
-/// Whatever is looked at stays where it is, in its order, and so does what is in hand when the program dies. Only one may read
-/// them at a time: a second gets [`Error::InUse`](queuey_core::Error::InUse).
+/// Reading leaves dead letters on the queue in their order, even if the process crashes. Only one reader is
+/// allowed at a time; a second gets [`Error::InUse`](queuey_core::Error::InUse).
 #[derive(Clone)]
 pub struct DeadLetters {
     source: SourceQueue,
@@ -40,11 +41,12 @@ pub struct DeadLetters {
 }
 
 impl DeadLetters {
-    /// The dead letters of the queue that workers consume: `myapp.emails`, not `myapp.emails.dead`.
+    /// Opens the dead letters of a work queue. Pass `myapp.emails`, not `myapp.emails.dead`.
     ///
     /// # Errors
     ///
-    /// [`Error::NoQueue`](queuey_core::Error::NoQueue) where it has none, or the state of the connection.
+    /// [`Error::NoQueue`](queuey_core::Error::NoQueue) if the dead-letter queue is missing, or a connection
+    /// error.
     pub async fn open<B: Operable + ?Sized>(backend: &Arc<B>, queue: &str) -> Result<Self> {
         Self::of(backend.clone().operate()?, queue).await
     }
@@ -53,7 +55,7 @@ impl DeadLetters {
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// The errors of [`open`](Self::open).
     pub async fn of(backend: Arc<dyn Operate>, queue: &str) -> Result<Self> {
         let dead_queue = backend.dead_letter_queue(queue);
         backend.level(&dead_queue).await?;
@@ -61,40 +63,40 @@ impl DeadLetters {
         Ok(DeadLetters { source, queue: queue.to_owned() })
     }
 
-    /// The queue they come from.
+    /// Returns the name of the work queue.
     pub fn queue(&self) -> &str {
         &self.queue
     }
 
-    /// How far the call that is under way has come, and a way to end it early.
+    /// Returns the handle for observing and stopping the running operation.
     pub fn progress(&self) -> &Progress {
         &self.source.progress
     }
 
-    /// How many there are. Those that somebody looks at are not counted while he does.
+    /// Returns the number of dead letters, excluding those that a running scan has received.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     pub async fn count(&self) -> Result<u64> {
         self.source.count().await
     }
 
-    /// Looks through them in their order on the queue, and tells of those that are meant, at most `limit` of them. Those that come
-    /// after the start are left alone.
+    /// Starts a scan that returns at most `limit` matching dead letters in queue order. Dead letters that
+    /// arrive later are ignored.
     ///
     /// # Errors
     ///
-    /// [`Error::InUse`](queuey_core::Error::InUse) while somebody else reads them, or the state of the connection.
+    /// [`Error::InUse`](queuey_core::Error::InUse) if another reader is active, or a connection error.
     pub async fn scan(&self, filter: Filter, limit: u64) -> Result<Scan> {
         self.source.scan(filter, limit).await
     }
 
-    /// One of them, with its payload and all that it came with.
+    /// Returns the first dead letter with this id, including its payload, or `None` if there is none.
     ///
     /// # Errors
     ///
-    /// As [`scan`](Self::scan); or that it was not found, while some were not looked at.
+    /// The errors of [`scan`](Self::scan). Also fails if the scan ended early without finding the id.
     pub async fn get(&self, id: Uuid) -> Result<Option<Letter>> {
         let mut scan = self.scan(Filter::new().id(id), 1).await?;
         let (letter, unseen) = (scan.next_letter().await, scan.unseen());
@@ -107,44 +109,48 @@ impl DeadLetters {
         }
     }
 
-    /// Makes jobs of them again.
+    /// Enqueues dead letters as jobs again.
     ///
-    /// Each is published to its queue, confirmed, and only then removed here. Killed at any moment it loses none, and at most 256
-    /// are there twice, under the same id. Those that die after the start are left alone, so that a job which fails again
-    /// is not replayed in a circle. While the broker takes no messages it waits. A job that was sent and not confirmed is not sent again: it
-    /// may run, and its dead letter stays.
+    /// A dead letter is removed only after the broker confirms its job. If the process is killed, no job is
+    /// lost, and at most 256 exist both as a job and as a dead letter, by default with the same id.
+    ///
+    /// Dead letters that arrive after the start are ignored, so a job that fails again is not replayed in a
+    /// loop. The replay waits while the broker blocks publishers. An unconfirmed job is never sent again: it
+    /// may run, and its dead letter is kept.
     ///
     /// # Errors
     ///
-    /// As [`scan`](Self::scan); what was replayed by then stays so. What becomes of each letter is in the report.
+    /// The errors of [`scan`](Self::scan), or a destination that is a dead-letter queue. Jobs replayed before
+    /// the error stay enqueued. Failures of single dead letters are in the report.
     pub async fn replay(&self, replay: Replay) -> Result<ReplayReport> {
         replay::replay(&self.source, replay).await
     }
 
-    /// Deletes those that are meant.
+    /// Deletes the dead letters that match `filter`.
     ///
     /// # Errors
     ///
-    /// As [`scan`](Self::scan); what was deleted by then stays so.
+    /// The errors of [`scan`](Self::scan). Deletions before the error are permanent.
     pub async fn remove(&self, filter: Filter) -> Result<SweepReport> {
         remove::remove(&self.source, filter).await
     }
 
-    /// Deletes all of them at once, and gives how many. Those that somebody looks at stay.
+    /// Deletes all dead letters except those that a running scan has received. Returns the number deleted.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     pub async fn purge(&self) -> Result<u64> {
         self.source.backend.purge(&self.source.name).await
     }
 
-    /// Writes those that are meant as lines of JSON. With `remove` they are deleted here, each once its
-    /// line is kept for good.
+    /// Writes the matching dead letters as JSON lines. With `remove`, deletes each one after its line is
+    /// synced.
     ///
     /// # Errors
     ///
-    /// As [`scan`](Self::scan), or what the writer says. A line may have been written whose letter is still there.
+    /// The errors of [`scan`](Self::scan), or a write error. A dead letter may then be both exported and
+    /// still on the queue.
     pub async fn export(
         &self,
         writer: impl Durable + Send,
@@ -154,11 +160,12 @@ impl DeadLetters {
         export::export(&self.source, writer, filter, remove).await
     }
 
-    /// How many there are, once all are back that a pass has held. The broker gives them back after it has answered.
+    /// Returns the number of dead letters once it is stable, polling for up to about five seconds. Use it
+    /// after a scan, because the broker requeues scanned messages asynchronously.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     pub async fn settled_count(&self) -> Result<u64> {
         self.source.stable_count().await
     }

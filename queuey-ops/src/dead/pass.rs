@@ -1,5 +1,5 @@
-//! One pass over the dead letters of a queue, bounded: what is looked at is held back from all others meanwhile, and a broker
-//! ends a consumer that holds anything for half an hour.
+//! A single read through a queue. It has a time limit, because read messages stay unacked and hidden from
+//! other consumers, and the broker closes a consumer that leaves a message unacked for 30 minutes.
 
 use std::time::Duration;
 
@@ -8,9 +8,10 @@ use tokio::time::Instant;
 
 use crate::{letter::Letter, progress::Progress};
 
-/// How long a pass lasts at most.
+/// Time limit for one pass.
 const MAX_PASS_DURATION: Duration = Duration::from_secs(600);
 
+/// A read through the messages that were ready at its start.
 pub(super) struct Pass {
     reading: Box<dyn Reading>,
     pub(super) progress: Progress,
@@ -26,8 +27,8 @@ impl Pass {
         Pass { reading, progress, deadline: Instant::now() + MAX_PASS_DURATION, unread }
     }
 
-    /// The next letter, with its number in this pass. `None` at the end, once it has lasted for too long, and when it is
-    /// stopped.
+    /// Returns the next message and its number in this pass. `None` at the end of the reading, after the
+    /// deadline, or after a stop.
     pub(super) async fn next(&mut self) -> Result<Option<(u64, Letter)>> {
         if self.unread == 0 || self.progress.is_stopped() || Instant::now() >= self.deadline {
             return Ok(None);
@@ -43,15 +44,17 @@ impl Pass {
         }))
     }
 
-    /// Removes letters of this pass.
+    /// Removes the messages with these numbers from the queue.
     pub(super) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
         self.reading.remove(numbers).await
     }
 
+    /// Returns the number of messages that this pass has yet to read.
     pub(super) fn unseen(&self) -> u64 {
         self.unread
     }
 
+    /// Ends the pass and requeues the messages that were not removed.
     pub(super) async fn close(self) {
         self.reading.end().await;
     }

@@ -12,15 +12,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time in which the broker may still confirm messages after a stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The state of a message that was sent and not confirmed.
+/// Reason reported for a message that was sent and not confirmed.
 pub(crate) const UNCONFIRMED_REASON: &str = "it was sent and not confirmed: it may run";
 
-/// The reason why a message is not certain to be on its queue.
+/// A publish that failed or was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PublishFailure {
     pub(crate) reason: String,
-    /// `true` if the message was sent without a confirm. It may have arrived, or may arrive when the broker stops
-    /// blocking publishers.
+    /// `true` if the message was sent without a confirm. It may have arrived, or may arrive when the broker
+    /// stops blocking publishers.
     pub(crate) may_arrive: bool,
 }
 
@@ -39,13 +39,14 @@ impl From<Error> for PublishFailure {
     }
 }
 
-/// Returns whether a message can be published again. An unconfirmed one may be on its queue, and would then be there twice.
+/// Returns `true` if a message is unsent and can be retried. Retrying an unconfirmed message could duplicate
+/// it.
 fn needs_publish(result: Option<&Result<()>>) -> bool {
     matches!(result, None | Some(Err(Error::NotConnected | Error::Blocked { .. })))
 }
 
-/// Publishes messages, and publishes those again that were not sent because the broker takes none for now, until it takes them or the caller
-/// stops. Returns a result for each message.
+/// Publishes messages and returns a result for each. Retries unsent messages while the broker is disconnected
+/// or blocks publishers, until `progress` is stopped.
 pub(crate) async fn publish_with_retry<T: Clone + Sync, F>(
     progress: &Progress,
     messages: &[T],

@@ -1,4 +1,4 @@
-//! Deleting some of them.
+//! Deletes the dead letters that match a filter.
 
 use queuey_core::Result;
 

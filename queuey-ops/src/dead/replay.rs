@@ -1,4 +1,4 @@
-//! Dead letters as jobs again.
+//! Enqueues dead letters as jobs again.
 
 use std::collections::HashSet;
 
@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{filter::Filter, letter::Letter, rate::Pace};
 
-/// How many letters are named in a report that were not replayed.
+/// Maximum length of [`ReplayReport::stayed`].
 const MAX_REPORTED_REASONS: usize = 100;
 
-/// Which dead letters are replayed, and how.
+/// Options for [`DeadLetters::replay`](crate::DeadLetters::replay).
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Replay {
@@ -29,47 +29,47 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// Replays those that are meant, to the queue that each comes from.
+    /// Replays the dead letters that match `filter`, each to its original queue.
     pub fn of(filter: Filter) -> Self {
         Replay { filter, ..Self::default() }
     }
 
-    /// At most so many, in their order on the queue.
+    /// Replays at most `limit` dead letters, in queue order. Default: unlimited.
     pub fn limit(self, limit: u64) -> Self {
         Replay { limit: Some(limit), ..self }
     }
 
-    /// No faster than this.
+    /// Limits the publish rate. Default: unlimited.
     pub fn rate(self, rate: Rate) -> Self {
         Replay { rate: Some(rate), ..self }
     }
 
-    /// To this queue, whatever queue they come from.
+    /// Replays to this queue instead of the original queues.
     pub fn to(self, queue: impl Into<String>) -> Self {
         Replay { to: Some(queue.into()), ..self }
     }
 
-    /// With the attempt and the deferrals that each had come to. Those of cause `exhausted` are skipped then: they would die at
-    /// once.
+    /// Keeps the attempt and deferral counts, which are reset by default. Skips dead letters with the cause
+    /// `exhausted`, because they have no attempts left.
     pub fn keep_attempts(self) -> Self {
         Replay { keep_attempts: true, ..self }
     }
 
-    /// Each under a new id, for those who tell jobs that were done by theirs.
+    /// Gives each job a new id, for handlers that deduplicate by id. Default: jobs keep their ids.
     pub fn new_id(self) -> Self {
         Replay { new_id: true, ..self }
     }
 
-    /// Only tells what would be replayed.
+    /// Reports what would be replayed without changing anything.
     pub fn dry_run(self) -> Self {
         Replay { dry_run: true, ..self }
     }
 
-    /// The job that a letter becomes.
+    /// Builds the job to publish for a dead letter.
     ///
     /// # Errors
     ///
-    /// Why it can't be one.
+    /// The reason why the dead letter must be skipped.
     fn build_job(&self, letter: &Letter) -> Result<Envelope, String> {
         let Some(dead) = &letter.envelope else { return Err("it is no job".to_owned()) };
         if self.keep_attempts && letter.info.cause == "exhausted" {
@@ -85,22 +85,22 @@ impl Replay {
     }
 }
 
-/// What has become of the dead letters of a replay.
+/// Result of [`DeadLetters::replay`](crate::DeadLetters::replay).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplayReport {
-    /// How many are jobs again; in a dry run, how many would be.
+    /// Number of jobs that were enqueued, or would be in a dry run.
     pub replayed: u64,
-    /// How many were meant and can't be jobs. They stay.
+    /// Number of matching dead letters that can't be replayed. They stay on the queue.
     pub skipped: u64,
-    /// How many the broker did not take. They stay.
+    /// Number of jobs that could not be published. Their dead letters stay on the queue.
     pub failed: u64,
-    /// Number of jobs that were sent but not confirmed, because the connection broke or the replay was stopped. They may run, and their dead
-    /// letters stay.
+    /// Number of jobs that were sent but not confirmed, because the connection broke or the replay was
+    /// stopped. They may run, and their dead letters stay.
     pub unconfirmed: u64,
-    /// How many dead letters the queue has left.
+    /// Number of dead letters left on the queue.
     pub remaining: u64,
-    /// How many were not looked at, because it was stopped or a pass could hold no more.
+    /// Number of dead letters left unread because the replay was stopped or reached the scan limit.
     pub unseen: u64,
     /// First hundred dead letters that were skipped, failed or not confirmed, with their reasons.
     pub stayed: Vec<(Option<Uuid>, String)>,
@@ -118,9 +118,9 @@ struct Replayer<'a> {
     source: &'a SourceQueue,
     replay: Replay,
     pace: Pace,
-    /// How many more may be taken.
+    /// Number of dead letters that this pass may still select.
     remaining_limit: u64,
-    /// The bodies of the dead letters whose jobs were sent and not confirmed. A later pass meets these letters again, and leaves them.
+    /// Bodies of the dead letters whose jobs were sent and not confirmed. Later passes skip them.
     unconfirmed: HashSet<Vec<u8>>,
     report: ReplayReport,
 }
@@ -137,7 +137,8 @@ impl Replayer<'_> {
 }
 
 impl LetterProcessor for Replayer<'_> {
-    /// Resets the report for the next pass, which counts the remaining dead letters again. Unconfirmed jobs stay counted.
+    /// Resets the report for the next pass, which counts the remaining dead letters again. Unconfirmed jobs
+    /// stay counted.
     fn on_pass_start(&mut self) {
         let sent = self.report.replayed + self.report.unconfirmed;
         self.remaining_limit = self.replay.limit.unwrap_or(u64::MAX).saturating_sub(sent);
@@ -205,7 +206,7 @@ pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<Repla
     Ok(ReplayReport { unseen, remaining, ..replayer.report })
 }
 
-/// Tells what would be replayed.
+/// Counts the dead letters that a replay would enqueue or skip.
 async fn dry_run(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
     let mut report = ReplayReport::default();
     let mut scan = source.scan(replay.filter.clone(), u64::MAX).await?;

@@ -1,4 +1,4 @@
-//! Looking, and nothing else.
+//! Reads dead letters without removing them.
 
 use futures_util::{Stream, stream};
 use queuey_core::Result;
@@ -9,7 +9,7 @@ use crate::{
     letter::{DeadLetterInfo, Letter},
 };
 
-/// A look through dead letters. They stay where they are, and go back when it ends or is dropped.
+/// A read-only cursor over dead letters. They are requeued in order when the scan ends or is dropped.
 pub struct Scan {
     pass: Pass,
     filter: Filter,
@@ -21,20 +21,20 @@ impl Scan {
         Scan { pass, filter, remaining_limit: limit }
     }
 
-    /// The next one that is meant, without its payload.
+    /// Returns the summary of the next matching dead letter, or `None` when the scan is over.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     pub async fn next(&mut self) -> Result<Option<DeadLetterInfo>> {
         Ok(self.next_letter().await?.map(|letter| letter.info))
     }
 
-    /// The next one that is meant, with all that it came with.
+    /// Returns the next matching dead letter with its payload and headers, or `None` when the scan is over.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     pub async fn next_letter(&mut self) -> Result<Option<Letter>> {
         while self.remaining_limit > 0 {
             match self.pass.next().await? {
@@ -50,17 +50,19 @@ impl Scan {
         Ok(None)
     }
 
-    /// How many were not looked at: one look is bounded, by ten minutes and by what the broker can keep for it.
+    /// Returns the number of unread dead letters. A scan can end early, because it is limited to ten minutes
+    /// and to the number of messages that the broker can keep unacked for it.
     pub fn unseen(&self) -> u64 {
         self.pass.unseen()
     }
 
-    /// Ends the look. The broker gives them back a moment later, so that [`count`](super::DeadLetters::count) may miss some.
+    /// Ends the scan. The broker requeues the dead letters asynchronously, so
+    /// [`count`](super::DeadLetters::count) may briefly be too low.
     pub async fn end(self) {
         self.pass.close().await;
     }
 
-    /// The same as a stream, which ends the look when it is through.
+    /// Converts the scan into a stream of summaries. The scan ends with the stream or at the first error.
     pub fn into_stream(self) -> impl Stream<Item = Result<DeadLetterInfo>> + Send {
         stream::unfold(Some(self), async |scan| {
             let mut scan = scan?;

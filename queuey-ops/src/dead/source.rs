@@ -40,8 +40,8 @@ impl SourceQueue {
         Ok(self.backend.level(&self.name).await?.ready)
     }
 
-    /// Polls the number of ready messages until two polls agree, at most [`MAX_COUNT_POLLS`] times. The broker requeues
-    /// the messages of a pass a moment after the pass has ended.
+    /// Polls the number of ready messages until two polls agree, at most [`MAX_COUNT_POLLS`] times. The
+    /// broker requeues the messages of a pass a moment after the pass has ended.
     pub(super) async fn stable_count(&self) -> Result<u64> {
         let mut last = self.count().await?;
         for _ in 0..MAX_COUNT_POLLS {

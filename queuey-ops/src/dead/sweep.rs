@@ -1,4 +1,4 @@
-//! Taking dead letters away, some of them, whatever breaks meanwhile: each is dealt with first and removed then.
+//! Processes selected messages of a queue and then removes them, retrying after broker errors.
 
 use std::{future::Future, time::Duration};
 
@@ -8,70 +8,72 @@ use tokio::time::Instant;
 use super::{pass::Pass, source::SourceQueue};
 use crate::letter::Letter;
 
-/// How many letters are dealt with at once. So many are done twice at most when the program is killed.
+/// Maximum number of messages in a batch. At most this many are processed twice if the process is killed.
 pub(crate) const MAX_BATCH_SIZE: usize = 256;
 
-/// How often in a row a pass may break before anything was removed, and for how long it may do so however often: a broker that
-/// restarts takes its time, and a pass over many letters as well.
+/// Number of failed passes without progress that are always retried after a transient error.
 const MAX_CONSECUTIVE_FAILURES: u32 = 10;
+/// Minimum time to keep retrying, because a broker restart or a pass over many messages can be slow.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long to wait after a pass that broke.
+/// Pause after a failed attempt to start a pass.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What has become of dead letters that were to be removed or written down.
+/// Result of deleting or exporting dead letters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SweepReport {
-    /// How many were.
+    /// Number of dead letters that were deleted or exported.
     pub done: u64,
-    /// How many dead letters were not looked at, because it was stopped or a pass could hold no more.
+    /// Number of dead letters left unread because the operation was stopped or reached the scan limit.
     pub unseen: u64,
 }
 
-/// What is done with the letters that are taken away.
+/// The operation that a sweep applies to messages before it removes them.
 pub(crate) trait LetterProcessor: Send {
-    /// A pass begins, from the oldest letter that is still there.
+    /// Prepares for a new pass, which starts at the oldest remaining message.
     fn on_pass_start(&mut self) {}
 
-    /// How many are dealt with at once.
+    /// Returns the maximum number of messages for one call of `process`.
     fn batch_size(&self) -> usize {
         MAX_BATCH_SIZE
     }
 
-    /// What is to become of a letter.
+    /// Decides whether to process a message, skip it or end the sweep.
     fn select(&mut self, letter: &Letter) -> Selection;
 
-    /// Deals with letters, and says which of them may go.
+    /// Processes a batch. Returns one flag per message, `true` if it can be removed.
     ///
     /// # Errors
     ///
-    /// What makes it pointless to go on. None of these letters is removed then.
+    /// An error aborts the sweep and leaves the whole batch on the queue.
     fn process(&mut self, letters: &[Letter]) -> impl Future<Output = Result<Vec<bool>>> + Send;
 }
 
-/// What is to become of a letter.
+/// A processor's decision about one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Selection {
+    /// Leave the message on the queue.
     Keep,
+    /// Add the message to the batch to process.
     Take,
-    /// It is kept, and so are all behind it.
+    /// Leave this message and all later ones on the queue.
     Stop,
 }
 
-/// Why a pass is over.
+/// The reason why a pass ended.
 enum PassOutcome {
-    /// All were looked at that are meant to be.
+    /// The pass read every message that the sweep needs.
     Complete,
-    /// Some were not looked at.
+    /// The pass was stopped or reached a limit, and left messages unread.
     Incomplete,
-    /// Another pass may come further.
+    /// Reading or removing failed. Another pass may succeed.
     BrokerError(Error),
-    /// It is pointless to go on.
+    /// The processor failed, which aborts the sweep.
     ProcessorError(Error),
 }
 
-/// Passes that broke one after the other.
+/// Counter of consecutive failed passes, which decides when to give up.
 struct ConsecutiveFailures {
     count: u32,
     since: Instant,
@@ -82,7 +84,8 @@ impl ConsecutiveFailures {
         ConsecutiveFailures { count: 0, since: Instant::now() }
     }
 
-    /// One more. Gives its error where it makes no sense to go on.
+    /// Records a failure. `Ok` means retry. Returns the error if it is permanent, or if both
+    /// [`MAX_CONSECUTIVE_FAILURES`] and [`RETRY_TIMEOUT`] are exceeded.
     fn record(&mut self, error: Error) -> Result<()> {
         if self.count == 0 {
             self.since = Instant::now();
@@ -98,25 +101,25 @@ impl ConsecutiveFailures {
     }
 }
 
-/// What is known from pass to pass.
+/// State carried from one pass to the next.
 struct SweepState {
-    /// How many letters there are that were there at the start. New ones come to the back, so these are the first, but for those
-    /// in doubt.
+    /// Number of the sweep's initial messages still on the queue, excluding `unconfirmed_removals`. They are
+    /// at the front, because new messages arrive at the back.
     remaining: u64,
-    /// Those that were dealt with, while it is not certain that they were removed: they may come again.
+    /// Processed messages whose removal failed. A later pass may receive them again.
     unconfirmed_removals: Vec<Message>,
 }
 
 impl SweepState {
-    /// Whether a letter was dealt with already; true only once for each time.
+    /// Removes one entry for `message` from `unconfirmed_removals`. Returns `false` if there is none.
     fn take_if_processed(&mut self, message: &Message) -> bool {
         let index = self.unconfirmed_removals.iter().position(|known| known == message);
         index.map(|index| self.unconfirmed_removals.swap_remove(index)).is_some()
     }
 }
 
-/// Goes over all letters that are there now, in as many passes as that takes. Gives how many were not looked at though they
-/// were meant to be.
+/// Runs `processor` over the messages now on the queue, in as many passes as needed. Returns the number left
+/// unread, or 0 if the processor chose [`Selection::Stop`].
 pub(crate) async fn sweep(source: &SourceQueue, processor: &mut impl LetterProcessor) -> Result<u64> {
     let mut failures = ConsecutiveFailures::new();
     let mut pass = start_pass_with_retry(source, &mut failures, false).await?;
@@ -145,7 +148,7 @@ pub(crate) async fn sweep(source: &SourceQueue, processor: &mut impl LetterProce
     }
 }
 
-/// Begins a pass, as soon as there is a broker for it.
+/// Starts a pass, retrying after transient errors.
 async fn start_pass_with_retry(
     source: &SourceQueue,
     failures: &mut ConsecutiveFailures,
@@ -154,7 +157,8 @@ async fn start_pass_with_retry(
     loop {
         match source.start_pass().await {
             Ok(pass) => return Ok(pass),
-            // Somebody else looks, unless the broker still holds the last pass.
+            // On the first pass this means another reader. Later, the broker may still be closing the
+            // previous pass.
             Err(error @ Error::InUse { .. }) if !is_later_pass => return Err(error),
             Err(error) => failures.record(error)?,
         }
@@ -162,6 +166,7 @@ async fn start_pass_with_retry(
     }
 }
 
+/// Reads and processes messages in batches, decrementing `unseen` for each one offered to the processor.
 async fn run_pass(
     pass: &mut Pass,
     processor: &mut impl LetterProcessor,
@@ -188,7 +193,7 @@ async fn run_pass(
             continue;
         }
         if *unseen == 0 {
-            // This one came later.
+            // This message arrived after the sweep started.
             break PassOutcome::Complete;
         }
         *unseen -= 1;
@@ -209,7 +214,7 @@ async fn run_pass(
     }
 }
 
-/// Deals with the letters of a window, and removes those that may go.
+/// Processes and empties `batch`, then removes the successfully processed messages from the queue.
 async fn process_batch(
     pass: &mut Pass,
     processor: &mut impl LetterProcessor,

@@ -1,5 +1,5 @@
-//! The HTTP client of the management API. Like the AMQP connections, it trusts the certificates of the system and uses
-//! no proxy by default.
+//! The HTTP client of the management API. Like the AMQP connections, it trusts the certificates of the system
+//! and uses no proxy by default.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use ureq::{
 /// Time limit for a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Creates a client. `proxy` is used for all requests. The proxies of the environment are ignored, because they are
-/// meant for other hosts and the requests contain the login of the broker.
+/// Creates a client. `proxy` is used for all requests. The proxies of the environment are ignored, because
+/// they are meant for other hosts and the requests contain the login of the broker.
 pub(crate) fn build_client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
     let config = Agent::config_builder()
         .timeout_global(Some(REQUEST_TIMEOUT))
@@ -26,8 +26,8 @@ pub(crate) fn build_client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
     config.build().into()
 }
 
-/// Returns the authorities that the system trusts, or those of `$SSL_CERT_FILE` and `$SSL_CERT_DIR`. A system without
-/// any gets the public ones.
+/// Returns the authorities that the system trusts, or those of `$SSL_CERT_FILE` and `$SSL_CERT_DIR`. A system
+/// without any gets the public ones.
 fn root_certificates() -> RootCerts {
     let found = load_native_certs().certs;
     if found.is_empty() {

@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-/// Why the management API gave no answer. It never shows a password.
+/// Error from the management API. It never contains a password.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ManagementError {
-    /// Nothing answers at this address.
+    /// The API can't be reached, or its URL is invalid.
     Unreachable {
         /// Host and port.
         at: String,
-        /// What went wrong.
+        /// Description of the failure.
         why: String,
     },
     /// The user lacks a tag that the request needs.
@@ -27,7 +27,7 @@ pub enum ManagementError {
     },
     /// The requested resource does not exist, or this version of the broker does not know it.
     Missing {
-        /// What was asked for.
+        /// The requested resource.
         what: String,
     },
     /// No management API was configured.
@@ -37,9 +37,9 @@ pub enum ManagementError {
         /// The reason, and advice.
         why: String,
     },
-    /// It could not be understood.
+    /// The response has an unexpected status or an invalid body.
     Answer {
-        /// What was asked for, and what came.
+        /// The requested resource, and the status or parse error.
         what: String,
     },
 }

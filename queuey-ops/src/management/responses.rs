@@ -21,8 +21,8 @@ pub struct QueueSeen {
     pub messages_ready: Option<u64>,
     /// Number of messages that were delivered and not acknowledged yet.
     pub messages_unacknowledged: Option<u64>,
-    /// Number of all messages. It also counts messages that are neither ready nor unacknowledged: their delay is over,
-    /// but the queue they are meant for is missing.
+    /// Number of all messages. It also counts messages that are neither ready nor unacknowledged: their delay
+    /// is over, but the queue they are meant for is missing.
     pub messages: Option<u64>,
 }
 
@@ -40,8 +40,8 @@ impl QueueSeen {
     }
 }
 
-/// Adds the queues that are missing in a count, without numbers. Returns the queues sorted by name, and `true` if the
-/// count had all of them.
+/// Adds the queues that are missing in a count, without numbers. Returns the queues sorted by name, and
+/// `true` if the count had all of them.
 pub(super) fn merge_queue_lists(listed: Vec<QueueSeen>, counted: Vec<QueueSeen>) -> (Vec<QueueSeen>, bool) {
     let by_name = |queues: Vec<QueueSeen>| queues.into_iter().map(|queue| (queue.name.clone(), queue));
     let counted: BTreeMap<String, QueueSeen> = by_name(counted).collect();
@@ -96,7 +96,8 @@ pub(crate) struct Policy {
     pub(crate) is_operator_policy: bool,
 }
 
-/// Messages per second of a queue. The rates are some seconds old, and `None` if the queue had no messages lately.
+/// Messages per second of a queue. The rates are some seconds old, and `None` if the queue had no messages
+/// lately.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Rates {
@@ -115,15 +116,15 @@ pub(super) struct QueueStats {
     messages_details: Samples,
 }
 
-/// The number of samples within which the broker counts an acknowledgement and the message that is gone.
+/// Maximum lag, in samples, between the broker's ack counter and its queue length.
 const MAX_LAG_SAMPLES: usize = 3;
 
 impl QueueStats {
-    /// Returns how many messages came within the time of the samples. The broker doesn't count a message as published that comes from a delay
-    /// queue. Such messages show as acknowledgements of more messages than the queue had at the start.
+    /// Returns the number of messages that arrived in the sampled period. The broker doesn't count messages
+    /// from a delay queue as published, so they are inferred from the acks and the change in queue length.
     pub(super) fn recent_arrivals(&self) -> u64 {
         let MessageStats { publish_details, ack_details } = &self.message_stats;
-        // A queue that is worked off at the start would seem to get messages if the two numbers are some seconds apart.
+        // Allow for the lag, or a backlog that was draining at the start would count as arrivals.
         let late: Samples = ack_details.values().take(MAX_LAG_SAMPLES).collect();
         let initial_length = self.messages_details.values().take(MAX_LAG_SAMPLES).max().unwrap_or_default();
         let final_length = self.messages_details.values().next_back().unwrap_or_default();
@@ -140,10 +141,11 @@ pub(super) struct MessageStats {
     pub(super) ack_details: Samples,
 }
 
+/// Time series of one statistic.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 pub(crate) struct Samples {
     pub(super) rate: Option<f64>,
-    /// The newest is the first.
+    /// Samples, newest first.
     #[serde(default)]
     samples: Vec<Sample>,
 }
@@ -187,7 +189,8 @@ pub(crate) struct Node {
     pub(crate) name: String,
     #[serde(default)]
     pub(crate) running: bool,
-    /// The time since the start of its Erlang VM in milliseconds, as of the last time that it gathered its statistics. `None` if it gathers none.
+    /// Uptime of the Erlang VM in milliseconds at the last statistics collection. `None` if the node collects
+    /// no statistics.
     pub(crate) uptime: Option<u64>,
     /// True if the node blocks publishers because it is short of memory.
     #[serde(default)]
@@ -195,8 +198,8 @@ pub(crate) struct Node {
     /// True if the node blocks publishers because it is short of disk space.
     #[serde(default)]
     pub(crate) disk_free_alarm: bool,
-    /// Its memory, minute by minute. A sample is 0 if it is from before the node began to gather statistics, which a node that goes on running
-    /// does again after `rabbitmqctl stop_app`.
+    /// Memory use, one sample per minute. Samples from before statistics collection began are 0. Unlike
+    /// `uptime`, this also reveals a restart with `rabbitmqctl stop_app`.
     #[serde(default, rename = "mem_used_details")]
     pub(crate) memory: Samples,
 }
@@ -225,10 +228,10 @@ mod tests {
         for (published, acknowledged, messages, arrivals) in [
             (vec![0, 0, 2, 2, 2], vec![], vec![0, 0, 2, 2, 2], 2),
             (vec![], vec![7, 7, 7, 7, 8, 8, 9], vec![0; 7], 2),
-            // A backlog is worked off, or moved.
+            // A backlog is drained or moved.
             (vec![], vec![0, 0, 0, 0, 300, 500], vec![500, 500, 500, 500, 150, 0], 0),
             (vec![], vec![0, 0, 0, 0, 300, 501], vec![500, 500, 500, 500, 150, 0], 1),
-            // It was begun before the first sample, and the numbers are seconds apart.
+            // Draining began before the first sample, and the two series are seconds apart.
             (vec![], vec![100, 200, 300, 400, 500, 500], vec![300, 200, 100, 0, 0, 0], 0),
             (vec![], vec![], vec![], 0),
         ] {

@@ -13,9 +13,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Management {
-    /// Waits until the statistics are newer than this call. That takes 12 s with the default settings, and longer with
-    /// a longer `collect_statistics_interval`. A user without the tag `monitoring` can't see that interval, and always
-    /// waits for 12 s.
+    /// Waits until the statistics are newer than this call. That takes 12 s with the default settings, and
+    /// longer with a longer `collect_statistics_interval`. A user without the tag `monitoring` can't see that
+    /// interval, and always waits for 12 s.
     ///
     /// # Errors
     ///
@@ -43,8 +43,8 @@ impl Management {
     }
 }
 
-/// Counts how often each node collects its statistics. The uptime of a node is part of them, so it changes only with
-/// each collection.
+/// Counts how often each node collects its statistics. The uptime of a node is part of them, so it changes
+/// only with each collection.
 #[derive(Debug, Default)]
 struct CollectionCounter(BTreeMap<String, (u64, u32)>);
 
@@ -61,7 +61,7 @@ impl CollectionCounter {
     }
 }
 
-/// Returns why the statistics don't cover the last ten minutes, or `None` if they do. Pure.
+/// Returns why the statistics don't cover the last ten minutes, or `None` if they do.
 fn coverage_gap(overview: &Overview, nodes: &[Node]) -> Option<String> {
     if overview.disable_stats == Some(true) {
         return Some("the broker gathers no statistics".to_owned());

@@ -1,4 +1,4 @@
-//! Work queues in hand: looked at, moved, and deleted once nobody needs them.
+//! Inspects, moves and deletes work queues.
 
 mod peek;
 mod relocate;

@@ -1,4 +1,4 @@
-//! A look at the jobs of a queue that workers consume. It is not free: the broker notes that it has handed them out.
+//! Reads the first jobs of a work queue. The broker counts each read as a delivery.
 
 use std::sync::Arc;
 
@@ -9,16 +9,16 @@ use crate::{
     management::{Management, ManagementError, QueueSeen},
 };
 
-/// Returns the first jobs of a queue that workers consume, at most `limit`. The jobs keep their positions in the queue,
-/// but each has one more delivery, which counts as a redelivery.
+/// Returns the first jobs of a queue that workers consume, at most `limit`. The jobs keep their positions in
+/// the queue, but each has one more delivery, which counts as a redelivery.
 ///
 /// # Errors
 ///
 /// - [`Error::InUse`] if another scan reads the queue.
-/// - [`Error::Backend`] if workers consume a classic queue and the management API can't be used. Only that API can read
-///   such a queue.
-/// - [`Error::Backend`] for a quorum queue if the broker is older than 4.1, or its version is unknown. An older broker
-///   would requeue the jobs at the back of the queue, and drop them at the delivery limit.
+/// - [`Error::Backend`] if workers consume a classic queue and the management API can't be used. Only that
+///   API can read such a queue.
+/// - [`Error::Backend`] for a quorum queue if the broker is older than 4.1, or its version is unknown. An
+///   older broker would requeue the jobs at the back of the queue, and drop them at the delivery limit.
 pub async fn peek(
     backend: &Arc<dyn Operate>,
     management: Option<&Management>,
@@ -60,8 +60,8 @@ async fn peek_via_management(
     Ok(messages.into_iter().map(Letter::from_message).collect())
 }
 
-/// Returns whether a queue is a quorum queue, as the comparison with a classic one shows. The management API shows it to users who may not
-/// configure the queue.
+/// Returns `true` for a quorum queue, detected by comparing it with a classic declaration. Falls back to the
+/// management API if the user lacks the configure permission.
 pub(super) async fn is_quorum(
     backend: &dyn Operate,
     management: Option<&Management>,
@@ -83,6 +83,7 @@ pub(super) async fn is_quorum(
     Ok(kind.is_some_and(|kind| kind.found.as_deref() == Some("quorum")))
 }
 
+/// Returns `true` if the broker is known to be RabbitMQ 4.1 or later.
 async fn supports_quorum_peek(management: Option<&Management>) -> bool {
     let Some(api) = management else { return false };
     let Ok(overview) = api.overview().await else { return false };

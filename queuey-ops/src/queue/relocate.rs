@@ -1,4 +1,4 @@
-//! All jobs of a queue, on another one: each is confirmed there before it is taken away here.
+//! Moves jobs between queues. A job is removed only after the broker confirms its copy.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -21,13 +21,13 @@ use crate::{
     topology::delay_queues_of,
 };
 
-/// The header that says when the wait of a job is over.
+/// Header with the time at which a delayed job is due, in Unix milliseconds.
 const AVAILABLE_AT_HEADER: &str = "x-available-at-ms";
 
-/// The delivery mode of what is written to disk.
+/// AMQP delivery mode of messages that are written to disk.
 const PERSISTENT_DELIVERY_MODE: u8 = 2;
 
-/// What is moved where.
+/// Source, destination and rate for [`relocate()`].
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Move {
@@ -37,42 +37,46 @@ pub struct Move {
 }
 
 impl Move {
-    /// All jobs of a queue to another one, as it is declared.
+    /// Describes a move of all jobs from the queue `from` to the existing queue `to`.
     pub fn new(from: impl Into<String>, to: QueueConfig) -> Self {
         Move { from: from.into(), to, rate: None }
     }
 
-    /// No faster than this.
+    /// Limits the publish rate. Default: unlimited.
     pub fn rate(self, rate: Rate) -> Self {
         Move { rate: Some(rate), ..self }
     }
 }
 
-/// What was moved.
+/// Result of [`relocate()`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MoveReport {
-    /// How many jobs that were ready.
+    /// Number of ready jobs that were moved.
     pub moved: u64,
-    /// How many jobs that were held; each has waited for its whole time when it comes.
+    /// Number of delayed jobs that were moved. They keep their remaining delay.
     pub held: u64,
-    /// How many are left on the queue: the broker did not take them, it was stopped, or more came.
+    /// Number of ready jobs left on the source queue after a failed publish, a stop or new arrivals.
     pub remaining: u64,
-    /// Number of jobs that were sent but not confirmed, because the connection broke or the move was stopped. They stay, and may be on the
-    /// other queue as well.
+    /// Number of jobs that were sent but not confirmed, because the connection broke or the move was stopped.
+    /// They stay, and may be on the other queue as well.
     pub unconfirmed: u64,
-    /// What the broker said to the first that it did not take.
+    /// Error of the first publish that definitely failed, if any.
     pub refused: Option<String>,
 }
 
-/// Moves all jobs of a queue to another one. Priorities and headers stay, and what has waited does not wait anew. With the management API those that
-/// are held for the queue are moved as well, and wait for what is left of their time.
+/// Moves all jobs of a queue to another queue, preserving priorities and headers. Ready jobs stay ready. If
+/// `holds` is given, delayed jobs are moved too and keep their remaining delay.
 ///
 /// When the program is killed nothing is lost, and up to 256 jobs may be on both queues.
 ///
 /// # Errors
 ///
-/// [`Error::NoQueue`] for either; [`Error::InUse`] while workers consume a classic queue; the state of the connection.
+/// - [`Error::NoQueue`] if either queue is missing.
+/// - [`Error::Backend`] if both queues are the same, workers consume a classic source queue, or the
+///   management API fails.
+/// - [`Error::InUse`] if another scan reads the queue.
+/// - A connection error.
 pub async fn relocate(
     backend: &Arc<dyn Operate>,
     holds: Option<&Management>,
@@ -85,7 +89,7 @@ pub async fn relocate(
     let mut to = request.to.clone();
     backend.level(&to.name).await?;
     if holds.is_some() && is_quorum(&**backend, holds, &to.name).await? {
-        // Jobs of quorum queues wait elsewhere than those of others, whatever the caller knows.
+        // Quorum queues use different delay queues, so the actual type overrides the caller's config.
         to = to.kind(QueueKind::Quorum);
     }
     let mut mover = Mover {
@@ -100,7 +104,7 @@ pub async fn relocate(
         unconfirmed_bodies: HashSet::new(),
         refused: None,
     };
-    // Once those are through that wait, nothing comes to the queue but by those who still publish to it.
+    // Move delayed jobs first. After that, only publishers can add jobs to the source queue.
     if let Some(api) = holds {
         let queues = api.queues().await.map_err(|error| Error::backend(error.to_string()))?;
         for hold in delay_queues_of(&queues, &request.from) {
@@ -110,7 +114,7 @@ pub async fn relocate(
                 Err(error) => return Err(error),
             }
             match mover.move_from(&hold).await {
-                // A hold queue deletes itself.
+                // The hold queue may have expired in the meantime.
                 Err(Error::NoQueue(_)) => {}
                 done => done?,
             }
@@ -145,17 +149,17 @@ struct Mover<'a> {
     to: QueueConfig,
     progress: &'a Progress,
     pace: Pace,
-    /// Whether the jobs are those of a hold queue.
+    /// `true` while jobs are read from delay queues and must be published with their remaining delay.
     from_delay_queue: bool,
     moved: u64,
     unconfirmed: u64,
-    /// The bodies of the jobs that were sent and not confirmed. A later pass meets these jobs again, and leaves them.
+    /// Bodies of the jobs that were sent and not confirmed. Later passes skip them.
     unconfirmed_bodies: HashSet<Vec<u8>>,
     refused: Option<String>,
 }
 
 impl Mover<'_> {
-    /// Moves what is on one queue now.
+    /// Moves the jobs that are on `queue` now.
     async fn move_from(&mut self, queue: &str) -> Result<()> {
         let source = SourceQueue::new(self.backend.clone(), queue.to_owned(), self.progress.clone());
         sweep(&source, self).await.map(drop)
@@ -209,7 +213,7 @@ impl LetterProcessor for Mover<'_> {
     }
 }
 
-/// A message as it is to be on this queue: one that outlives a restart has none that would not.
+/// Copies a message, and marks the copy as persistent if `to` is durable.
 fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
     let mut message = message.clone();
     if to.durable {
@@ -218,7 +222,7 @@ fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
     message
 }
 
-/// What is left of the time for which a job is held. Pure.
+/// Returns the time until a delayed job is due. Zero if it is overdue or has no due time.
 fn remaining_delay(message: &Message, now_ms: u64) -> Duration {
     let due = message.headers.get(AVAILABLE_AT_HEADER).and_then(serde_json::Value::as_u64);
     Duration::from_millis(due.unwrap_or_default().saturating_sub(now_ms))

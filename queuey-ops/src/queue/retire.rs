@@ -1,4 +1,4 @@
-//! Deleting a queue whose jobs have gone elsewhere, and never one that somebody needs.
+//! Deletes a queue after checking that it is unused.
 
 use queuey_core::{
     Error, Result,
@@ -10,11 +10,11 @@ use crate::{
     topology::{delete_companions, held_for},
 };
 
-/// What became of a queue that was to go.
+/// Result of [`retire()`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retired {
-    /// It is gone.
+    /// The queue was deleted.
     Deleted {
         /// Number of dead letters that stay in their queue.
         dead_letters: u64,
@@ -28,11 +28,11 @@ pub enum Retired {
         /// Reason why they were not deleted.
         why: String,
     },
-    /// It is as it was, for these reasons.
+    /// The queue was kept, for these reasons.
     Refused(Vec<String>),
 }
 
-/// What is known of a queue that is to go. What is `None` could not be seen.
+/// Counts that show whether a queue is in use. `None` means unknown.
 #[derive(Debug, Clone, Default)]
 struct QueueUsage {
     level: Level,
@@ -41,12 +41,12 @@ struct QueueUsage {
     recent_arrivals: Option<u64>,
 }
 
-/// Reasons why facts could not be checked. `None` for a fact that was checked.
+/// Errors from fetching a [`QueueUsage`]. `None` means that the counts are available.
 #[derive(Debug, Clone, Default)]
 struct UsageErrors {
-    /// For the delayed and unacknowledged jobs.
+    /// Error from counting delayed and unacknowledged jobs.
     jobs: Option<ManagementError>,
-    /// For the jobs that were published within the last ten minutes.
+    /// Error from counting the arrivals of the last ten minutes.
     arrivals: Option<ManagementError>,
 }
 
@@ -55,8 +55,8 @@ impl UsageErrors {
         self.jobs.is_none() && self.arrivals.is_none()
     }
 
-    /// Returns the reasons to keep the queue. `blind` overrides all except jobs that a broker with a management API has not counted: it counts
-    /// them later.
+    /// Returns the errors as reasons to keep the queue. `blind` ignores all of them except job counts missing
+    /// from a working management API, because the broker reports those later.
     fn reasons(&self, blind: bool) -> Vec<String> {
         let jobs = self.jobs.iter().filter_map(|why| {
             let hint = match why {
@@ -75,9 +75,11 @@ impl UsageErrors {
 
 /// Deletes an unused queue and everything that belongs to it except its dead letters.
 ///
-/// A broker that gathers no statistics, or was started less than ten minutes ago, can't tell whether jobs came. The queue stays then, unless
-/// `blind` is set. `blind` also goes on without the management API: jobs of a classic queue that wait for a retry or a time can't be seen then,
-/// and are lost with it. If the API answers and lacks the number of these jobs, the queue stays in any case.
+/// Recent arrivals are unknown if the broker collects no statistics or started less than ten minutes ago. The
+/// queue is then kept, unless `blind` is set.
+///
+/// `blind` also allows deletion without the management API. Delayed jobs and retries of a classic queue then
+/// go undetected and are lost. If the API responds but omits their count, the queue is always kept.
 ///
 /// # Errors
 ///
@@ -116,7 +118,7 @@ pub async fn retire(
         Ok(level) => level.ready,
         Err(_) => 0,
     };
-    // The queue is gone, whatever comes now.
+    // The queue is already deleted, so later errors are reported as a partial deletion.
     let mut left = delete_companions(backend, management, queue).await;
     if dead_letters == 0
         && let Err(error) = backend.delete(&dead).await
@@ -160,8 +162,8 @@ async fn fetch_usage(
     Ok((usage, UsageErrors { jobs, arrivals }))
 }
 
-/// Returns the number of jobs in the delay levels of a queue. The names of hold queues contain the delay, so hold
-/// queues can't be found by name.
+/// Returns the number of jobs in the delay levels of a queue. The names of hold queues contain the delay, so
+/// hold queues can't be found by name.
 async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
     let mut delayed = 0;
     for companion in backend.companions(queue).iter().filter(|name| !name.ends_with(".cron")) {
@@ -174,7 +176,7 @@ async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -
     Ok(delayed)
 }
 
-/// Why a queue must stay. Pure.
+/// Returns a message with advice for each sign that the queue is in use.
 fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
     let QueueUsage { level, unacknowledged, delayed, recent_arrivals } = usage;
     let seen = |number: Option<u64>| number.unwrap_or_default();

@@ -14,19 +14,22 @@ use crate::{management::Management, queue_role::delay_queue_owner};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CleanUp {
-    /// The queues that are gone, and of which nothing is left now; in a dry run, of which something is left.
+    /// Deleted queues whose leftover queues were all removed, or would be in a dry run.
     pub deleted: Vec<String>,
-    /// The queues that are gone, and of which something stays, each with the reason.
+    /// Deleted queues that still have leftover queues, each with the reason.
     pub left: Vec<(String, String)>,
 }
 
-/// Deletes the queues in which jobs waited for queues that are gone, and the schedules of those, and gives the names of the queues that are gone. What has jobs in it stays, also those whose
-/// time is over and whose queue is missing. If there is something to delete it takes 12 s or [longer](Management::refreshed), because the
-/// figures of a broker are late. [`clean_up`] also says what stays, and why.
+/// Removes the delay levels and schedule queues of deleted queues, and returns the names of those deleted
+/// queues.
+///
+/// Queues that contain jobs are kept, even if the jobs are due and their destination is missing. A deletion
+/// takes 12 s or [longer](Management::refreshed), because the broker's statistics lag. [`clean_up`] also
+/// reports failed deletions.
 ///
 /// # Errors
 ///
-/// Where the management API does not tell which queues there are; the state of the connection.
+/// [`Error::Backend`] if the management API can't list the queues or has no fresh statistics.
 pub async fn prune(
     backend: &(impl Operate + ?Sized),
     management: &Management,
@@ -35,11 +38,11 @@ pub async fn prune(
     Ok(clean_up(backend, management, dry_run).await?.deleted)
 }
 
-/// Does what [`prune`] does, and also says what stays. A queue that can't be deleted doesn't keep the others from being deleted.
+/// Removes leftover queues like [`prune`], and also reports failed deletions. Continues after such a failure.
 ///
 /// # Errors
 ///
-/// [`Error::Backend`] if the management API does not tell which queues there are.
+/// [`Error::Backend`] if the management API can't list the queues or has no fresh statistics.
 pub async fn clean_up(
     backend: &(impl Operate + ?Sized),
     management: &Management,
@@ -51,7 +54,7 @@ pub async fn clean_up(
     };
     let mut found = find_owners().await?;
     if !dry_run && !found.is_empty() {
-        // What came a moment ago is not counted yet.
+        // The statistics may not include jobs that just arrived.
         management.refreshed().await.map_err(|error| Error::backend(error.to_string()))?;
         found = find_owners().await?;
     }
@@ -70,7 +73,7 @@ pub async fn clean_up(
     Ok(cleaned)
 }
 
-/// The queues that stay beside a queue that is gone.
+/// Auxiliary queues that could not be deleted, and the reasons.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct UndeletedQueues {
     pub(crate) queues: Vec<String>,
@@ -95,7 +98,7 @@ impl UndeletedQueues {
     }
 }
 
-/// Deletes what stays beside a queue, and returns what could not be deleted.
+/// Deletes the delay levels and the schedule queue of `queue`. Returns those that could not be deleted.
 pub(crate) async fn delete_companions(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
@@ -103,7 +106,7 @@ pub(crate) async fn delete_companions(
 ) -> UndeletedQueues {
     let mut companions = backend.companions(queue);
     companions.sort_unstable_by(|one, other| other.cmp(one));
-    // A user who may not delete a queue is refused even if there is none.
+    // Skip missing queues, because the broker refuses a user without permission even for those.
     if let Some(api) = management
         && let Ok(queues) = api.queues().await
     {
@@ -119,8 +122,8 @@ pub(crate) async fn delete_companions(
     .await
 }
 
-/// Returns those companions that may exist, of all in descending order. A delay level through which jobs only passed has an exchange and no
-/// queue. Such levels are below one that has a queue.
+/// Filters `companions`, sorted in descending order, to those that may exist. Keeps all delay levels below an
+/// existing one, because a level that jobs only passed through has an exchange but no queue.
 fn possibly_existing(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<String> {
     let mut has_higher_level = false;
     let may_exist = |name: &String| {
@@ -132,8 +135,8 @@ fn possibly_existing(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<
     companions.into_iter().filter(may_exist).collect()
 }
 
-/// Deletes companions from the highest delay level on, so that no level leads to one that is gone. If a level stays, the lower ones stay as
-/// well, because its jobs pass through them.
+/// Deletes companions, highest delay level first, so that no level routes to a deleted one. If a level can't
+/// be deleted, keeps the lower levels too, because its jobs pass through them.
 async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Result<()>) -> UndeletedQueues {
     let (mut left, mut higher_level_remains) = (UndeletedQueues::default(), false);
     for companion in companions {
@@ -151,8 +154,9 @@ async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Resu
 /// Maximum number of messages that are read to find jobs among the schedules.
 const MAX_SCHEDULE_MESSAGES: u64 = 1_000;
 
-/// Empties a queue without consumers that has nothing on it but notes about schedules. They are of no use without the queue of their jobs.
-/// Returns false if the queue has anything else, and stays as it is.
+/// Empties a schedule queue that has no consumers and contains only schedule state, which is useless without
+/// the work queue. Returns `false` and changes nothing for any other queue, or above
+/// [`MAX_SCHEDULE_MESSAGES`].
 async fn remove_schedules(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
@@ -174,8 +178,8 @@ async fn remove_schedules(
         }
         return Ok(has_only_state);
     }
-    // With a single active consumer the broker refuses `basic.get`, which the API uses, on a quorum queue, and an exclusive consumer on a
-    // classic one.
+    // Both ways of reading are needed. With a single active consumer, a quorum queue refuses the API's
+    // `basic.get`, and a classic queue refuses an exclusive consumer.
     let mut reading = backend.read(queue).await?;
     let (mut numbers, mut has_only_state) = (Vec::new(), true);
     while has_only_state && let Some(read) = reading.next().await? {
@@ -189,7 +193,7 @@ async fn remove_schedules(
 
 fn is_schedule_state(message: &Message) -> bool {
     let has = |header| message.headers.contains_key(header);
-    // A job in doubt may be nowhere else.
+    // An `x-doubt` message may be the only copy of a job.
     (has("x-schedule") || has("x-barrier")) && !has("x-doubt")
 }
 

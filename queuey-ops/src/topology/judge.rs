@@ -1,4 +1,4 @@
-//! What to say of each queue. Pure.
+//! Compares declared queues with the broker's queues and policies. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -24,6 +24,7 @@ pub(super) struct BrokerListing {
 /// The declared queues, each with the result of its inspection on the broker.
 type Inspections<'a> = [(&'a QueueConfig, Vec<Inspected>)];
 
+/// Builds the entries of a plan: declared queues, then, with a `listing`, other queues and harmful policies.
 pub(super) fn judge(
     inspections: &Inspections<'_>,
     listing: Option<&BrokerListing>,
@@ -56,14 +57,14 @@ pub(super) fn judge(
     planned
 }
 
-/// How many jobs wait for a queue, and in how many others.
+/// Number of delayed jobs for one queue, and of the delay queues that contain them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct DelayedJobs {
     jobs: u64,
     queues: u64,
 }
 
-/// The jobs that are held, by the queue that they go to. `None` where not all of them can be counted.
+/// Counts delayed jobs by destination queue. A value is `None` if one of its delay queues has no count.
 fn delayed_by_target(queues: &[QueueSeen]) -> BTreeMap<String, Option<DelayedJobs>> {
     let mut held = BTreeMap::new();
     for queue in queues {
@@ -80,18 +81,18 @@ fn delayed_by_target(queues: &[QueueSeen]) -> BTreeMap<String, Option<DelayedJob
     held
 }
 
-/// The queue that jobs in this one wait for.
+/// Returns the destination of a delay queue, or `None` for any other queue.
 pub(crate) fn delay_target(queue: &QueueSeen) -> Option<String> {
     let argument = |name| queue.arguments.as_ref()?.get(name);
     let key = argument("x-dead-letter-routing-key").and_then(Value::as_str);
-    // Whatever hold queues are called, such a one is named after the queue and the time that it keeps jobs.
+    // Even with a custom suffix, the name of a hold queue starts with its destination and ends with its TTL.
     let is_hold = |key: &str| {
         let time = argument("x-message-ttl").and_then(Value::as_u64);
         let rest = queue.name.strip_prefix(key).filter(|rest| rest.starts_with('.'));
         rest.zip(time).is_some_and(|(rest, time)| rest.ends_with(&format!(".{time}")))
     };
     let owner = delay_queue_owner(&queue.name).or_else(|| key.filter(|key| is_hold(key)))?;
-    // A level leads to an exchange, and over others to the queue that it is named after.
+    // Higher delay levels have no routing key. Their jobs end up in the queue they are named after.
     Some(key.unwrap_or(owner).to_owned())
 }
 
@@ -136,7 +137,7 @@ fn describe_changes(differences: &[Difference]) -> String {
     differences.iter().map(change).collect::<Vec<_>>().join(", ")
 }
 
-/// The queues that the program does not know by their names.
+/// Returns plan entries for undeclared queues that are replaced, unknown or misrouted.
 fn judge_undeclared(
     inspections: &Inspections<'_>,
     listing: &BrokerListing,
@@ -166,16 +167,17 @@ fn judge_undeclared(
     listing.queues.iter().filter_map(to_planned).collect()
 }
 
-/// The names that say what another queue is.
+/// Queue names needed to classify an undeclared queue.
 struct KnownQueues<'a> {
     existing: HashSet<&'a str>,
     declared: HashSet<&'a str>,
-    /// Those that others take the place of, with the others.
+    /// Map from a drained queue to the queue that replaces it.
     replaced_by: BTreeMap<&'a str, &'a str>,
     dead_suffix: &'a str,
 }
 
 impl KnownQueues<'_> {
+    /// Returns the state and description of an undeclared queue, or `None` if there is nothing to report.
     fn judge_queue(&self, queue: &QueueSeen) -> Option<(Standing, String)> {
         let name = queue.name.as_str();
         if self.declared.contains(name) || is_stream(queue) {
@@ -204,6 +206,7 @@ impl KnownQueues<'_> {
         }
     }
 
+    /// Reports a delay queue whose jobs go to a missing queue, or that routes to a queue other than `owner`.
     fn judge_delay_queue(&self, hold: &QueueSeen, owner: &str) -> Option<(Standing, String)> {
         let to = delay_target(hold)?;
         let detail = if hold.total_messages() != Some(0) && !self.is_known(&to) {
@@ -224,13 +227,13 @@ impl KnownQueues<'_> {
     }
 }
 
-/// Whether it is what workers are told together: no job is ever on a stream.
+/// Returns `true` for a stream. Streams carry control messages and never jobs.
 fn is_stream(queue: &QueueSeen) -> bool {
     let kind = queue.arguments.as_ref().and_then(|arguments| arguments.get("x-queue-type"));
     kind.and_then(Value::as_str) == Some("stream")
 }
 
-/// What the names of a program's queues begin with.
+/// Returns the part of a name before the first dot, which identifies the application.
 fn name_prefix(name: &str) -> Option<&str> {
     name.split_once('.').map(|(first, _)| first)
 }
@@ -239,12 +242,12 @@ fn describe_ready(queue: &QueueSeen) -> String {
     format!("{} ready", describe_count(queue.messages_ready))
 }
 
-/// Nobody knows the one of a queue whose node is down.
+/// Formats a message count, which is unknown while the queue's node is down.
 fn describe_count(known: Option<u64>) -> String {
     known.map_or_else(|| "an unknown number of".to_owned(), |known| known.to_string())
 }
 
-/// Whether jobs wait in it as they do in a level, and not those of somebody else who calls his queues so.
+/// Returns `true` if the queue has the arguments of a delay level. Another program may use a similar name.
 fn is_delay_level(queue: &QueueSeen) -> bool {
     let check = || {
         let (arguments, level) = (queue.arguments.as_ref()?, queue.name.rsplit_once('.')?.1.parse().ok()?);
@@ -254,15 +257,15 @@ fn is_delay_level(queue: &QueueSeen) -> bool {
     check().unwrap_or(false)
 }
 
-/// Returns `true` if the queue contains the schedules of a queue. Another program may use such a name for its own
-/// queue.
+/// Returns `true` if the queue contains the schedules of a queue. Another program may use such a name for its
+/// own queue.
 fn is_schedule_queue(queue: &QueueSeen) -> bool {
     let arguments = queue.arguments.as_ref();
     arguments.and_then(|arguments| arguments.get("x-single-active-consumer")) == Some(&Value::Bool(true))
 }
 
-/// Returns the names of deleted queues whose delay levels or schedules still exist, if the levels are empty and no
-/// worker keeps the schedules.
+/// Returns the names of deleted queues whose delay levels or schedules still exist, if the levels are empty
+/// and no worker keeps the schedules.
 pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
     let existing: HashSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
     // Name of the deleted queue, and whether the remaining queue is certainly unused.
@@ -300,7 +303,7 @@ mod tests {
             level("app.mails.delay.00", 1_000, Some(1)),
             // Its node is down.
             level("app.mails.delay.00", 1_000, None),
-            // Somebody else's.
+            // Queues of another program.
             level("app.mails.delay.10", 10_000, Some(0)),
             level("app.mails.delay.soon", 1_000, Some(0)),
             QueueSeen { arguments: None, ..mine() },

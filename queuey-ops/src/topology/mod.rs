@@ -1,4 +1,4 @@
-//! The queues that a program declares, beside those that there are.
+//! Compares a program's queues with those on the broker, and creates missing queues.
 
 use queuey_core::{QueueConfig, Result, operate::Operate};
 
@@ -16,15 +16,15 @@ use crate::{
     policies::effective_policies,
 };
 
-/// How many jobs wait for a time to be on a queue, as the management API tells. `None` where it does not know it of all queues that hold
-/// some, as of those whose node is down.
+/// Returns the number of delayed jobs for `queue`. `None` if one of its delay queues has no count, for
+/// example because its node is down.
 pub fn held_for(queues: &[QueueSeen], queue: &str) -> Option<u64> {
     let holds = queues.iter().filter(|hold| judge::delay_target(hold).as_deref() == Some(queue));
     holds.map(QueueSeen::total_messages).sum()
 }
 
-/// The queues in which jobs wait for another one, or may: how many there are is told too late. The highest delay level is the first, for
-/// jobs go down from there.
+/// Returns the delay queues of `queue`, highest level first, because jobs move down the levels. Includes
+/// queues that appear empty, because the counts lag.
 pub(crate) fn delay_queues_of(queues: &[QueueSeen], queue: &str) -> Vec<String> {
     let holds = queues.iter().filter(|hold| judge::delay_target(hold).as_deref() == Some(queue));
     let mut names: Vec<String> = holds.map(|hold| hold.name.clone()).collect();
@@ -39,13 +39,14 @@ async fn fetch_listing(management: Option<&Management>) -> Result<BrokerListing,
     Ok(BrokerListing { queues, policies: effective_policies(policies, overview.rabbitmq_version.as_deref()) })
 }
 
-/// Compares queues with how a program would declare them. It makes and changes nothing.
+/// Compares the `known` queues with those on the broker without changing anything.
 ///
-/// Without the management API only those queues can be looked at: others, jobs that are held and policies stay unseen, which the plan says.
+/// Other queues, delayed jobs and policies are checked only with the management API. Without it,
+/// [`Plan::unseen`] is set.
 ///
 /// # Errors
 ///
-/// Queues that can't be declared together, or the state of the connection.
+/// Fails on an invalid queue configuration or a connection error.
 pub async fn plan(
     backend: &(impl Operate + ?Sized),
     known: &[QueueConfig],
@@ -63,12 +64,14 @@ pub async fn plan(
     Ok(Plan { queues, unseen })
 }
 
-/// Makes the queues that are missing, and leaves those alone that are there with other arguments. Gives the plan from before, in
-/// which a queue is a [problem](Standing::Problem) that was not made for what belongs to it.
+/// Creates missing queues and leaves existing queues unchanged. Returns the plan from before the change.
+///
+/// A work queue and its dead-letter queue are declared together. If one exists with different arguments, the
+/// missing one is skipped and marked as a [problem](Standing::Problem).
 ///
 /// # Errors
 ///
-/// As [`plan`]; what the broker refuses.
+/// The errors of [`plan`], or a declaration that the broker refuses.
 pub async fn declare(
     backend: &(impl Operate + ?Sized),
     known: &[QueueConfig],

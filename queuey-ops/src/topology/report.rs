@@ -2,26 +2,26 @@
 
 use queuey_core::operate::Difference;
 
-/// How a queue stands beside its declaration.
+/// State of a queue on the broker compared with its declaration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Standing {
-    /// It is as it would be declared.
+    /// The queue matches its declaration.
     Fine,
-    /// It is not there; [`declare`](crate::declare) makes it.
+    /// The queue is missing; [`declare`](crate::declare) creates it.
     Create,
-    /// It is there with other arguments. No broker changes those.
+    /// The queue exists with different arguments, which the broker can't change.
     Change,
-    /// Another queue [takes its place](queuey_core::QueueConfig::drains).
+    /// A declared queue [drains](queuey_core::QueueConfig::drains) and replaces this queue.
     Replaced,
-    /// It is there, with a name like the others, and the program does not know it.
+    /// The queue has the program's name prefix, but the program doesn't declare it.
     Unknown,
-    /// Jobs are lost or held up by it, or will be.
+    /// The queue or policy can lose or delay jobs.
     Problem,
 }
 
 impl Standing {
-    /// `fine`, `create`, `change`, `replaced`, `unknown` or `problem`.
+    /// Returns `fine`, `create`, `change`, `replaced`, `unknown` or `problem`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Fine => "fine",
@@ -33,38 +33,38 @@ impl Standing {
         }
     }
 
-    /// Whether a program can't run as it was written.
+    /// Returns `true` for the states that need a fix: `Create`, `Change` and `Problem`.
     pub const fn is_wrong(self) -> bool {
         matches!(self, Self::Create | Self::Change | Self::Problem)
     }
 }
 
-/// One queue of a plan, or what is wrong with some.
+/// An entry of a [`Plan`]: a queue or a harmful policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Planned {
-    /// How it stands.
+    /// Result of the comparison.
     pub state: Standing,
-    /// Its name; that of a policy where that is the problem.
+    /// Name of the queue or policy.
     pub queue: String,
-    /// What is to be known, and to be done.
+    /// Description and advice. May be empty.
     pub detail: String,
-    /// What is not as it would be declared.
+    /// Arguments of an existing queue that differ from the declaration.
     pub differences: Vec<Difference>,
-    /// How many jobs are ready.
+    /// Number of ready jobs, if known.
     pub ready: Option<u64>,
-    /// How many consumers it has.
+    /// Number of consumers, if known.
     pub consumers: Option<u64>,
-    /// How many jobs wait for a time to be on it; `None` without the management API.
+    /// Number of delayed jobs. Known only for declared queues, and only with the management API.
     pub held: Option<u64>,
 }
 
-/// What there is, and what a program would make of it.
+/// Comparison of a program's queues with those on the broker.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Plan {
-    /// First the queues of the program in their order, then the others.
+    /// The program's queues in their given order, then other queues and harmful policies.
     pub queues: Vec<Planned>,
-    /// What could not be seen, and why.
+    /// Description of the skipped checks and the reason. `None` if all checks ran.
     pub unseen: Option<String>,
 }
