@@ -65,12 +65,12 @@ mod tests {
     use crate::dead::arguments::DeadCommand;
 
     #[test]
-    fn the_arguments_fit_together() {
+    fn the_argument_definitions_are_valid() {
         Arguments::command().debug_assert();
     }
 
     #[test]
-    fn a_filter_is_what_was_asked_for() {
+    fn filter_options_are_parsed_into_a_filter() {
         let asked =
             "queuey dead ls q --type a --cause fatal --payload-has /a=b=c --payload-has /n=1.0 --attempts 3";
         let arguments = Arguments::try_parse_from(asked.split(' ')).unwrap();

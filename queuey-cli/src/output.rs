@@ -216,14 +216,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_their_thousands_apart() {
+    fn counts_have_thousands_separators() {
         for (number, text) in [(0, "0"), (999, "999"), (1_204, "1,204"), (10_000_000, "10,000,000")] {
             assert_eq!(format_count(number), text);
         }
     }
 
     #[test]
-    fn what_does_not_fit_into_a_row_stands_under_it() {
+    fn columns_that_do_not_fit_are_wrapped() {
         let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
         let rows = || vec![row(["1", "fatal", "there is no such mailbox"]), row(["22", "expired", "–"])];
         let of = |width| layout_table(row(["ID", "CAUSE", "REASON"]), rows(), width);
@@ -235,12 +235,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_terminal_would_obey_is_not_shown() {
+    fn control_characters_are_removed() {
         assert_eq!(sanitize_line("a\u{1b}[31m\r\n\tb\u{7}  c"), "a [31m b c");
     }
 
     #[test]
-    fn each_object_says_its_version_first() {
+    fn the_version_is_the_first_json_key() {
         assert_eq!(
             with_version(serde_json::json!({"a": 1}).as_object().unwrap().clone()),
             r#"{"v":1,"a":1}"#

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn queues_come_back_as_they_were_declared() {
+    fn queues_round_trip_through_a_spec_file() {
         let queues = [
             QueueConfig::new("a"),
             QueueConfig::new("b").kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(60)),

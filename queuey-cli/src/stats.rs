@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_known_is_no_gauge() {
+    fn unknown_values_produce_no_gauge() {
         let rows =
             [json!({ "queue": "a\"b", "ready": 3, "held": null }), json!({ "queue": "c", "ready": 0 })];
         let text = "# TYPE queuey_queue_ready gauge\nqueuey_queue_ready{queue=\"a\\\"b\"} 3\nqueuey_queue_ready{queue=\"c\"} 0\n";

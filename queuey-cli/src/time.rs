@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_a_point_or_how_long_ago() {
+    fn absolute_and_relative_times_are_parsed() {
         let seconds = |text| {
             let time = parse_time(text).unwrap();
             time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs()

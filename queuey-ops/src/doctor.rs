@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn policies_that_catch_holds_and_dead_letters_are_told() {
+    fn harmful_policies_are_reported() {
         let there = queues(&["app.mails", "app.mails.dead", "app.mails.deferred.5000", "other"]);
         let look = |pattern, key| check_policies(&[policy(pattern, key)], &there);
         let [early] = &look(r"^app\..*\.deferred", "message-ttl")[..] else { panic!("one finding") };
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_permission_is_told_with_a_queue() {
+    fn a_missing_permission_is_reported_with_the_queue_name() {
         let there = queues(&["app.mails", "app.mails.dead"]);
         let granted = |configure: &str| Permissions {
             configure: configure.into(),
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_were_tried_are_fine() {
+    fn tested_broker_versions_are_fine() {
         for (text, severity) in [
             ("3.10.8", Severity::Fine),
             ("4.3.6", Severity::Fine),

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_no_text_in_utf_8_is_named() {
+    fn utf_16_and_compressed_files_are_detected() {
         for text in ["", "{", "{\"v\":1}", "\u{feff}{}", "é"] {
             assert_eq!(other_format(text.as_bytes()), None, "{text}");
         }

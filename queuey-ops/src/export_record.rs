@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_stands_in_its_line_as_it_is() {
+    fn a_job_is_exported_verbatim() {
         let text = String::from_utf8(write(&letter(JOB.as_bytes()))).unwrap();
         assert!(text.starts_with(
             r#"{"v":1,"queue":"q","dead_at":"2023-11-14T22:13:20Z","cause":"fatal","reason":"why \"so\"","attempts":3,"#
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_letter_is_it_comes_back_byte_for_byte() {
+    fn dead_letters_round_trip_byte_for_byte() {
         let pretty = JOB.replace(',', ",\n  ");
         for body in [JOB.as_bytes(), pretty.as_bytes(), format!(" {JOB}").as_bytes(), b"", b"\xff\x00", b"{}"]
         {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_another_program_has_rounded_are_as_they_were() {
+    fn numbers_rounded_by_another_program_are_restored() {
         let letter = letter(JOB.as_bytes());
         let line = String::from_utf8(write(&letter)).unwrap();
         let line = line.replace(
@@ -243,7 +243,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_body_comes_back(body in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn every_body_round_trips(body in prop::collection::vec(any::<u8>(), 0..40)) {
             let letter = letter(&body);
             let line = String::from_utf8(write(&letter)).unwrap();
             prop_assert_eq!(read(line.trim_end(), false).unwrap(), letter);

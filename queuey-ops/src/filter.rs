@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_letter_fits_all_that_is_set() {
+    fn a_dead_letter_must_match_all_conditions() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let payload = serde_json::value::RawValue::from_string(r#"{"to":"ada","n":1.0}"#.to_owned()).unwrap();
         let envelope = Envelope::raw("mails.send", "mails", payload);

@@ -330,7 +330,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn its_address_follows_from_that_of_the_broker() {
+    fn the_api_url_is_derived_from_the_broker_url() {
         let table = [
             ("amqp://localhost", None, "http://localhost:15672/", "guest:guest", "/"),
             ("amqp://u:p%40@h:1/a%2fb", None, "http://h:15672/", "u:p@", "a/b"),
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_password_is_told_from_a_missing_tag() {
+    fn a_wrong_password_is_distinguished_from_a_missing_tag() {
         for (reason, expected) in [
             ("Not monitor user", "refuses the nodes: `ana` needs the tag `monitoring`"),
             ("Not administrator user", "refuses the nodes: `ana` needs the tag `administrator`"),
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_api_that_does_not_answer_is_told_without_the_password() {
+    async fn the_error_for_an_unreachable_api_omits_the_password() {
         let server = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let at = server.local_addr().unwrap().to_string();
         // The server closes each connection.

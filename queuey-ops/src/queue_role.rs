@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_tells_what_a_queue_is_for() {
+    fn the_role_of_a_queue_is_derived_from_its_name() {
         for (name, expected) in [
             ("app.mails", None),
             ("app.mails.dead", Some(("app.mails", QueueRole::Dead))),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn queues_are_told_apart_whatever_their_dead_letter_queues_are_called() {
+    fn queues_are_grouped_with_any_dead_letter_suffix() {
         let sorted = |names: &[&str], suffix| {
             let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
             let QueuesByRole { work, hold, dead } = QueuesByRole::new(&names, suffix);

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_is_faster_than_the_rate() {
+    async fn batches_are_limited_to_the_rate() {
         let mut pace = Pace::new(Some("50/s".parse().unwrap()));
         let start = Instant::now();
         for _ in 0..20 {

@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_that_is_cut_off_is_left_out_only_if_an_export_went_on_behind_it() {
+    async fn a_truncated_line_is_skippable_only_if_a_complete_line_follows() {
         let lines = exported(&["1", "2", "3"]);
         let cut = &lines[1][..lines[1].len() / 2];
         for (behind, can_be_left_out) in [
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_is_read_as_people_save_it_and_named_where_it_is_something_else() {
+    async fn import_accepts_bom_and_crlf_and_names_unsupported_formats() {
         let text = exported(&["1", "2"]).concat();
         let marked = format!("\u{feff}{text}");
         for same in [marked.clone(), text.replace('\n', "\r\n"), text.trim_end().to_owned()] {

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_sent_before_a_stop_and_not_confirmed_may_run() {
+    async fn a_publish_unconfirmed_at_a_stop_may_still_arrive() {
         let progress = Progress::default();
         let publish = |jobs: Vec<u8>| async move {
             if jobs.len() == 1 {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_what_was_not_sent_is_published_again() {
+    async fn only_unsent_messages_are_retried() {
         let (progress, tries) = (Progress::default(), std::sync::atomic::AtomicU32::new(0));
         let publish = |jobs: Vec<u8>| {
             let results = match tries.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {

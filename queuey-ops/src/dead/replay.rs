@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_letter_becomes_a_job_that_begins_again() {
+    fn a_replay_resets_the_counters_of_a_job() {
         let dead = letter("exhausted");
         let job = Replay::default().build_job(&dead).unwrap();
         assert_eq!((job.attempt, job.deferrals, job.redeliveries, job.replays), (1, 0, 0, 2));
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_pass_has_judged_and_not_replayed_counts_for_no_limit() {
+    async fn only_sent_jobs_count_towards_the_limit_of_the_next_pass() {
         let backend = std::sync::Arc::new(MemoryBackend::new());
         backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
         let source = &DeadLetters::open(&backend, "mails").await.unwrap().source;

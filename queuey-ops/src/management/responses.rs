@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jobs_that_come_from_a_delay_queue_are_arrivals_and_a_backlog_is_none() {
+    fn arrivals_include_delayed_jobs_and_exclude_a_backlog() {
         for (published, acknowledged, messages, arrivals) in [
             (vec![0, 0, 2, 2, 2], vec![], vec![0, 0, 2, 2, 2], 2),
             (vec![], vec![7, 7, 7, 7, 8, 8, 9], vec![0; 7], 2),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_that_a_count_left_out_is_there_without_numbers() {
+    fn an_uncounted_queue_is_listed_without_counts() {
         let queue =
             |name: &str, messages| QueueSeen { name: name.to_owned(), messages, ..QueueSeen::default() };
         let listed = || vec![queue("a", None), queue("b", None)];

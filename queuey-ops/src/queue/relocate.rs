@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_to_a_durable_queue_outlives_a_restart() {
+    fn messages_moved_to_a_durable_queue_become_persistent() {
         let mut message = Message::new("x");
         message.properties.insert("delivery-mode".to_owned(), 1.into());
         let mode = |durable| {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_waits_for_what_is_left_of_its_time() {
+    fn a_moved_job_keeps_its_remaining_delay() {
         let mut message = Message::new("x");
         assert_eq!(remaining_delay(&message, 5), Duration::ZERO, "nobody has said for how long");
         message.headers.insert(AVAILABLE_AT_HEADER.to_owned(), 1_500.into());

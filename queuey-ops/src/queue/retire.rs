@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn each_reason_to_stay_is_told() {
+    fn each_reason_to_keep_a_queue_is_reported() {
         let free = QueueUsage {
             unacknowledged: Some(0),
             delayed: Some(0),

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_job_that_waits_keeps_its_way_and_a_refusal_keeps_only_what_it_is_about() {
+    async fn a_failed_deletion_keeps_only_that_queue_and_lower_delay_levels() {
         let companions = || names(&["q.delay.02", "q.delay.01", "q.delay.00", "q.cron"]);
         let refuse = async |name: &str, refused: &str, error: Error| {
             let deleted = std::cell::RefCell::new(Vec::new());

@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn only_levels_of_ours_that_are_empty_for_certain_are_left_behind() {
+    fn only_delay_levels_known_to_be_empty_are_orphans() {
         let mine = || level("app.mails.delay.01", 2_000, Some(0));
         assert_eq!(owners_of_orphans(&[mine()]), BTreeSet::from(["app.mails".to_owned()]));
         for other in [
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn schedules_of_a_queue_that_is_gone_are_left_behind_unless_a_worker_keeps_them() {
+    fn schedules_of_a_deleted_queue_are_orphans_unless_a_worker_uses_them() {
         let schedules = |unacknowledged| QueueSeen {
             name: "app.mails.cron".to_owned(),
             arguments: json!({ "x-single-active-consumer": true }).as_object().cloned(),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn jobs_that_nobody_has_counted_are_not_taken_for_none() {
+    fn a_missing_count_is_unknown_instead_of_zero() {
         let holds =
             |messages| [level("q.deferred.1000", 1_000, Some(2)), level("q.deferred.2000", 2_000, messages)];
         let all = |messages| delayed_by_target(&holds(messages))["q"];
