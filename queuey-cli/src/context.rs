@@ -49,7 +49,7 @@ impl Context {
 
     fn url(&self) -> Result<&str, Failure> {
         let missing =
-            "which broker? Set `--url`, $QUEUEY_URL or $AMQP_URL: amqp://user:password@host:5672/vhost";
+            "no broker URL: set `--url`, $QUEUEY_URL or $AMQP_URL: amqp://user:password@host:5672/vhost";
         self.url.as_deref().ok_or_else(|| Failure::new(Exit::Usage, missing))
     }
 

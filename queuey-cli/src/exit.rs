@@ -25,8 +25,8 @@ pub(crate) enum Exit {
 
 /// Description of the exit codes in `--help`.
 pub(crate) const EXIT_CODES_HELP: &str = "\
-Ends with 0: done; 1: failed; 2: wrong usage; 3: found something (a problem, a difference); 4: partly done, the report says \
-how far; 5: refused for safety; 6: no connection or no permission; 130: interrupted; everything was returned, unless a second Ctrl-C ended it at once.";
+Exit codes: 0: done; 1: failed; 2: wrong usage; 3: found something (a problem, a difference); 4: partly done, the report says \
+how far; 5: refused for safety; 6: no connection or no permission; 130: interrupted; unprocessed messages were requeued, unless a second Ctrl-C forced the exit.";
 
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> Self {
@@ -81,6 +81,6 @@ impl From<std::io::Error> for Failure {
         if error.kind() == std::io::ErrorKind::BrokenPipe {
             return Failure::broken_pipe();
         }
-        Failure::new(Exit::Failed, format!("it could not be written: {error}"))
+        Failure::new(Exit::Failed, format!("cannot write the output: {error}"))
     }
 }

@@ -86,7 +86,7 @@ pub(crate) async fn join_all(
         logs = list_control_logs(context).await?;
     }
     if logs.is_empty() {
-        let why = "no worker can be asked: none had `WorkerBuilder::control(true)`";
+        let why = "no control log found: start the workers with `WorkerBuilder::control(true)`";
         return Err(Failure::new(Exit::Failed, why));
     }
     let mut fleets = Vec::new();

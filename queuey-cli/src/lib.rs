@@ -44,7 +44,7 @@ pub fn main() -> ExitCode {
     match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime.block_on(run(std::env::args_os(), Vec::new())),
         Err(error) => {
-            eprintln!("queuey: there is no runtime: {error}");
+            eprintln!("queuey: cannot start the tokio runtime: {error}");
             Exit::Failed.into()
         }
     }

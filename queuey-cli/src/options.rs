@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "For every command")]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct GlobalOptions {
     /// The broker URL: amqp://user:password@host:port/vhost. Default: $QUEUEY_URL, then $AMQP_URL
     #[arg(long, global = true, value_name = "URL")]

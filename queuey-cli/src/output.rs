@@ -163,7 +163,7 @@ fn split_columns(widths: &[usize], width: usize) -> Vec<Vec<usize>> {
     let mut parts = vec![vec![0]];
     let mut used = widths[0];
     for (column, more) in widths.iter().enumerate().skip(1) {
-        let part = parts.last_mut().unwrap_or_else(|| unreachable!("there is always one"));
+        let part = parts.last_mut().unwrap_or_else(|| unreachable!("`parts` is never empty"));
         if used.saturating_add(*more) > width && part.len() > 1 {
             parts.push(vec![0, column]);
             used = widths[0] + more;

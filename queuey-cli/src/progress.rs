@@ -43,11 +43,11 @@ pub(crate) async fn with_progress<T>(
                     if stopped_at.elapsed() < SIGNAL_DEBOUNCE {
                         continue;
                     }
-                    output.print_message("ended at once: what was sent may still arrive, and its originals stay");
+                    output.print_message("aborted: messages already sent may still arrive, and their originals are kept");
                     std::process::exit(crate::exit::Exit::Interrupted as i32);
                 }
                 stopped_at = Some(tokio::time::Instant::now());
-                output.print_message("interrupted: what is in hand is finished, and the rest goes back");
+                output.print_message("interrupted: finishing the current batch and requeueing the rest");
                 progress.stop();
             }
             () = tokio::time::sleep(REDRAW_INTERVAL) => {
@@ -62,7 +62,7 @@ pub(crate) async fn with_progress<T>(
 fn draw_bar(bar: &ProgressBar, progress: &Progress) {
     if bar.is_hidden() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} looked at, {msg}, {elapsed}");
+        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} scanned, {msg}, {elapsed}");
         bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     }
     bar.set_length(progress.all());

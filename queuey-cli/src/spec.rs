@@ -26,7 +26,7 @@ pub(crate) fn extend_from_file(
     let bytes = std::fs::read(file).map_err(|error| usage_error(error.to_string()))?;
     let spec = parse(&bytes).map_err(usage_error)?;
     if spec.v != VERSION {
-        return Err(usage_error(format!("it is of version {}, and this program knows {VERSION}", spec.v)));
+        return Err(usage_error(format!("it has format version {}, but this program supports only version {VERSION}", spec.v)));
     }
     known.extend(spec.queues);
     Ok(known)
@@ -37,7 +37,7 @@ fn parse(bytes: &[u8]) -> Result<Spec, String> {
     if let Some(format) = other_format(bytes) {
         return Err(format.to_owned());
     }
-    let text = std::str::from_utf8(bytes).map_err(|_| "it is no text in UTF-8".to_owned())?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "it is not valid UTF-8".to_owned())?;
     serde_json::from_str(without_mark(text))
         .map_err(|error| format!("it is not what `topology print` writes: {error}"))
 }

@@ -108,7 +108,7 @@ pub(crate) async fn show_if_blocked(
 ) -> Result<Exit, Failure> {
     let Some(reason) = backend.health().await.blocked else { return Err(failure) };
     output.print_message(&format!(
-        "workers can't answer while the broker blocks publishers ({reason}); showing its figures"
+        "workers can't answer while the broker blocks publishers ({reason}); showing the broker's statistics"
     ));
     // The broker has stopped reading from the connection that published the request.
     let backend = Arc::new(context.connect().await?);
@@ -133,15 +133,15 @@ impl Sources<'_> {
         }
         match (list_error, names.is_empty()) {
             (Some(error), true) => {
-                let why = format!("which queue? {error}; name a queue, or give `--spec`");
+                let why = format!("cannot list the queues: {error}; name a queue, or give `--spec`");
                 return Err(Failure::new(Exit::NoAccess, why));
             }
             (None, true) => {
-                let why = "which queue? No queue here has dead letters: name one, or give `--spec`";
+                let why = "found no queue with a dead-letter queue: name a queue, or give `--spec`";
                 return Err(Failure::new(Exit::Usage, why));
             }
             (Some(error), false) => {
-                self.output.print_message(&format!("in hand, held and the rates are unknown: {error}"));
+                self.output.print_message(&format!("jobs in flight, delayed jobs and rates are unknown: {error}"));
             }
             (None, false) => {}
         }

@@ -15,7 +15,7 @@ pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
         return to_system_time(zoned.timestamp());
     }
     let invalid =
-        || format!("`{text}` is no time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`");
+        || format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`");
     let ago = text.parse::<Span>().map_err(|_| invalid())?;
     let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
     let ago = ago.abs().try_into().map_err(|_| invalid())?;
@@ -24,7 +24,7 @@ pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
 
 /// Parses a positive duration: `30s`, `10m`, `2h 30m`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("`{text}` is no time; write `30s`, `10m` or `2h 30m`");
+    let invalid = || format!("`{text}` is not a valid duration; write `30s`, `10m` or `2h 30m`");
     let span = text.parse::<Span>().map_err(|_| invalid())?;
     let length = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
     length.try_into().ok().filter(|length: &Duration| !length.is_zero()).ok_or_else(invalid)
@@ -40,7 +40,7 @@ pub(crate) fn format_duration(length: Duration) -> String {
 }
 
 fn to_system_time(time: Timestamp) -> Result<SystemTime, String> {
-    time.try_into().map_err(|_| format!("{time} is no time that this machine knows"))
+    time.try_into().map_err(|_| format!("{time} is out of range for the system clock"))
 }
 
 /// Formats a time as RFC 3339 in UTC. `None` if it is out of range.

@@ -47,7 +47,7 @@ pub(crate) async fn run(
         return run_prune(*dry_run, context, output).await;
     }
     if context.known_queues.is_empty() {
-        let hint = "this program knows no queues: ask yours, which has `queuey::ops::main`, or give `--spec`";
+        let hint = "this program knows no queues: run the command in your application with `queuey::ops::main`, or give `--spec`";
         return Err(Failure::new(Exit::Usage, hint));
     }
     match command {
@@ -84,18 +84,18 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output
     };
     output.list(&COLUMNS, plan.queues.iter().filter(is_shown).map(object))?;
     if let Some(unseen) = &plan.unseen {
-        output.print_message(&format!("not seen: {unseen}"));
+        output.print_message(&format!("not checked: {unseen}"));
     }
     Ok(())
 }
 
 async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure> {
-    prompt::ensure_confirmable(context, "making queues")?;
+    prompt::ensure_confirmable(context, "creating queues")?;
     let (backend, management) = (context.connect().await?, context.management()?);
     let before = plan(&backend, &context.known_queues, Some(&management)).await?;
     let missing = before.queues.iter().filter(|one| one.state == Standing::Create).count();
     if missing > 0 {
-        prompt::confirm(context, &format!("Make {missing} queues?")).await?;
+        prompt::confirm(context, &format!("Create {missing} queues?")).await?;
     }
     let made = declare(&backend, &context.known_queues, Some(&management)).await?;
     let count = |state| made.queues.iter().filter(|one| one.state == state).count();
@@ -106,7 +106,7 @@ async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure
         output,
     )?;
     output
-        .print_message(&format!("made: {}; there with other arguments: {changed}", count(Standing::Create)));
+        .print_message(&format!("created: {}; existing with different arguments: {changed}", count(Standing::Create)));
     Ok(if changed > 0 { Exit::PartlyDone } else { Exit::Done })
 }
 
@@ -121,23 +121,23 @@ async fn run_prune(dry_run: bool, context: &Context, output: &Output) -> Result<
     let found = clean_up(&backend, &management, true).await?.deleted;
     let (mut gone, mut reasons) = (found.clone(), Vec::new());
     if !dry_run && !found.is_empty() {
-        prompt::confirm(context, &format!("Delete what is left of {}?", found.join(", "))).await?;
+        prompt::confirm(context, &format!("Delete the leftover queues of {}?", found.join(", "))).await?;
         let cleaned = clean_up(&backend, &management, false).await?;
         (gone, reasons) = (cleaned.deleted, cleaned.left);
     }
     let left: Vec<String> = found.iter().filter(|queue| !gone.contains(queue)).cloned().collect();
-    let verb = if dry_run { "would be" } else { "is" };
+    let verb = if dry_run { "would be" } else { "were" };
     let sentence = match (found.is_empty(), gone.is_empty()) {
         (true, _) => "there is nothing to delete".to_owned(),
-        (false, true) => "not all could be deleted".to_owned(),
-        (false, false) => format!("what was left of {} {verb} deleted", gone.join(", ")),
+        (false, true) => "some leftover queues could not be deleted".to_owned(),
+        (false, false) => format!("the leftover queues of {} {verb} deleted", gone.join(", ")),
     };
     output.report(&sentence, &json!({ "dry_run": dry_run, "queues": gone, "left": left }))?;
     for queue in &left {
         // Without a reason, the queue was recreated or received a delayed job in the meantime.
         let reason = reasons.iter().find(|(name, _)| name == queue);
         let why = reason.map_or("it is in use again", |(_, why)| why);
-        output.print_message(&format!("queuey: what belonged to {queue} stays: {why}"));
+        output.print_message(&format!("queuey: the leftover queues of {queue} were kept: {why}"));
     }
     Ok(if left.is_empty() { Exit::Done } else { Exit::PartlyDone })
 }

@@ -130,7 +130,7 @@ pub(crate) async fn run(command: WorkerCommand, context: &Context, output: &Outp
             }
         }
         output.report(
-            &format!("worker {id} was told to shut down, and does not yet"),
+            &format!("worker {id} was asked to shut down but has not started to; check `queuey workers`"),
             &json!({ "dry_run": false, "id": id, "drains": false }),
         )?;
         return Ok(Exit::PartlyDone);

@@ -116,11 +116,11 @@ fn check_connection(health: &Health) -> Finding {
             Severity::Problem,
             "alarm",
             format!(
-                "the broker takes no messages ({reason}): free its memory or its disk; jobs wait in their programs"
+                "the broker blocks publishers ({reason}): free memory or disk space; new jobs wait in their producers"
             ),
         ),
         None if health.connected => {
-            finding(Severity::Fine, "connection", "the broker answers, and takes messages")
+            finding(Severity::Fine, "connection", "the broker is reachable and accepts messages")
         }
         None => finding(Severity::Problem, "connection", "the connection was lost"),
     }
@@ -128,21 +128,21 @@ fn check_connection(health: &Health) -> Finding {
 
 fn check_version(version: Option<&str>) -> Finding {
     let Some(version) = version else {
-        return finding(Severity::Unseen, "version", "the broker does not tell it");
+        return finding(Severity::Unseen, "version", "the broker does not report its version");
     };
     match major_and_minor(version) {
         Some((3, 10..) | (4, _)) => finding(Severity::Fine, "version", format!("RabbitMQ {version}")),
         _ => finding(
             Severity::Problem,
             "version",
-            format!("RabbitMQ {version} was never tried: 3.10 to 4.3 were; move to one of those"),
+            format!("RabbitMQ {version} is untested: use a version from 3.10 to 4.3"),
         ),
     }
 }
 
 fn check_default_queue_type(default: Option<&str>) -> Finding {
     let default = default.filter(|default| *default != "undefined").unwrap_or("classic");
-    let detail = format!("{default}; each queue says its own type, so that this changes nothing");
+    let detail = format!("{default}; no effect, because each queue declares its type");
     finding(Severity::Fine, "default queue type", detail)
 }
 
@@ -219,10 +219,10 @@ fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesBy
         return vec![finding(Severity::Problem, "permissions", detail)];
     }
     if queues.is_empty() {
-        unseen.push("no queue is known that has dead letters, so none to try them on".to_owned());
+        unseen.push("found no work queue to check the permissions against".to_owned());
     }
     if unseen.is_empty() {
-        return vec![finding(Severity::Fine, "permissions", format!("`{user}` may do all it must"))];
+        return vec![finding(Severity::Fine, "permissions", format!("`{user}` has all required permissions"))];
     }
     unseen.into_iter().map(|why| finding(Severity::Unseen, "permissions", why)).collect()
 }
@@ -240,7 +240,7 @@ fn check_policies(all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
         .map(|(name, detail)| finding(Severity::Problem, "policies", format!("policy `{name}` {detail}")));
     let mut findings: Vec<Finding> = unread.chain(harms).collect();
     if findings.is_empty() {
-        findings.push(finding(Severity::Fine, "policies", "none catches queues that it harms"));
+        findings.push(finding(Severity::Fine, "policies", "no harmful policy applies"));
     }
     findings
 }
@@ -284,7 +284,7 @@ mod tests {
         let mut full = policy(r"^app\.mails$", "max-length");
         assert!(check_policies(&[full.clone()], &there)[0].detail.contains("drops the oldest jobs"));
         full.definition.insert("overflow".into(), "reject-publish".into());
-        assert_eq!(check_policies(&[full], &there)[0].severity, Severity::Fine, "who is refused tries again");
+        assert_eq!(check_policies(&[full], &there)[0].severity, Severity::Fine, "a rejected publisher retries");
         let narrower = Policy { priority: 1, ..policy(r"\.deferred|\.delay|\.dead|mails$", "ha-mode") };
         let both = [policy(".*", "message-ttl"), narrower.clone()];
         assert_eq!(
@@ -294,9 +294,9 @@ mod tests {
         );
         let other_kind = Policy { apply_to: "quorum_queues".into(), priority: 1, ..policy(".*", "ha-mode") };
         let early = &check_policies(&[policy(r"\.deferred", "message-ttl"), other_kind], &there)[0];
-        assert_eq!(early.severity, Severity::Problem, "one for other queues hides nothing: {early:?}");
+        assert_eq!(early.severity, Severity::Problem, "a policy for another queue type overrides nothing: {early:?}");
         let operators = Policy { is_operator_policy: true, ..policy(".*", "message-ttl") };
-        assert_eq!(check_policies(&[operators, narrower], &there).len(), 3, "but none of an operator");
+        assert_eq!(check_policies(&[operators, narrower], &there).len(), 3, "an operator policy still applies");
     }
 
     #[test]

@@ -106,12 +106,12 @@ pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
         }
     }
     if line.v != VERSION {
-        return Err(format!("it is of version {}, and this program knows {VERSION}", line.v));
+        return Err(format!("it has format version {}, but this program supports only version {VERSION}", line.v));
     }
     let body = match (line.envelope, line.body_base64) {
         (Some(envelope), None) => envelope.get().as_bytes().to_vec(),
         (None, Some(body)) => {
-            STANDARD.decode(body).map_err(|_| "its `body_base64` is no Base64".to_owned())?
+            STANDARD.decode(body).map_err(|_| "its `body_base64` is not valid Base64".to_owned())?
         }
         _ => return Err("it must have either `envelope` or `body_base64`".to_owned()),
     };
@@ -126,12 +126,12 @@ pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
 fn parse(text: &str) -> Result<ExportRecord, String> {
     serde_json::from_str(text).map_err(|error| match text.trim() {
         list if list.starts_with('[') => {
-            "it is a list, and each dead letter needs a line of its own: `jq -c '.[]'` writes them so"
+            "it is a list, and each dead letter needs a line of its own: `jq -c '.[]'` converts the file"
                 .to_owned()
         }
-        "{" => "its object goes over several lines, and needs one: `jq -c .` writes it so".to_owned(),
+        "{" => "its object spans several lines but must be on one: `jq -c .` converts the file".to_owned(),
         _ if error.is_eof() => TRUNCATED_REASON.to_owned(),
-        _ => format!("it is no line of an export, near column {}", error.column()),
+        _ => format!("it is not a valid export line, near column {}", error.column()),
     })
 }
 

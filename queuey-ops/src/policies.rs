@@ -11,17 +11,17 @@ const HARMFUL_ON_DELAY_QUEUES: [(&str, &str); 6] = [
     ("expires", "deletes queues with jobs in them"),
     ("max-length", "drops jobs"),
     ("max-length-bytes", "drops jobs"),
-    ("dead-letter-routing-key", "leads jobs elsewhere"),
+    ("dead-letter-routing-key", "routes jobs to the wrong queue"),
     ("overflow", "drops jobs"),
 ];
 
 /// Policy keys that are harmful on dead-letter queues, with their effects.
 const HARMFUL_ON_DEAD_LETTER_QUEUES: [(&str, &str); 5] = [
-    ("message-ttl", "lets dead letters vanish"),
+    ("message-ttl", "expires dead letters"),
     ("expires", "deletes dead letters"),
     ("max-length", "drops dead letters"),
     ("max-length-bytes", "drops dead letters"),
-    ("delivery-limit", "drops dead letters that were read so often, up to RabbitMQ 4.2"),
+    ("delivery-limit", "drops dead letters that were read that many times, up to RabbitMQ 4.2"),
 ];
 
 /// Policy keys that are harmful on work queues, with their effects.

@@ -180,7 +180,7 @@ impl IdArgs {
 
 /// Options that select dead letters.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Which dead letters (those that fit all of these)")]
+#[command(next_help_heading = "Filters (a dead letter must match all)")]
 pub(crate) struct FilterArgs {
     /// Match any of these job ids
     #[arg(long, value_name = "ID", num_args = 1.., action = ArgAction::Append, value_parser = parse_id)]
@@ -215,7 +215,7 @@ fn cause_parser() -> PossibleValuesParser {
 }
 
 fn parse_id(text: &str) -> Result<Uuid, String> {
-    Uuid::parse_str(text).map_err(|_| "it is no id of a job; `dead ls` shows them".to_owned())
+    Uuid::parse_str(text).map_err(|_| "invalid job id; `dead ls` lists the ids".to_owned())
 }
 
 fn parse_payload_filter(text: &str) -> Result<(String, String), String> {

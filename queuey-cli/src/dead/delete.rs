@@ -41,7 +41,7 @@ async fn confirm_deletion(
         return Ok(false);
     }
     let question = format!(
-        "Delete {} dead letters of {} for good?",
+        "Delete {} dead letters of {} permanently?",
         format_lower_bound(matched, unseen),
         letters.queue()
     );
@@ -77,7 +77,7 @@ async fn count_matches(
 async fn print_report(letters: &DeadLetters, report: SweepReport, output: &Output) -> Result<Exit, Failure> {
     let (removed, unseen, remaining) = (report.done, report.unseen, letters.settled_count().await?);
     let unseen_note =
-        if unseen > 0 { format!(", {} not looked at", format_count(unseen)) } else { String::new() };
+        if unseen > 0 { format!(", {} not scanned", format_count(unseen)) } else { String::new() };
     let left = describe_remaining(remaining, "left");
     let sentence = format!("{} deleted{unseen_note}; {left}", format_count(removed));
     let object = json!({ "dry_run": false, "removed": removed, "unseen": unseen, "remaining": remaining });

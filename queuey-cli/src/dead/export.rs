@@ -88,7 +88,7 @@ pub(super) async fn run(
     if remove {
         if !stdout_is_file()? {
             let why =
-                "standard output is no file, so nothing was deleted: add to one, with `>> letters.jsonl`";
+                "standard output is not a file, so nothing was deleted: append to a file with `>> letters.jsonl`";
             return Err(Failure::new(Exit::Refused, why));
         }
         prompt::ensure_confirmable(context, "`--remove`")?;
@@ -106,7 +106,7 @@ pub(super) async fn run(
     output.print_message(&format!("{} exported", format_count(exported.done)));
     if exported.unseen > 0 && !letters.progress().is_stopped() {
         output.print_message(&format!(
-            "{} were not looked at: one look is bounded",
+            "{} were not scanned: the scan reached its time or size limit",
             format_count(exported.unseen)
         ));
         return Ok(Exit::PartlyDone);

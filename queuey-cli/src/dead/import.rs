@@ -111,14 +111,14 @@ fn print_report(
     )?;
     if *unconfirmed > 0 {
         let jobs = format_count(*unconfirmed);
-        output.print_message(&format!("{jobs} from line {} on were sent and not confirmed: they may be there, and come twice if you go on", last_line + 1));
+        output.print_message(&format!("{jobs} from line {} on were sent and not confirmed: they may have arrived, so resuming may duplicate them", last_line + 1));
     }
     if let Some((line, why)) = &report.stopped {
         output.print_message(&format!("stopped at line {line}: {why}{}", resume_hint(report, *line)));
         return Ok(if *imported + unconfirmed == 0 { Exit::Failed } else { Exit::PartlyDone });
     }
     if is_stopped {
-        output.print_message(&format!("go on with `--from-line {}`", last_line + 1));
+        output.print_message(&format!("resume with `--from-line {}`", last_line + 1));
         return Ok(Exit::Interrupted);
     }
     Ok(Exit::Done)
@@ -128,12 +128,12 @@ fn print_report(
 fn resume_hint(report: &ImportReport, line: u64) -> String {
     let behind = match report.behind {
         0 => String::new(),
-        behind => format!("; {} behind it are there already, and will come twice", format_count(behind)),
+        behind => format!("; {} later lines are already imported and will be duplicated", format_count(behind)),
     };
     match report.last_line + 1 {
         _ if report.is_cut_off => format!("; leave it out with `--from-line {}`", line + 1),
         // Nothing was imported, so the whole file can be imported again.
         1 => behind,
-        next => format!("; go on with `--from-line {next}`{behind}"),
+        next => format!("; resume with `--from-line {next}`{behind}"),
     }
 }

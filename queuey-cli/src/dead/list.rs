@@ -42,7 +42,7 @@ pub(super) async fn overview(context: &Context, output: &Output) -> Result<Exit,
             Ok((causes, unseen)) => {
                 if unseen > 0 && !letters.progress().is_stopped() {
                     output.print_message(&format!(
-                        "{queue}: {} were not looked at: one look is bounded",
+                        "{queue}: {} were not scanned: the scan reached its time or size limit",
                         format_count(unseen)
                     ));
                     exit = Exit::PartlyDone;
@@ -130,9 +130,9 @@ pub(super) async fn run(
         }
     }
     if listed == limit && unseen > 0 {
-        output.print_message(&format!("the first {} of them; `--limit` shows more", format_count(limit)));
+        output.print_message(&format!("showing the first {}; `--limit` shows more", format_count(limit)));
     } else if unseen > 0 && !letters.progress().is_stopped() {
-        output.print_message(&format!("{} were not looked at: one look is bounded", format_count(unseen)));
+        output.print_message(&format!("{} were not scanned: the scan reached its time or size limit", format_count(unseen)));
         return Ok(Exit::PartlyDone);
     }
     Ok(interrupted_or(&letters, Exit::Done))

@@ -31,7 +31,7 @@ pub(crate) async fn run(dead: DeadArgs, context: &Context, output: &Output) -> R
         DeadCommand::Rm { queue, ids, filters, all, dry_run } => {
             let filter = ids.add_to(filters.filter());
             if filter.is_empty() && !all {
-                return Err(Failure::new(Exit::Usage, "which dead letters? Give a filter, or `--all`"));
+                return Err(Failure::new(Exit::Usage, "no dead letters selected: pass a filter, or `--all`"));
             }
             let has_ids = ids.are_given(&filters);
             delete::remove(DeleteRequest { queue: &queue, filter, has_ids, dry_run }, context, output).await

@@ -28,7 +28,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let filter = args.ids.add_to(args.filters.filter());
     if filter.is_empty() && args.limit.is_none() && !args.all {
-        return Err(Failure::new(Exit::Usage, "which dead letters? Give a filter, `--limit N`, or `--all`"));
+        return Err(Failure::new(Exit::Usage, "no dead letters selected: pass a filter, `--limit N`, or `--all`"));
     }
     if !args.dry_run {
         prompt::ensure_confirmable(context, "a replay")?;
@@ -114,7 +114,7 @@ fn print_report(
     if let Some(more) =
         (skipped + failed + unconfirmed).checked_sub(MAX_PRINTED_REASONS as u64).filter(|more| *more > 0)
     {
-        output.print_message(&format!("and so do {} more", format_count(more)));
+        output.print_message(&format!("{} more dead letters stay on the queue", format_count(more)));
     }
     let stayed: Vec<_> = report.stayed.iter().map(|(id, why)| json!({ "id": id, "why": why })).collect();
     let verb = if dry_run { "would be replayed" } else { "replayed" };
@@ -123,7 +123,7 @@ fn print_report(
         (skipped, "skipped"),
         (failed, "failed"),
         (unconfirmed, "sent and not confirmed, which may run"),
-        (unseen, "not looked at"),
+        (unseen, "not scanned"),
     ] {
         if *number > 0 {
             sentence += &format!(", {} {what}", format_count(*number));

@@ -91,7 +91,7 @@ async fn pause_or_resume(
     let mut targets = resolve_targets(selection, pause, context, &backend).await?;
     let queues: Vec<String> = targets.iter().flat_map(|(_, queues)| queues.clone()).collect();
     if queues.is_empty() {
-        return Err(Failure::new(Exit::Failed, "no worker answers, so nobody knows which queues there are"));
+        return Err(Failure::new(Exit::Failed, "no worker answers, so the queues are unknown: name them, or pass `--spec`"));
     }
     let names = queues.join(", ");
     let until = pause.and_then(Pause::until).and_then(format_time);
@@ -111,7 +111,7 @@ async fn pause_or_resume(
         biased;
         reached = wait_until_applied(&mut targets, pause.is_some(), &*backend) => reached?,
         () = shutdown_signal() => {
-            output.print_message(&format!("{names}: all workers were told to {}, and nobody waited for them", verb.to_lowercase()));
+            output.print_message(&format!("{names}: the request to {} was sent; interrupted before the workers confirmed it", verb.to_lowercase()));
             return Ok(Exit::PartlyDone);
         }
     };
@@ -125,7 +125,7 @@ async fn pause_or_resume(
     });
     output.report(&sentence, &object)?;
     if workers == 0 {
-        output.print_message("no worker consumes them now; those that begin will know");
+        output.print_message("no worker consumes these queues now; the change applies to workers that start later");
     }
     Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
 }

@@ -33,8 +33,8 @@ pub(crate) struct PeekArgs {
 
 pub(crate) async fn run(args: &PeekArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
     if !args.count_a_delivery {
-        let why = "each job that is looked at is delivered once more, and after some deliveries the broker gives a job up: \
-                   say `--count-a-delivery` where that is all right";
+        let why = "peeking counts as a delivery of each job, and the broker gives up on a job at its delivery limit: \
+                   pass `--count-a-delivery` to accept this";
         return Err(Failure::new(Exit::Refused, why));
     }
     let backend: Arc<dyn Operate> = Arc::new(context.connect().await?);

@@ -68,7 +68,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     let moved = relocate(&backend, management.as_ref(), &request, &progress);
     let report = with_progress(output, &progress, moved).await?;
     let sentence = format!(
-        "{} jobs moved, {} of them with a time to wait; {} are left",
+        "{} jobs moved, {} of them delayed; {} are left",
         format_count(report.moved + report.held),
         format_count(report.held),
         format_count(report.remaining)
@@ -79,7 +79,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     });
     output.report(&sentence, &object)?;
     if let Some(why) = &report.refused {
-        output.print_message(&format!("queuey: some stayed: {why}"));
+        output.print_message(&format!("queuey: some jobs were not moved: {why}"));
     }
     if report.unconfirmed > 0 {
         let jobs = format_count(report.unconfirmed);

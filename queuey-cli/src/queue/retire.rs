@@ -24,7 +24,7 @@ pub(crate) struct RetireArgs {
 pub(crate) async fn run(args: &RetireArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
     let queue = &args.queue;
     prompt::ensure_confirmable(context, "deleting a queue")?;
-    prompt::confirm(context, &format!("Delete {queue}, if nobody needs it?")).await?;
+    prompt::confirm(context, &format!("Delete {queue} if it is unused?")).await?;
     let (backend, management) = (context.connect().await?, context.management()?);
     match retire(&backend, Some(&management), queue, args.blind).await? {
         Retired::Refused(why) => {
@@ -52,7 +52,7 @@ pub(crate) async fn run(args: &RetireArgs, context: &Context, output: &Output) -
                 [first, .., last] => format!("{first} to {last}"),
                 few => few.concat(),
             };
-            output.print_message(&format!("queuey: what belonged to it may stay ({left}): {why}"));
+            output.print_message(&format!("queuey: its auxiliary queues may still exist ({left}): {why}"));
             Ok(Exit::PartlyDone)
         }
         _ => Ok(Exit::Done),

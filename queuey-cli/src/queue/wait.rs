@@ -56,7 +56,7 @@ pub(crate) async fn run(
             ));
         }
         if ready == 0 && matches!(source, InFlightSource::Unavailable) {
-            let why = "nothing is ready, and nobody tells what workers have in hand: that takes `WorkerBuilder::control(true)` or the management API";
+            let why = "no job is ready, but the jobs in flight can't be counted: this needs `WorkerBuilder::control(true)` or the management API";
             return Err(Failure::new(Exit::NoAccess, why));
         }
         // A queue without ready jobs may still have jobs in flight.
@@ -70,9 +70,9 @@ pub(crate) async fn run(
             let sentence = match (is_empty, seems_empty) {
                 (true, _) => format!("{queue} is empty"),
                 (_, true) => format!(
-                    "{queue} seems empty, but the broker's figures are some seconds late: wait longer"
+                    "{queue} seems empty, but the broker's statistics lag by a few seconds: wait longer"
                 ),
-                _ => format!("{queue} still has {} ready, {in_flight} in hand", format_count(ready)),
+                _ => format!("{queue} still has {} ready, {in_flight} in flight", format_count(ready)),
             };
             output.report(&sentence, &object)?;
             return Ok(if is_empty { Exit::Done } else { Exit::ProblemFound });

@@ -153,7 +153,7 @@ impl<B: Operate + ?Sized> LineValidator<'_, B> {
 }
 
 fn not_a_job_error() -> Error {
-    Error::backend("it is no job, and can only go back to the dead letters")
+    Error::backend("it is not a job, so it can only be imported as a dead letter")
 }
 
 /// Result of [`import()`].
@@ -260,7 +260,7 @@ fn diagnose_truncation(
     }
     let next = later_lines.map_while(Result::ok).find(|text| !text.trim().is_empty());
     match next.is_some_and(|text| export_record::read(encoding::without_mark(&text), true).is_ok()) {
-        true => (format!("{reason}, as where an export was killed"), true),
+        true => (format!("{reason}, probably because an export was killed"), true),
         false => (
             format!(
                 "{reason}, and no complete line follows: the file is incomplete, so compare it with the original"

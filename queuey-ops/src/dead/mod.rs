@@ -103,7 +103,7 @@ impl DeadLetters {
         scan.end().await;
         match letter? {
             None if unseen > 0 => Err(Error::backend(format!(
-                "dead letter {id} was not found, and {unseen} were not looked at: one look is bounded"
+                "dead letter {id} was not found, and {unseen} were not scanned: the scan reached its time or size limit"
             ))),
             letter => Ok(letter),
         }

@@ -71,9 +71,9 @@ impl Replay {
     ///
     /// The reason why the dead letter must be skipped.
     fn build_job(&self, letter: &Letter) -> Result<Envelope, String> {
-        let Some(dead) = &letter.envelope else { return Err("it is no job".to_owned()) };
+        let Some(dead) = &letter.envelope else { return Err("it is not a job".to_owned()) };
         if self.keep_attempts && letter.info.cause == "exhausted" {
-            return Err("it has had all its attempts, and would die at once with them kept".to_owned());
+            return Err("it has no attempts left: replay it without keeping its attempts".to_owned());
         }
         let mut job = if self.keep_attempts { dead.replayed_as_it_is() } else { dead.replayed() };
         job.queue = self.to.clone().unwrap_or_else(|| letter.info.queue.clone());
@@ -193,7 +193,7 @@ impl LetterProcessor for Replayer<'_> {
 pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
     let suffix = source.backend.dead_letter_queue("");
     if let Some(to) = replay.to.as_ref().filter(|to| to.ends_with(&suffix)) {
-        return Err(Error::backend(format!("`{to}` is for dead letters, and no job on it would ever run")));
+        return Err(Error::backend(format!("`{to}` is a dead-letter queue, so jobs on it never run: replay to a work queue")));
     }
     if replay.dry_run {
         return dry_run(source, replay).await;
@@ -296,9 +296,9 @@ mod tests {
                 .keep_attempts()
                 .build_job(&letter("exhausted"))
                 .unwrap_err()
-                .contains("at once")
+                .contains("no attempts left")
         );
         let foreign = Letter::from_message(Message::new("no job"));
-        assert_eq!(Replay::default().build_job(&foreign).unwrap_err(), "it is no job");
+        assert_eq!(Replay::default().build_job(&foreign).unwrap_err(), "it is not a job");
     }
 }

@@ -96,7 +96,7 @@ impl ConsecutiveFailures {
         if !is_transient || self.count > MAX_CONSECUTIVE_FAILURES && self.since.elapsed() > RETRY_TIMEOUT {
             return Err(error);
         }
-        tracing::warn!(%error, "a pass over dead letters broke, and is begun again");
+        tracing::warn!(%error, "cannot read or remove the messages of a queue; retrying");
         Ok(())
     }
 }

@@ -59,7 +59,7 @@ impl fmt::Display for ManagementError {
             ),
             Self::NoFigures { why } => f.write_str(why),
             Self::NotAsked => f.write_str("the management API was not asked"),
-            Self::Answer { what } => write!(f, "the management API gave no answer that can be read: {what}"),
+            Self::Answer { what } => write!(f, "the management API sent an unexpected response: {what}"),
         }
     }
 }

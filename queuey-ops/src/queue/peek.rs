@@ -27,8 +27,8 @@ pub async fn peek(
 ) -> Result<Vec<Letter>> {
     if is_quorum(&**backend, management, queue).await? && !supports_quorum_peek(management).await {
         return Err(Error::backend(format!(
-            "`{queue}` is a quorum queue, and a look costs each of its jobs one of the deliveries after which the broker drops it: \
-             from RabbitMQ 4.1 on this can be done, where the management API tells the version"
+            "`{queue}` is a quorum queue, and peeking counts towards the delivery limit at which the broker drops a job: \
+             peeking needs RabbitMQ 4.1 or later, and the management API to check the version"
         )));
     }
     let mut reading = match backend.read(queue).await {

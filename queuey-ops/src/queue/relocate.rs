@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn a_moved_job_keeps_its_remaining_delay() {
         let mut message = Message::new("x");
-        assert_eq!(remaining_delay(&message, 5), Duration::ZERO, "nobody has said for how long");
+        assert_eq!(remaining_delay(&message, 5), Duration::ZERO, "the message has no due time");
         message.headers.insert(AVAILABLE_AT_HEADER.to_owned(), 1_500.into());
         for (now, expected) in [(1_000, 500), (1_500, 0), (2_000, 0)] {
             assert_eq!(remaining_delay(&message, now).as_millis(), expected);

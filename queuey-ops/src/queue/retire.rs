@@ -108,7 +108,7 @@ pub async fn retire(
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
             return Ok(Retired::Refused(vec![
-                "something came just now, or somebody began to consume it".to_owned(),
+                "a job or a consumer arrived during the check".to_owned(),
             ]));
         }
         deleted => deleted?,
@@ -182,11 +182,11 @@ fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
     let seen = |number: Option<u64>| number.unwrap_or_default();
     [
         (level.ready, "jobs are ready on it", "run a worker that consumes it, or move them"),
-        (seen(*unacknowledged), "jobs are in the hands of workers", "wait until they end"),
+        (seen(*unacknowledged), "jobs are in flight", "wait until they end"),
         (
             seen(*delayed),
-            "jobs are held for it",
-            "wait until their time is over, or move them with `--holds`",
+            "delayed jobs are waiting for it",
+            "wait until they are due, or move them with `--holds`",
         ),
         (level.consumers, "workers consume it", "stop them, or deploy them without `drains`"),
         (
@@ -226,8 +226,8 @@ mod tests {
         for (usage, told) in [
             (QueueUsage { level: Level::new(2, 0), ..free.clone() }, "jobs are ready on it (2)"),
             (QueueUsage { level: Level::new(0, 1), ..free.clone() }, "workers consume it (1)"),
-            (QueueUsage { unacknowledged: Some(3), ..free.clone() }, "jobs are in the hands of workers (3)"),
-            (QueueUsage { delayed: Some(4), ..free.clone() }, "jobs are held for it (4)"),
+            (QueueUsage { unacknowledged: Some(3), ..free.clone() }, "jobs are in flight (3)"),
+            (QueueUsage { delayed: Some(4), ..free.clone() }, "delayed jobs are waiting for it (4)"),
             (QueueUsage { recent_arrivals: Some(5), ..free }, "jobs came within the last ten minutes (5)"),
         ] {
             let reasons = reasons_to_keep(&usage);

@@ -104,9 +104,9 @@ fn judge_declared(inspected: &Inspected, held: Option<DelayedJobs>) -> Planned {
         Some(level) => {
             let mut counts = vec![format!("{} ready", level.ready), format!("{} consumers", level.consumers)];
             if let Some(held) = held.filter(|held| held.jobs > 0) {
-                counts.push(format!("{} held in {} queues", held.jobs, held.queues));
+                counts.push(format!("{} delayed in {} queues", held.jobs, held.queues));
             }
-            let what = "no broker changes that: give the queue a new name that `drains` this one";
+            let what = "queue arguments can't be changed: give the queue a new name that `drains` this one";
             (Standing::Change, format!("{}; {what} ({})", describe_changes(differences), counts.join(", ")))
         }
     };
@@ -186,7 +186,7 @@ impl KnownQueues<'_> {
         if let Some(by) = self.replaced_by.get(name) {
             let load = describe_ready(queue);
             let detail =
-                format!("`{by}` takes its place: {load}; once it is empty, `queue retire` deletes it");
+                format!("`{by}` replaces it: {load}; once it is empty, `queue retire` deletes it");
             return Some((Standing::Replaced, detail));
         }
         let is_ours = name_prefix(name)
@@ -212,7 +212,7 @@ impl KnownQueues<'_> {
         let detail = if hold.total_messages() != Some(0) && !self.is_known(&to) {
             let jobs = describe_count(hold.total_messages());
             format!(
-                "{jobs} jobs wait for `{to}`, which is gone: they are lost when their time is over; make it again"
+                "{jobs} jobs wait for `{to}`, which is gone: they are lost when they are due; recreate the queue"
             )
         } else if to != owner {
             format!("it belongs to `{owner}` by its name, and leads to `{to}`: delete it")
@@ -323,8 +323,8 @@ mod tests {
             ..QueueSeen::default()
         };
         assert_eq!(owners_of_orphans(&[schedules(Some(0))]), BTreeSet::from(["app.mails".to_owned()]));
-        let of_somebody_else = QueueSeen { arguments: None, ..schedules(Some(0)) };
-        for kept in [schedules(Some(1)), schedules(None), of_somebody_else] {
+        let of_another_program = QueueSeen { arguments: None, ..schedules(Some(0)) };
+        for kept in [schedules(Some(1)), schedules(None), of_another_program] {
             assert_eq!(owners_of_orphans(std::slice::from_ref(&kept)), BTreeSet::new(), "{kept:?}");
         }
     }

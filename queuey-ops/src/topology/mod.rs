@@ -60,7 +60,7 @@ pub async fn plan(
     let listing = fetch_listing(management).await;
     let queues = judge::judge(&inspected, listing.as_ref().ok(), &dead_suffix);
     let unseen =
-        listing.err().map(|error| format!("other queues, jobs that are held, and policies: {error}"));
+        listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
     Ok(Plan { queues, unseen })
 }
 
@@ -93,7 +93,7 @@ pub async fn declare(
             plan.queues.iter_mut().filter(|one| names.contains(&one.queue) && one.state == Standing::Create);
         missing.for_each(|one| {
             one.state = Standing::Problem;
-            one.detail = format!("not made: `{other}` is there with other arguments");
+            one.detail = format!("not created: `{other}` exists with different arguments");
         });
     }
     Ok(plan)
