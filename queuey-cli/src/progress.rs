@@ -1,4 +1,4 @@
-//! Something that takes its time: a bar that shows how far it is, and a signal that ends it in order.
+//! Progress bar and graceful interruption for long operations.
 
 use std::{future::Future, time::Duration};
 
@@ -7,18 +7,18 @@ use queuey_ops::Progress;
 
 use crate::{output::Output, signal::shutdown_signal};
 
-/// How long something may take before a bar is shown.
+/// Time that an operation runs before its progress bar appears.
 const PROGRESS_BAR_DELAY: Duration = Duration::from_secs(1);
 
-/// Time after a signal in which further signals belong to the same request: process groups may deliver one stop as two
-/// signals.
+/// Time after a signal in which further signals belong to the same request: process groups may deliver one
+/// stop as two signals.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
-/// How often the bar moves.
+/// Time between two redraws of the progress bar.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits for `work`. The first signal stops it in order: all messages that it has read are returned to their queue.
-/// Another signal, at least a second later, ends the process at once.
+/// Runs `work` with a progress bar. The first signal stops it gracefully, which requeues unprocessed
+/// messages. Another signal, at least a second later, exits the process immediately.
 pub(crate) async fn with_progress<T>(
     output: &Output,
     progress: &Progress,
@@ -27,7 +27,7 @@ pub(crate) async fn with_progress<T>(
     tokio::pin!(work);
     let started = tokio::time::Instant::now();
     let bar = ProgressBar::hidden();
-    // Heard all the time, for a signal may come at any moment.
+    // Created outside the loop, so that no signal is missed between iterations.
     let mut signal = Box::pin(shutdown_signal());
     let mut stopped_at: Option<tokio::time::Instant> = None;
     loop {
@@ -43,11 +43,11 @@ pub(crate) async fn with_progress<T>(
                     if stopped_at.elapsed() < SIGNAL_DEBOUNCE {
                         continue;
                     }
-                    output.print_message("ended at once: what was sent may still arrive, and its originals stay");
+                    output.print_message("aborted: messages already sent may still arrive, and their originals are kept");
                     std::process::exit(crate::exit::Exit::Interrupted as i32);
                 }
                 stopped_at = Some(tokio::time::Instant::now());
-                output.print_message("interrupted: what is in hand is finished, and the rest goes back");
+                output.print_message("interrupted: finishing the current batch and requeueing the rest");
                 progress.stop();
             }
             () = tokio::time::sleep(REDRAW_INTERVAL) => {
@@ -62,7 +62,7 @@ pub(crate) async fn with_progress<T>(
 fn draw_bar(bar: &ProgressBar, progress: &Progress) {
     if bar.is_hidden() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} looked at, {msg}, {elapsed}");
+        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} scanned, {msg}, {elapsed}");
         bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     }
     bar.set_length(progress.all());

@@ -1,4 +1,4 @@
-//! The queues of a program as a file, so that other programs know them.
+//! The `--spec` file, which lists an application's queues as JSON.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ struct Spec {
     queues: Vec<QueueConfig>,
 }
 
-/// Adds the queues of a file to those that are known.
+/// Appends the queues from the spec file, if there is one, to `known`.
 pub(crate) fn extend_from_file(
     mut known: Vec<QueueConfig>,
     file: Option<&Path>,
@@ -26,7 +26,7 @@ pub(crate) fn extend_from_file(
     let bytes = std::fs::read(file).map_err(|error| usage_error(error.to_string()))?;
     let spec = parse(&bytes).map_err(usage_error)?;
     if spec.v != VERSION {
-        return Err(usage_error(format!("it is of version {}, and this program knows {VERSION}", spec.v)));
+        return Err(usage_error(format!("it has format version {}, but this program supports only version {VERSION}", spec.v)));
     }
     known.extend(spec.queues);
     Ok(known)
@@ -37,12 +37,12 @@ fn parse(bytes: &[u8]) -> Result<Spec, String> {
     if let Some(format) = other_format(bytes) {
         return Err(format.to_owned());
     }
-    let text = std::str::from_utf8(bytes).map_err(|_| "it is no text in UTF-8".to_owned())?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "it is not valid UTF-8".to_owned())?;
     serde_json::from_str(without_mark(text))
         .map_err(|error| format!("it is not what `topology print` writes: {error}"))
 }
 
-/// The queues as such a file.
+/// Serializes queues as a spec file.
 pub(crate) fn to_json(queues: &[QueueConfig]) -> String {
     let spec = Spec { v: VERSION, queues: queues.to_vec() };
     let text = serde_json::to_string_pretty(&spec);
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn queues_come_back_as_they_were_declared() {
+    fn queues_round_trip_through_a_spec_file() {
         let queues = [
             QueueConfig::new("a"),
             QueueConfig::new("b").kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(60)),

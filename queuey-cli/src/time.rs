@@ -1,11 +1,11 @@
-//! Times as people give them.
+//! Parses and formats times and durations.
 
 use std::time::{Duration, SystemTime};
 
 use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
 
-/// Parses a point in time. Accepts `2026-12-18T03:00:00Z`, the same text without an offset for UTC, and how long ago it
-/// was: `90m`, `2h 30m`, `30d`.
+/// Parses a point in time. Accepts `2026-12-18T03:00:00Z`, the same text without an offset for UTC, and how
+/// long ago it was: `90m`, `2h 30m`, `30d`.
 pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return to_system_time(time);
@@ -15,22 +15,22 @@ pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
         return to_system_time(zoned.timestamp());
     }
     let invalid =
-        || format!("`{text}` is no time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`");
+        || format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`");
     let ago = text.parse::<Span>().map_err(|_| invalid())?;
     let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
     let ago = ago.abs().try_into().map_err(|_| invalid())?;
     SystemTime::now().checked_sub(ago).ok_or_else(invalid)
 }
 
-/// Reads a length of time: `30s`, `10m`, `2h 30m`.
+/// Parses a positive duration: `30s`, `10m`, `2h 30m`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("`{text}` is no time; write `30s`, `10m` or `2h 30m`");
+    let invalid = || format!("`{text}` is not a valid duration; write `30s`, `10m` or `2h 30m`");
     let span = text.parse::<Span>().map_err(|_| invalid())?;
     let length = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
     length.try_into().ok().filter(|length: &Duration| !length.is_zero()).ok_or_else(invalid)
 }
 
-/// A length of time as people read it, in its largest unit: `45s`, `12m`, `3h`.
+/// Formats a duration, rounded down to one unit: `45s`, `12m`, `3h`.
 pub(crate) fn format_duration(length: Duration) -> String {
     match length.as_secs() {
         seconds @ 0..120 => format!("{seconds}s"),
@@ -40,10 +40,10 @@ pub(crate) fn format_duration(length: Duration) -> String {
 }
 
 fn to_system_time(time: Timestamp) -> Result<SystemTime, String> {
-    time.try_into().map_err(|_| format!("{time} is no time that this machine knows"))
+    time.try_into().map_err(|_| format!("{time} is out of range for the system clock"))
 }
 
-/// A time as it is written in every answer.
+/// Formats a time as RFC 3339 in UTC. `None` if it is out of range.
 pub(crate) fn format_time(time: SystemTime) -> Option<String> {
     Timestamp::try_from(time).ok().map(|time| time.to_string())
 }
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_a_point_or_how_long_ago() {
+    fn absolute_and_relative_times_are_parsed() {
         let seconds = |text| {
             let time = parse_time(text).unwrap();
             time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs()

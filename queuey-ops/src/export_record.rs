@@ -1,4 +1,4 @@
-//! A dead letter as a line of an export, and back, byte for byte.
+//! Converts dead letters to and from export lines, preserving the body byte for byte.
 
 use std::time::SystemTime;
 
@@ -15,13 +15,13 @@ use crate::{
 
 const VERSION: u32 = 1;
 
-/// The fault of a line without an end.
+/// Reason reported for a line whose JSON ends early.
 pub(crate) const TRUNCATED_REASON: &str = "it is cut off";
 
-/// Reads differently once a program has taken UTF-8 for another encoding, or has saved it in one that lacks characters.
+/// Sample text that changes if a program decodes the export wrongly or saves it in a lossy encoding.
 const UTF_8_SAMPLE: &str = "ß𝄞";
 
-/// A line. The body is there as it is where it is a job that fits on a line, else in Base64.
+/// One line of an export. The body is in `envelope` if it is a single-line job, otherwise in `body_base64`.
 #[derive(Serialize, Deserialize)]
 struct ExportRecord {
     v: u32,
@@ -41,12 +41,13 @@ struct ExportRecord {
     /// [`UTF_8_SAMPLE`] if the line has more than ASCII.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     utf8: Option<String>,
-    /// The line without this field, as text, if it has numbers that other programs round. They leave text as it is.
+    /// Copy of the line as a JSON string, set if it has numbers that other programs round. Numbers inside a
+    /// string are safe from rounding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     original: Option<String>,
 }
 
-/// Writes a dead letter as a line, with its end.
+/// Serializes a dead letter as one line, including the newline.
 pub(crate) fn write(letter: &Letter) -> Vec<u8> {
     let Letter { info, envelope, message } = letter;
     let text = envelope.as_ref().and_then(|_| std::str::from_utf8(&message.body).ok());
@@ -82,12 +83,12 @@ pub(crate) fn write(letter: &Letter) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads a line. If another program has only rounded its numbers, they are read as they were exported. `is_edited` reads a line that was
-/// edited beyond that as it is now.
+/// Parses a line, and restores its numbers if another program has only rounded them. A line that differs from
+/// its `original` in other ways is accepted, unchanged, only if `is_edited` is set.
 ///
 /// # Errors
 ///
-/// What is wrong with it, without quoting it.
+/// A description of the fault. It never quotes the line, which may contain sensitive data.
 pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
     let mut line = parse(text)?;
     if line.utf8.as_ref().is_some_and(|sample| sample != UTF_8_SAMPLE) {
@@ -105,12 +106,12 @@ pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
         }
     }
     if line.v != VERSION {
-        return Err(format!("it is of version {}, and this program knows {VERSION}", line.v));
+        return Err(format!("it has format version {}, but this program supports only version {VERSION}", line.v));
     }
     let body = match (line.envelope, line.body_base64) {
         (Some(envelope), None) => envelope.get().as_bytes().to_vec(),
         (None, Some(body)) => {
-            STANDARD.decode(body).map_err(|_| "its `body_base64` is no Base64".to_owned())?
+            STANDARD.decode(body).map_err(|_| "its `body_base64` is not valid Base64".to_owned())?
         }
         _ => return Err("it must have either `envelope` or `body_base64`".to_owned()),
     };
@@ -125,12 +126,12 @@ pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
 fn parse(text: &str) -> Result<ExportRecord, String> {
     serde_json::from_str(text).map_err(|error| match text.trim() {
         list if list.starts_with('[') => {
-            "it is a list, and each dead letter needs a line of its own: `jq -c '.[]'` writes them so"
+            "it is a list, and each dead letter needs a line of its own: `jq -c '.[]'` converts the file"
                 .to_owned()
         }
-        "{" => "its object goes over several lines, and needs one: `jq -c .` writes it so".to_owned(),
+        "{" => "its object spans several lines but must be on one: `jq -c .` converts the file".to_owned(),
         _ if error.is_eof() => TRUNCATED_REASON.to_owned(),
-        _ => format!("it is no line of an export, near column {}", error.column()),
+        _ => format!("it is not a valid export line, near column {}", error.column()),
     })
 }
 
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_stands_in_its_line_as_it_is() {
+    fn a_job_is_exported_verbatim() {
         let text = String::from_utf8(write(&letter(JOB.as_bytes()))).unwrap();
         assert!(text.starts_with(
             r#"{"v":1,"queue":"q","dead_at":"2023-11-14T22:13:20Z","cause":"fatal","reason":"why \"so\"","attempts":3,"#
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_letter_is_it_comes_back_byte_for_byte() {
+    fn dead_letters_round_trip_byte_for_byte() {
         let pretty = JOB.replace(',', ",\n  ");
         for body in [JOB.as_bytes(), pretty.as_bytes(), format!(" {JOB}").as_bytes(), b"", b"\xff\x00", b"{}"]
         {
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_another_program_has_rounded_are_as_they_were() {
+    fn numbers_rounded_by_another_program_are_restored() {
         let letter = letter(JOB.as_bytes());
         let line = String::from_utf8(write(&letter)).unwrap();
         let line = line.replace(
@@ -242,7 +243,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_body_comes_back(body in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn every_body_round_trips(body in prop::collection::vec(any::<u8>(), 0..40)) {
             let letter = letter(&body);
             let line = String::from_utf8(write(&letter)).unwrap();
             prop_assert_eq!(read(line.trim_end(), false).unwrap(), letter);

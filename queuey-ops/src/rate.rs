@@ -1,9 +1,9 @@
-//! How many dead letters are moved in a time.
+//! Rate limiting for replays, imports and moves.
 
 use queuey_core::{__private::RateLimiter, Rate};
 use tokio::time::{Instant, sleep_until};
 
-/// Holds whoever is faster than a rate.
+/// Rate limiter for batches of messages. Without a rate, it never waits.
 pub(crate) struct Throttle(Option<RateLimiter>);
 
 impl Throttle {
@@ -11,7 +11,7 @@ impl Throttle {
         Throttle(rate.map(|rate| RateLimiter::without_burst(rate, Instant::now())))
     }
 
-    /// Resolves when so many more may be moved. What was not used earlier is not made up for.
+    /// Waits until the next batch may be sent, and records its `count` messages. Idle time earns no burst.
     pub(crate) async fn wait(&mut self, count: usize) {
         if let Some(limiter) = &mut self.0 {
             sleep_until(limiter.next_allowed()).await;
@@ -25,8 +25,8 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_is_faster_than_the_rate() {
-        let mut throttle = Throttle::new(Some("50/s".parse().unwrap()));
+    async fn batches_are_limited_to_the_rate() {
+        let mut pace = Pace::new(Some("50/s".parse().unwrap()));
         let start = Instant::now();
         for _ in 0..20 {
             throttle.wait(5).await;

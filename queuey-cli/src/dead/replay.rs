@@ -18,7 +18,7 @@ use crate::{
     prompt,
 };
 
-/// How many letters are named that stay.
+/// Maximum number of reasons printed for dead letters that were not replayed.
 const MAX_PRINTED_REASONS: usize = 10;
 
 pub(super) async fn run(
@@ -28,7 +28,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let filter = args.ids.add_to(args.filters.filter());
     if filter.is_empty() && args.limit.is_none() && !args.all {
-        return Err(Failure::new(Exit::Usage, "which dead letters? Give a filter, `--limit N`, or `--all`"));
+        return Err(Failure::new(Exit::Usage, "no dead letters selected: pass a filter, `--limit N`, or `--all`"));
     }
     if !args.dry_run {
         prompt::ensure_confirmable(context, "a replay")?;
@@ -74,7 +74,8 @@ fn replay_options(filter: Filter, args: &arguments::ReplayArgs) -> Replay {
     if args.dry_run { replay.dry_run() } else { replay }
 }
 
-/// What is asked before anything is done: `Replay 1,204 jobs of emails.send to myapp.emails?`.
+/// Builds the confirmation prompt with the number and types of the matching jobs. `None` if the scan finds no
+/// match.
 async fn confirmation_question(
     letters: &DeadLetters,
     filter: &Filter,
@@ -88,7 +89,7 @@ async fn confirmation_question(
     let unseen = scan.unseen();
     scan.end().await;
     let all: u64 = types.values().sum();
-    // What a limit leaves out is not meant.
+    // Once the limit is reached, unread dead letters can't add to the count.
     let unseen = if Some(all) == args.limit { 0 } else { unseen };
     let of = match types.len() {
         0 => return Ok(None),
@@ -113,7 +114,7 @@ fn print_report(
     if let Some(more) =
         (skipped + failed + unconfirmed).checked_sub(MAX_PRINTED_REASONS as u64).filter(|more| *more > 0)
     {
-        output.print_message(&format!("and so do {} more", format_count(more)));
+        output.print_message(&format!("{} more dead letters stay on the queue", format_count(more)));
     }
     let stayed: Vec<_> = report.stayed.iter().map(|(id, why)| json!({ "id": id, "why": why })).collect();
     let verb = if dry_run { "would be replayed" } else { "replayed" };
@@ -122,7 +123,7 @@ fn print_report(
         (skipped, "skipped"),
         (failed, "failed"),
         (unconfirmed, "sent and not confirmed, which may run"),
-        (unseen, "not looked at"),
+        (unseen, "not scanned"),
     ] {
         if *number > 0 {
             sentence += &format!(", {} {what}", format_count(*number));

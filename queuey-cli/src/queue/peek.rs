@@ -20,21 +20,21 @@ const COLUMNS: [&str; 5] = ["id", "type", "attempt", "enqueued_at", "size"];
 pub(crate) struct PeekArgs {
     /// The queue, such as myapp.emails
     queue: String,
-    /// The most that are looked at
+    /// The maximum number of jobs to show
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u64).range(1..=1000))]
     limit: u64,
-    /// The payloads as well. They may hold what is nobody's business
+    /// Also show the payloads, which may contain sensitive data
     #[arg(long)]
     payload: bool,
-    /// Needed, for a look is not free: the broker counts it as a delivery, and a job has a limited number of those
+    /// Required. Accept that peeking counts towards the delivery limit of each job shown
     #[arg(long)]
     count_a_delivery: bool,
 }
 
 pub(crate) async fn run(args: &PeekArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
     if !args.count_a_delivery {
-        let why = "each job that is looked at is delivered once more, and after some deliveries the broker gives a job up: \
-                   say `--count-a-delivery` where that is all right";
+        let why = "peeking counts as a delivery of each job, and the broker gives up on a job at its delivery limit: \
+                   pass `--count-a-delivery` to accept this";
         return Err(Failure::new(Exit::Refused, why));
     }
     let backend: Arc<dyn Operate> = Arc::new(context.connect().await?);

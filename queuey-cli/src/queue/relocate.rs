@@ -17,17 +17,17 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveArgs {
-    /// The queue that they are on
+    /// The source queue
     from: String,
-    /// The queue that they go to. It must be there
+    /// The destination queue, which must exist
     to: String,
-    /// Those that wait for their time as well, with what is left of it. It takes the management API
+    /// Also move delayed jobs, keeping their remaining delay. Needs the management API
     #[arg(long)]
     holds: bool,
     /// The maximum rate: 50/s, 100/m, 10/h
     #[arg(long)]
     rate: Option<Rate>,
-    /// Only say what would be done
+    /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -68,7 +68,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     let moved = relocate(&backend, management.as_ref(), &request, &progress);
     let report = with_progress(output, &progress, moved).await?;
     let sentence = format!(
-        "{} jobs moved, {} of them with a time to wait; {} are left",
+        "{} jobs moved, {} of them delayed; {} are left",
         format_count(report.moved + report.held),
         format_count(report.held),
         format_count(report.remaining)
@@ -79,7 +79,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     });
     output.report(&sentence, &object)?;
     if let Some(why) = &report.refused {
-        output.print_message(&format!("queuey: some stayed: {why}"));
+        output.print_message(&format!("queuey: some jobs were not moved: {why}"));
     }
     if report.unconfirmed > 0 {
         let jobs = format_count(report.unconfirmed);

@@ -12,15 +12,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time in which the broker may still confirm messages after a stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The state of a message that was sent and not confirmed.
+/// Reason reported for a message that was sent and not confirmed.
 pub(crate) const UNCONFIRMED_REASON: &str = "it was sent and not confirmed: it may run";
 
-/// The reason why a message is not certain to be on its queue.
+/// A publish that failed or was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PublishFailure {
     pub(crate) reason: String,
-    /// `true` if the message was sent without a confirm. It may have arrived, or may arrive when the broker stops
-    /// blocking publishers.
+    /// `true` if the message was sent without a confirm. It may have arrived, or may arrive when the broker
+    /// stops blocking publishers.
     pub(crate) may_arrive: bool,
 }
 
@@ -39,13 +39,14 @@ impl From<Error> for PublishFailure {
     }
 }
 
-/// Returns whether a message can be published again. An unconfirmed one may be on its queue, and would then be there twice.
+/// Returns `true` if a message is unsent and can be retried. Retrying an unconfirmed message could duplicate
+/// it.
 fn needs_publish(result: Option<&Result<()>>) -> bool {
     matches!(result, None | Some(Err(Error::NotConnected | Error::Blocked { .. })))
 }
 
-/// Publishes messages, and publishes those again that were not sent because the broker takes none for now, until it takes them or the caller
-/// stops. Returns a result for each message.
+/// Publishes messages and returns a result for each. Retries unsent messages while the broker is disconnected
+/// or blocks publishers, until `progress` is stopped.
 pub(crate) async fn publish_with_retry<T: Clone + Sync, F>(
     progress: &Progress,
     messages: &[T],
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_sent_before_a_stop_and_not_confirmed_may_run() {
+    async fn a_publish_unconfirmed_at_a_stop_may_still_arrive() {
         let progress = Progress::default();
         let publish = |jobs: Vec<u8>| async move {
             if jobs.len() == 1 {
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_what_was_not_sent_is_published_again() {
+    async fn only_unsent_messages_are_retried() {
         let (progress, tries) = (Progress::default(), std::sync::atomic::AtomicU32::new(0));
         let publish = |jobs: Vec<u8>| {
             let results = match tries.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {
