@@ -1,14 +1,14 @@
-//! Reads `amqp://user:password@host:port/vhost`, strictly: what is not encoded is refused, not guessed at.
+//! Strict parser for `amqp://user:password@host:port/vhost`. Unencoded special characters are errors.
 
 use std::fmt;
 
 use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo};
 use queuey_core::{__private::bare_address, Error, Result};
 
-/// What an address is expected to look like; it is in every refusal.
+/// Description of the address format, appended to every parse error.
 const FORMAT_HINT: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
 
-/// Where a broker is and how to log in there.
+/// Parsed broker address, including the login.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     tls: bool,
@@ -26,7 +26,7 @@ impl fmt::Debug for Address {
 }
 
 impl Address {
-    /// Reads an address.
+    /// Parses an address.
     ///
     /// # Errors
     ///
@@ -44,7 +44,7 @@ impl Address {
         Ok(address)
     }
 
-    /// Host and port, for messages.
+    /// Returns `host:port` for errors and logs.
     pub(crate) fn display_host(&self) -> String {
         let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
         format!("{host}:{}", self.port)
@@ -60,7 +60,7 @@ impl Address {
         (&self.host, self.port)
     }
 
-    /// The same address for the client library.
+    /// Converts the address to a lapin URI. `heartbeat` is in seconds.
     pub(crate) fn uri(&self, heartbeat: u16) -> AMQPUri {
         AMQPUri {
             scheme: if self.tls { AMQPScheme::AMQPS } else { AMQPScheme::AMQP },
@@ -75,7 +75,7 @@ impl Address {
     }
 }
 
-/// An address in pieces, still encoded.
+/// Components of an address, still percent-encoded.
 struct Parts<'a> {
     tls: bool,
     login: Option<&'a str>,
@@ -113,6 +113,7 @@ impl<'a> Parts<'a> {
         Ok(Parts { tls, login, host, path })
     }
 
+    /// Decodes and validates the components, and fills in the defaults.
     fn parse(&self) -> Result<Address, &'static str> {
         let (user, password) = match self.login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
             Some((user, password)) => (decode(user)?, decode(password)?),
@@ -147,7 +148,7 @@ impl<'a> Parts<'a> {
         match port {
             "" => Ok((host, if self.tls { 5671 } else { 5672 })),
             port => {
-                // A number may be parsed with a sign.
+                // `parse` accepts a leading `+`.
                 let number = port.parse().ok().filter(|number| *number > 0 && !port.starts_with('+'));
                 Ok((host, number.ok_or("its port is no number from 1 to 65535")?))
             }
@@ -155,7 +156,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// Decodes percent-encoding; refuses what should have been encoded.
+/// Decodes percent-encoding. Fails on unencoded special characters, bad escapes and invalid UTF-8.
 fn decode(text: &str) -> Result<String, &'static str> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -237,7 +238,6 @@ mod tests {
 
     #[test]
     fn a_port_that_is_none_is_refused() {
-        // B09
         for port in ["0", "+5672", "-1", "65536", "56 72", "0x10"] {
             for host in ["h", "[::1]"] {
                 let error = Address::parse(&format!("amqp://{host}:{port}")).expect_err(port).to_string();

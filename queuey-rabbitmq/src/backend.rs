@@ -1,4 +1,4 @@
-//! The backend: each call is a few lines into the files above.
+//! [`RabbitMqBackend`], which implements [`Backend`] by delegating to the other modules.
 
 use std::{
     any::Any,
@@ -37,11 +37,12 @@ use crate::{
     topology::Topology,
 };
 
-/// How long what was settled may take to reach the broker before the backend closes.
+/// Time that `close` waits for pending acks to reach the broker.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// RabbitMQ, from 3.10 to 4.3, as a [`Backend`]. A clone shares the connections; they end with the last clone, or when
-/// it is closed.
+/// A [`Backend`] for RabbitMQ 3.10 to 4.3.
+///
+/// Clones share the connections. They close when the backend is closed or its last clone is dropped.
 ///
 /// ```no_run
 /// # async fn example() -> queuey_core::Result<()> {
@@ -55,37 +56,44 @@ const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub struct RabbitMqBackend(Arc<Shared>);
 
+/// State shared by all clones of a backend.
 struct Shared {
     context: BackendContext,
     dialler: Dialler,
     services: Arc<SettleServices>,
-    /// The connection for consuming, made when it is first needed: a broker that throttles those who publish stops
-    /// reading from them, and acknowledgements must not be stuck behind that.
+    /// Consume connection, opened on first use. It is separate because a broker that throttles publishers
+    /// stops reading from their connections, which would also block acks.
     consuming: OnceCell<ConnectionHandle>,
-    /// Why it can't be had, where it was asked for in vain.
+    /// Failed attempts to open the consume connection. `None` before the first attempt and after a success.
     consume_connect_failure: Mutex<Option<Reconnecting>>,
     consumers: Consumers,
-    /// Ends all tasks when the last clone is gone.
+    /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
 }
 
 impl RabbitMqBackend {
-    /// Connects with the defaults.
+    /// Connects to the broker at `url` with the default options.
     ///
     /// # Errors
     ///
-    /// As [`with_options`](Self::with_options).
+    /// See [`with_options`](Self::with_options).
     pub async fn connect(url: &str) -> Result<Self> {
         Self::with_options(url, RabbitMqOptions::default()).await
     }
 
-    /// Connects to `amqp://user:password@host:port/vhost`, or `amqps://`. What is left out is `guest`, `guest`, 5672
-    /// (5671) and the virtual host `/`; special characters must be percent-encoded.
+    /// Connects to the broker at `amqp://user:password@host:port/vhost`. Use `amqps://` for TLS.
+    ///
+    /// User and password default to `guest`, the port to 5672 (5671 with TLS) and the virtual host to `/`.
+    /// Special characters must be percent-encoded.
+    ///
+    /// The first connect is not retried. The backend reconnects if it loses a connection later.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidAddress`], [`Error::AccessRefused`] for a login the broker refuses, else [`Error::Backend`]. The
-    /// first connect is not tried again; a connection that is lost later is rebuilt.
+    /// - [`Error::InvalidAddress`] if an address can't be parsed, or needs a TLS feature that is off.
+    /// - [`Error::InvalidQueue`] if a queue suffix in `options` is empty, or both suffixes are equal.
+    /// - [`Error::AccessRefused`] if the broker refuses the login.
+    /// - [`Error::Backend`] for other invalid options and connection failures.
     pub async fn with_options(url: &str, options: RabbitMqOptions) -> Result<Self> {
         let dialler = Dialler {
             addresses: options.all_addresses(url)?.into(),
@@ -120,7 +128,7 @@ impl RabbitMqBackend {
         })))
     }
 
-    /// Gives up where the broker does not answer for as long as a publish may take.
+    /// Runs `request` with the same timeout as a publish.
     async fn with_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             answered = request => answered,
@@ -134,6 +142,7 @@ impl Shared {
         if self.context.closed.is_cancelled() { Err(Error::ShutDown) } else { Ok(()) }
     }
 
+    /// Returns the consume connection, opening it on first use. Records a failure for `health`.
     async fn consume_connection(&self) -> Result<&ConnectionHandle> {
         let open = || {
             ConnectionHandle::open("consume", self.context.for_connection(), self.dialler.named("consume"))
@@ -148,18 +157,20 @@ impl Shared {
         connection
     }
 
+    /// Subscribes to the schedule queue of a declared queue.
     async fn take_seat(&self, config: &QueueConfig) -> Result<Seated> {
         self.ensure_open()?;
         self.declared_config(&config.name)?;
         take_seat(&self.services.connection, &self.context, config).await
     }
 
-    /// A message that can't be made is an error when it is polled.
+    /// Encodes a job and returns the future that publishes it. The future also reports encoding errors.
     fn publish(&self, envelope: &Envelope) -> impl Future<Output = Result<()>> + Send + use<'_> {
         let publishing = self.encode(envelope).map(|message| self.services.publisher.publish(message));
         async move { publishing?.await }
     }
 
+    /// Validates and encodes a job. The message is persistent unless its queue was declared non-durable.
     fn encode(&self, envelope: &Envelope) -> Result<Message> {
         self.ensure_open()?;
         envelope.check()?;
@@ -186,6 +197,7 @@ impl Shared {
         self.context.topology.declared_config(queue).ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
     }
 
+    /// Subscribes to a declared queue, or to its former name `old`, until `stop` resolves.
     async fn consume(
         &self,
         config: &QueueConfig,
@@ -211,7 +223,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
-        // Each has a box of its own, so that the most frequent one is small.
+        // Each branch is boxed separately to keep the future of an undelayed publish small.
         match delay {
             None => Box::pin(self.0.publish(envelope)),
             Some(delay) if delay.is_zero() => Box::pin(async move {
@@ -321,7 +333,7 @@ impl Backend for RabbitMqBackend {
 
     fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async {
-            // What was acknowledged a moment ago may not be written yet.
+            // Recent acks may still be buffered.
             let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, self.0.consumers.flush_all()).await;
             self.0.context.closed.cancel();
             self.0.services.connection.closed().await;
@@ -334,7 +346,7 @@ impl Backend for RabbitMqBackend {
 }
 
 impl fmt::Debug for RabbitMqBackend {
-    /// Shows host and port of each address, for the rest may be secret.
+    /// Shows only host and port of each address, because the rest may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let broker = format_args!("{}", self.0.dialler.display_host());
         f.debug_struct("RabbitMqBackend")

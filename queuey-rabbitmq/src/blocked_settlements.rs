@@ -1,4 +1,4 @@
-//! Settlements that wait for an operator: told once for each queue, and shown until they are through.
+//! Tracks settlements that wait for an operator. Reports them once per queue, and lists them for `health`.
 
 use std::{
     collections::BTreeMap,
@@ -7,19 +7,20 @@ use std::{
 
 use crate::{amqp::connection::EventReporter, event::ConnectionEvent};
 
-/// The queues whose deliveries can't be settled until somebody changes something on the broker.
+/// Queues whose deliveries can't be settled until an operator fixes a problem on the broker.
 #[derive(Clone)]
 pub(crate) struct BlockedSettlements {
     queues: Arc<Mutex<BTreeMap<String, BlockedQueue>>>,
     reporter: EventReporter,
 }
 
+/// Latest reason and number of blocked deliveries of one queue.
 struct BlockedQueue {
     why: String,
     deliveries: usize,
 }
 
-/// One delivery that waits. Dropped, it waits no more.
+/// Guard that counts one delivery as blocked. Dropping a queue's last guard reports `SettlingResumed`.
 pub(crate) struct BlockedGuard {
     queue: String,
     blocked_settlements: BlockedSettlements,
@@ -30,7 +31,7 @@ impl BlockedSettlements {
         BlockedSettlements { queues: Arc::default(), reporter }
     }
 
-    /// A delivery of a queue begins to wait, for this reason.
+    /// Counts a delivery as blocked. Reports `SettlingHeldUp` if it is the first one of its queue.
     pub(crate) fn enter(&self, queue: &str, why: &str) -> BlockedGuard {
         let is_first = {
             let mut queues = self.lock();
@@ -48,7 +49,7 @@ impl BlockedSettlements {
         BlockedGuard { queue: queue.to_owned(), blocked_settlements: self.clone() }
     }
 
-    /// The queues, and why.
+    /// Returns the name and the reason of each blocked queue.
     pub(crate) fn all(&self) -> Vec<(String, String)> {
         self.lock().iter().map(|(queue, blocked)| (queue.clone(), blocked.why.clone())).collect()
     }

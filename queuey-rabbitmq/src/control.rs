@@ -1,4 +1,4 @@
-//! A place at a control log: a stream, which every consumer reads from its beginning and nobody takes from.
+//! Reads and writes a control log: a RabbitMQ stream that every worker consumes from its first message.
 
 use std::{
     sync::{Arc, Weak},
@@ -32,41 +32,41 @@ use crate::{
     topology::{DeclareError, pause_marker_name},
 };
 
-/// How many messages are on their way to a reader at once.
+/// Maximum number of unacked control messages per reader.
 const PREFETCH: u16 = 200;
 
-/// How long the broker may take to confirm one.
+/// Timeout for the connection to accept publishes, and then for the confirm of a control message.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long an answer may take. Nothing else is heard meanwhile.
+/// Timeout for publishing a reply. The worker handles no other control messages in that time.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The argument of a consumer that says where it begins in a stream.
+/// Consumer argument for the start position in a stream.
 const ARG_OFFSET: &str = "x-stream-offset";
 
-/// The broker's own queue for answers: they come over the channel that has asked.
+/// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
 const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// What is told goes over another connection than what is heard: in an alarm the broker reads nothing from those who publish, and they
-/// could not even acknowledge.
+/// Publishing side of a control log. It uses another connection than the reader, because a broker alarm
+/// blocks a connection that publishes, including its acks.
 struct ControlPublisher {
     connection: ConnectionHandle,
-    /// Where it was told last. A connection that is replaced does not stay for that.
+    /// Channel of the last publish. The reference is weak so that a replaced connection can close.
     cached: Mutex<Option<(Weak<LiveConnection>, Channel)>>,
     log: ShortString,
 }
 
-/// The channel on which it is told.
+/// A channel in confirm mode, and its connection.
 struct PublishChannel {
     live: Arc<LiveConnection>,
     channel: Channel,
 }
 
-/// Makes a control log, or finds it.
+/// Declares a control log, or checks that it exists, depending on the topology mode.
 ///
 /// # Errors
 ///
-/// Why there can't be one; [`Error::Unavailable`] where the connection was lost, or the log's node is away.
+/// [`Error::Unavailable`] if the connection is lost or the log's node is down. Otherwise the refusal.
 pub(crate) async fn prepare_control(
     live: &LiveConnection,
     context: &BackendContext,
@@ -81,11 +81,12 @@ pub(crate) async fn prepare_control(
     }
 }
 
-/// Joins those who hear a control log, and tells over `connection`. Somebody may have deleted it, so it is made anew.
+/// Subscribes to a control log, and returns its publisher and its entries. The publisher uses `connection`.
+/// Declares the log first, because it may have been deleted.
 ///
 /// # Errors
 ///
-/// As [`prepare_control`].
+/// Fails if [`prepare_control`] or the subscribe fails.
 pub(crate) async fn join_control(
     consume_connection: &ConnectionHandle,
     connection: &ConnectionHandle,
@@ -112,7 +113,7 @@ pub(crate) async fn join_control(
             async move {
                 let entry = async {
                     let received = received?;
-                    // It stays where it is; the broker counts how many are on their way.
+                    // The ack only frees prefetch. The message stays in the stream.
                     channel.basic_ack(received.delivery_tag, BasicAckOptions::default()).await?;
                     let reply_to = received.properties.reply_to().as_ref().map(ToString::to_string);
                     Ok::<_, lapin::Error>(Entry::new(Message::from_bytes(&received.data), reply_to))
@@ -131,11 +132,11 @@ pub(crate) async fn join_control(
     Ok((Box::new(publisher), Box::pin(entries)))
 }
 
-/// Whether there is a marker that says that a queue is paused.
+/// Returns `true` if the pause marker of `queue` exists.
 ///
 /// # Errors
 ///
-/// How the connection was lost.
+/// Fails if the connection is lost, the broker refuses the check or the marker's name is too long.
 pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Result<bool> {
     let failed = |error| failure(format!("the pause marker of queue `{queue}`: {}", describe(&error)));
     let channel = connection.live().await?.channel().await.map_err(failed)?;
@@ -166,7 +167,7 @@ async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Co
 }
 
 impl ControlPublisher {
-    /// A new channel on which it can be told, once the broker takes messages.
+    /// Waits until the connection accepts publishes, then opens a channel in confirm mode.
     async fn open(&self) -> Result<PublishChannel> {
         let ready = tokio::time::timeout(PUBLISH_TIMEOUT, self.connection.ready()).await;
         let live = ready.map_err(|_| self.connection.timeout_reason())??;
@@ -179,7 +180,7 @@ impl ControlPublisher {
         Ok(PublishChannel { live, channel })
     }
 
-    /// The channel on which it was told before, while it is good.
+    /// Returns the cached channel, or a new one if it is closed or its connection was replaced.
     async fn publish_channel(&self) -> Result<PublishChannel> {
         let mut cached = self.cached.lock().await;
         let before =
@@ -195,6 +196,7 @@ impl ControlPublisher {
         Ok(publish_channel)
     }
 
+    /// Publishes a message to the log and waits for the confirm.
     async fn publish(
         &self,
         PublishChannel { live, channel }: &PublishChannel,
@@ -231,7 +233,7 @@ impl Line for ControlPublisher {
 
     fn ask<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<Answers>> {
         Box::pin(async move {
-            // Answers come to the channel that has asked, and it has one consumer for them.
+            // Each request needs its own channel, because a channel can have only one reply consumer.
             let publish_channel = self.open().await?;
             let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
             let answers = publish_channel
@@ -246,7 +248,7 @@ impl Line for ControlPublisher {
             )
             .await?;
             let answers = answers.filter_map(move |answer| {
-                // The channel lives as long as somebody listens.
+                // Keep the channel open until the reply stream is dropped.
                 let _ = &publish_channel;
                 std::future::ready(answer.ok().map(|answer| answer.data))
             });
@@ -258,7 +260,7 @@ impl Line for ControlPublisher {
         Box::pin(async move {
             let Ok(to) = short_name(reply_to) else { return };
             let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
-            // Whoever has asked may be gone. The client library keeps each confirm that nobody awaits.
+            // Ignore errors, because the requester may be gone. Await the confirm, or lapin retains it.
             let answering = async {
                 let Ok(PublishChannel { channel, .. }) = self.publish_channel().await else { return };
                 if let Ok(confirm) = channel.basic_publish("".into(), to, options, answer, properties).await {

@@ -7,7 +7,8 @@ use queuey_core::{BoxFuture, Result};
 
 use crate::error::failure;
 
-/// User and password for one connect, from [`RabbitMqOptions::credentials`](crate::RabbitMqOptions::credentials).
+/// User and password for one connect, from
+/// [`RabbitMqOptions::credentials`](crate::RabbitMqOptions::credentials).
 #[derive(Clone)]
 pub struct Credentials {
     pub(crate) user: String,
@@ -16,13 +17,14 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Creates credentials that stay valid for as long as the connection lasts. For OAuth 2 the password is the token.
+    /// Creates credentials that stay valid for as long as the connection lasts. For OAuth 2 the password is
+    /// the token.
     pub fn new(user: impl Into<String>, password: impl Into<String>) -> Self {
         Credentials { user: user.into(), password: password.into(), valid_for: None }
     }
 
-    /// Sets how long the password is valid. Before that time is over, the backend asks for new credentials and sends
-    /// the new password over the open connection.
+    /// Sets how long the password is valid. Before that time is over, the backend asks for new credentials
+    /// and sends the new password over the open connection.
     #[must_use]
     pub fn valid_for(self, time: Duration) -> Self {
         Credentials { valid_for: Some(time), ..self }

@@ -1,11 +1,11 @@
-//! What the broker answers and what the client library reports, sorted into what a caller can act on.
+//! Converts broker replies and lapin errors into errors that a caller can act on.
 
 use lapin::ErrorKind;
 use queuey_core::Error;
 
 pub(crate) use queuey_core::__private::with_sources;
 
-/// AMQP reply codes that mean something here.
+// AMQP reply codes that the backend handles.
 pub(crate) const ACCESS_REFUSED: u16 = 403;
 pub(crate) const NOT_FOUND: u16 = 404;
 pub(crate) const RESOURCE_LOCKED: u16 = 405;
@@ -14,13 +14,12 @@ pub(crate) const NOT_ALLOWED: u16 = 530;
 pub(crate) const NOT_IMPLEMENTED: u16 = 540;
 pub(crate) const INTERNAL_ERROR: u16 = 541;
 
-/// A failure there is no other word for. What the client library says of it is part of the text: none of its types shows,
-/// not even as a source.
+/// Creates an [`Error::Backend`] from a text. It takes no source, to keep lapin's types out of the API.
 pub(crate) fn failure(what: impl Into<String>) -> Error {
     Error::backend(what.into())
 }
 
-/// What the client library reports, in words.
+/// Formats a lapin error for logs and error messages.
 pub(crate) fn describe(error: &lapin::Error) -> String {
     match error.kind() {
         ErrorKind::IOError(error) => with_sources(&**error),
@@ -31,7 +30,7 @@ pub(crate) fn describe(error: &lapin::Error) -> String {
     }
 }
 
-/// What the broker said when it closed a channel or a connection.
+/// Reply code and text with which the broker closed a channel or a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) code: u16,
@@ -39,7 +38,7 @@ pub(crate) struct Refusal {
 }
 
 impl Refusal {
-    /// The broker's own words, where the error is an answer of the broker and not a broken connection.
+    /// Extracts the broker's reply. `None` for other errors, such as a broken connection.
     pub(crate) fn of(error: &lapin::Error) -> Option<Self> {
         match error.kind() {
             ErrorKind::ProtocolError(error) => {
@@ -49,7 +48,7 @@ impl Refusal {
         }
     }
 
-    /// The size and the limit of a message that is too large.
+    /// Returns the size and the limit in bytes if a message was too large. `None` for other refusals.
     pub(crate) fn too_large(&self) -> Option<(usize, usize)> {
         if self.code != PRECONDITION_FAILED {
             return None;
@@ -59,7 +58,7 @@ impl Refusal {
         Some((size.parse().ok()?, leading_number(limit)?))
     }
 
-    /// The error of a declare of `queue` that was refused.
+    /// Converts a refused declare of `queue` into the caller's error.
     pub(crate) fn declare_error(&self, queue: &str) -> Error {
         match self.code {
             ACCESS_REFUSED => self.access_refused(),
@@ -73,7 +72,8 @@ impl Refusal {
         }
     }
 
-    /// Whether something is not there. A queue whose node is down is answered with the same code.
+    /// Returns `true` if the queue or exchange doesn't exist. Checks the text too, because the broker also
+    /// uses `NOT_FOUND` for a queue whose node is down.
     pub(crate) fn is_missing(&self) -> bool {
         self.code == NOT_FOUND && self.text.contains("- no ")
     }
@@ -83,7 +83,7 @@ impl Refusal {
         self.code == ACCESS_REFUSED
     }
 
-    /// The user lacks a permission.
+    /// Converts the refusal into an [`Error::AccessRefused`] that says what to do.
     pub(crate) fn access_refused(&self) -> Error {
         Error::AccessRefused { what: format!("{}; grant the permission to the broker's user", self.text) }
     }
@@ -92,8 +92,9 @@ impl Refusal {
         Error::InvalidQueue { name: queue.to_owned(), why: format!("the broker answers: {}", self.text) }
     }
 
-    /// Reads `inequivalent arg 'x-max-priority' for queue 'q' in vhost '/': received '5' but current is '10'`.
-    /// The broker cuts its text at 255 bytes, so all but the argument may be missing, or half of a value be there.
+    /// Parses an `inequivalent arg` reply into an [`Error::QueueMismatch`]. `None` for other replies.
+    ///
+    /// The broker truncates its text at 255 bytes, so the values may be missing or incomplete.
     fn mismatch(&self, queue: &str) -> Option<Error> {
         let (argument, rest) = self.text.split_once("inequivalent arg '")?.1.split_once('\'')?;
         let values = rest.split_once("received ").map_or("", |(_, values)| values);
@@ -106,7 +107,7 @@ impl Refusal {
         })
     }
 
-    /// How long it makes no sense to ask again.
+    /// Returns how long the refusal is expected to last.
     pub(crate) fn duration(&self) -> RefusalDuration {
         match self.code {
             ACCESS_REFUSED => RefusalDuration::WhileConnected,
@@ -114,26 +115,27 @@ impl Refusal {
         }
     }
 
-    /// Whether the broker has the feature denied that was asked for. It closes the connection with that, so that it is the answer to
-    /// everything else as well that was asked on it.
+    /// Returns `true` if the broker denied a deprecated feature. The broker closes the connection then, so
+    /// all other pending requests on it fail with the same reply.
     pub(crate) fn is_denied(&self) -> bool {
         self.code == INTERNAL_ERROR && self.text.contains("is deprecated")
     }
 }
 
-/// For how long a refusal holds.
+/// Expected lifetime of a refusal, which decides when to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RefusalDuration {
-    /// An operator may change what is in the way.
+    /// An operator may fix the cause at any time.
     ForNow,
-    /// The user lacks a permission. That is how it looks as well while a virtual host is being deleted, so it is asked for
-    /// once more on the next connection.
+    /// The user lacks a permission. Retried on the next connection, because the broker sends the same reply
+    /// while a virtual host is being deleted.
     WhileConnected,
-    /// The broker has the feature denied, and closes the connection of whoever asks.
+    /// The broker denies the feature, and closes the connection on every attempt.
     ForEver,
 }
 
-/// `the value '10' of type 'signedint'` and `'10'` are both 10; `none` is none. Nothing where the end is missing.
+/// Extracts `10` from `'10'` or `the value '10' of type 'signedint'`, and keeps the word `none`. Returns
+/// `None` if the value is truncated.
 fn parse_argument_value(value: &str) -> Option<String> {
     if value.trim() == "none" {
         return Some("none".to_owned());
@@ -146,10 +148,10 @@ fn leading_number(text: &str) -> Option<usize> {
     text[..text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len())].parse().ok()
 }
 
-/// The error of a dial that failed. It never shows the address, for that may hold a password.
+/// Converts a failed connect into an error that names only the host, because the address may be secret.
 pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
     match Refusal::of(error) {
-        // A user, a virtual host and a node may each have one.
+        // Users, virtual hosts and nodes can each have a connection limit.
         Some(Refusal { text, .. }) if text.contains("connection limit") => failure(format!(
             "the broker at {host} takes no more connections ({text}); raise that limit: each process needs two"
         )),
@@ -173,13 +175,14 @@ pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
     }
 }
 
-/// Returns whether a TLS handshake failed because the broker answered without TLS. rustls and OpenSSL each have their
-/// own text for it.
+/// Returns whether a TLS handshake failed because the broker answered without TLS. rustls and OpenSSL each
+/// have their own text for it.
 fn is_plain_answer(text: &str) -> bool {
     ["InvalidContentType", "wrong version number"].iter().any(|marker| text.contains(marker))
 }
 
-/// The error of dials that failed one after the other. It is a refused login where one of them is, for that broker was there.
+/// Merges the connect errors of several addresses. The result is [`Error::AccessRefused`] if any login was
+/// refused, because that broker was reachable.
 pub(crate) fn combine_dial_errors(mut errors: Vec<Error>) -> Error {
     if errors.len() == 1 {
         return errors.remove(0);
@@ -195,7 +198,7 @@ pub(crate) fn combine_dial_errors(mut errors: Vec<Error>) -> Error {
     }
 }
 
-/// The reason why nothing can be published, for one more caller.
+/// Clones `ShutDown`, `Blocked` or `GaveUp` for another caller. Any other error becomes `NotConnected`.
 pub(crate) fn clone_reason(reason: &Error) -> Error {
     match reason {
         Error::ShutDown => Error::ShutDown,

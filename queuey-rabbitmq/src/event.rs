@@ -2,52 +2,52 @@
 
 use std::time::Duration;
 
-/// What happens to the connections, for [`RabbitMqOptions::on_event`](crate::RabbitMqOptions::on_event).
+/// A change of a connection or consumer, for [`RabbitMqOptions::on_event`](crate::RabbitMqOptions::on_event).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConnectionEvent {
     /// A connection was lost.
     ConnectionLost,
-    /// A lost connection is dialled again.
+    /// The backend is trying to reconnect.
     Reconnecting {
-        /// Which attempt this is, from 1.
+        /// Number of this attempt, starting at 1.
         attempt: u32,
     },
-    /// A lost connection is back, with all that was on it.
+    /// A lost connection was restored.
     Recovered {
-        /// How long it was gone.
+        /// Duration of the outage.
         downtime: Duration,
     },
-    /// The policy has given a connection up; what needs it fails from now on.
+    /// The reconnect policy gave up on a connection. Calls that need the connection fail from now on.
     GaveUp,
-    /// The broker takes no messages.
+    /// The broker blocks publishers because of a memory or disk alarm.
     Blocked {
-        /// What it gave as the reason.
+        /// Reason given by the broker.
         reason: String,
     },
-    /// The broker takes messages again.
+    /// The broker accepts publishes again.
     Unblocked,
-    /// A subscription has ended: its queue was deleted, or an acknowledgement took too long.
+    /// A consumer was lost, for example because its queue was deleted or an acknowledgement timed out.
     ConsumerCancelled {
-        /// Its queue.
+        /// Name of the queue.
         queue: String,
     },
-    /// Deliveries of a queue can't be settled until somebody changes something on the broker: a retry has no hold queue, a
-    /// dead letter is refused. They are kept, and tried again.
+    /// Deliveries of a queue can't be settled until an operator fixes a problem on the broker, such as a
+    /// refused hold queue or dead letter. The backend keeps the deliveries and retries.
     SettlingHeldUp {
-        /// Their queue.
+        /// Name of the queue.
         queue: String,
-        /// What the broker says.
+        /// Description of the problem.
         reason: String,
     },
-    /// All deliveries of a queue that waited for an operator are settled, or went back.
+    /// All blocked deliveries of a queue have been settled or requeued.
     SettlingResumed {
-        /// Their queue.
+        /// Name of the queue.
         queue: String,
     },
-    /// A subscription that had ended is back.
+    /// The backend has resubscribed after [`ConsumerCancelled`](Self::ConsumerCancelled).
     ConsumerResumed {
-        /// Its queue.
+        /// Name of the queue.
         queue: String,
     },
 }

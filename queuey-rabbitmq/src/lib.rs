@@ -1,8 +1,8 @@
 //! The RabbitMQ backend of queuey: the only crate of the project that talks to a broker.
 //!
-//! The crate has two layers. `amqp` keeps connections alive, publishes with confirms and writes acknowledgements. The
-//! modules above it handle jobs: `message` encodes a job, `delay` delays it, `consumer` receives it and `delivery` settles
-//! it. [`topology`] describes the queues on the broker.
+//! The crate has two layers. `amqp` keeps connections alive, publishes with confirms and writes
+//! acknowledgements. The modules above it handle jobs: `message` encodes a job, `delay` delays it, `consumer`
+//! receives it and `delivery` settles it. [`topology`] describes the queues on the broker.
 
 mod error;
 mod reconnect;

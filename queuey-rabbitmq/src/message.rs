@@ -1,5 +1,7 @@
-//! Envelope and AMQP message, each from the other. Everything written here has a bound: a content header can't be split
-//! into frames, and one that is too large costs the whole connection.
+//! Encodes jobs and dead letters as AMQP messages, and reads their headers.
+//!
+//! All properties and headers have a size limit. They must fit into one frame, and an oversized frame makes
+//! the broker close the connection.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -23,20 +25,22 @@ use crate::{
 };
 use foreign::kept_properties;
 
-/// The longest header that is written.
+/// Length at which the value of a text header is truncated.
 const MAX_HEADER_BYTES: usize = 8 * 1024;
 
 const MAX_SHORT_STRING_BYTES: usize = 255;
 
-/// The priority of all dead letters, whatever that of their jobs: a quorum queue hands out the higher ones first, and whoever replays them
-/// expects those that died last at the end. The job keeps its own in the envelope.
+/// Priority of all dead letters. Quorum queues deliver higher priorities first, but a replay expects dead
+/// letters in the order of their failure. The envelope keeps the job's own priority.
 const DEAD_LETTER_PRIORITY: u8 = 0;
 
+/// AMQP delivery mode of a message that survives a broker restart.
 const PERSISTENT: u8 = 2;
+/// AMQP delivery mode of a message for a non-durable queue.
 const TRANSIENT: u8 = 1;
 
 impl Message {
-    /// A job for a queue.
+    /// Encodes a job for `queue`, with a new random nonce.
     ///
     /// # Errors
     ///
@@ -45,7 +49,7 @@ impl Message {
         Self::new(envelope, queue, durable, Some(fastrand::i64(..)))
     }
 
-    /// Makes the message. `None` leaves out the nonce.
+    /// Encodes a job. Omits the nonce header if `nonce` is `None`.
     fn new(envelope: &Envelope, queue: &str, durable: bool, nonce: Option<i64>) -> Result<Self> {
         let id = ShortString::from(envelope.job_id.to_string());
         let mut headers = FieldTable::default();
@@ -82,23 +86,23 @@ impl Message {
         })
     }
 
-    /// The same, as what follows this attempt.
+    /// Sets the attempt number that log lines show. Headers and body are unchanged.
     pub(crate) fn with_attempt(mut self, attempt: u32) -> Self {
         self.attempt = attempt;
         self
     }
 
-    /// Replaces the nonce by that of the original.
+    /// Replaces the nonce, so that a copy can share the nonce of its original.
     pub(crate) fn with_nonce(self, nonce: i64) -> Self {
         self.with_header(HEADER_NONCE, AMQPValue::LongLongInt(nonce))
     }
 
-    /// The same, held: it goes to a hold queue, and says when it is to come back.
+    /// Returns a copy that is routed to `hold_queue` and has its due time in a header.
     pub(crate) fn for_hold_queue(&self, hold_queue: &ShortString, available_at_ms: u64) -> Self {
         self.clone().routed_to(hold_queue).available_at(available_at_ms)
     }
 
-    /// The same, held in levels: it begins at the exchange of one, and goes on by the key.
+    /// Returns a copy that is routed to the exchange of a delay level and has its due time in a header.
     pub(crate) fn for_delay_levels(
         &self,
         exchange: ShortString,
@@ -113,8 +117,8 @@ impl Message {
         self.with_header(HEADER_AVAILABLE_AT_MS, header)
     }
 
-    /// A dead letter: the job as its last attempt saw it, and why it is one. It has no nonce, because an operator may put it back on its
-    /// queue as it is.
+    /// Encodes a dead letter: the envelope of the last attempt, with the failure in headers. It has no nonce,
+    /// because an operator may move it back to its queue unchanged.
     pub(crate) fn dead_letter(envelope: &Envelope, death: &Death<'_>) -> Result<Self> {
         let message = Message::new(envelope, death.queue, true, None)?.with_priority(DEAD_LETTER_PRIORITY);
         let attempts = AMQPValue::LongUInt(envelope.attempt);
@@ -124,7 +128,7 @@ impl Message {
             .with_header(HEADER_ATTEMPTS, attempts))
     }
 
-    /// A message that is no envelope, byte for byte, and why it was put aside.
+    /// Builds the dead letter for a message that is not a valid envelope. The body is unchanged.
     pub(crate) fn malformed(foreign: ForeignMessage, death: &Death<'_>) -> Result<Self> {
         let (id, dead_queue) = (ShortString::from(Uuid::now_v7().to_string()), short_name(death.dead_queue)?);
         let properties = kept_properties(&foreign.properties)
@@ -142,13 +146,13 @@ impl Message {
         Ok(message.with_death(death))
     }
 
-    /// A job that was a dead letter.
+    /// Adds the headers that mark a job as replayed from the dead-letter queue `from`.
     pub(crate) fn replayed(self, from: &str) -> Self {
         self.with_header(HEADER_REPLAYED_AT, AMQPValue::Timestamp(now_ms() / 1_000))
             .with_header(HEADER_REPLAYED_FROM, text(from))
     }
 
-    /// The same as a dead letter that has died elsewhere.
+    /// Adds the failure headers of an imported dead letter.
     pub(crate) fn with_imported_death(self, death: &queuey_core::operate::Death) -> Self {
         let seconds = |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let headers = [
@@ -179,8 +183,8 @@ impl Message {
     }
 }
 
-/// Writes a warning about a message. Where it carries a job, the line says itself which one: the span of a run is not there
-/// in a log of warnings.
+/// Logs a warning about a message, with id, type and attempt if it is a job. The fields are explicit because
+/// the job's span is disabled at log level WARN.
 macro_rules! warn_about_message {
     ($message:expr, $queue:expr, $($rest:tt)+) => {{
         let (message, queue): (&$crate::amqp::message::Message, &str) = ($message, $queue);
@@ -195,10 +199,10 @@ macro_rules! warn_about_message {
 
 pub(crate) use warn_about_message;
 
-/// Why a message goes to a dead-letter queue.
+/// Origin, destination and failure details of a dead letter.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Death<'a> {
-    /// The queue it was consumed from.
+    /// The work queue of the message.
     pub(crate) queue: &'a str,
     pub(crate) dead_queue: &'a str,
     pub(crate) cause: &'a str,
@@ -206,14 +210,14 @@ pub(crate) struct Death<'a> {
     pub(crate) detail: Option<&'a str>,
 }
 
-/// A message as it was received.
+/// Properties and body of a received message that is not a valid envelope.
 #[derive(Debug, Clone)]
 pub(crate) struct ForeignMessage {
     pub(crate) properties: BasicProperties,
     pub(crate) body: Vec<u8>,
 }
 
-/// When a message that was held was to come back, in milliseconds since the Unix epoch.
+/// Returns the due time in milliseconds since the Unix epoch. `None` if the header is missing or invalid.
 pub(crate) fn available_at_ms(properties: &BasicProperties) -> Option<u64> {
     match properties.headers().as_ref()?.inner().get(HEADER_AVAILABLE_AT_MS)? {
         AMQPValue::LongLongInt(ms) => u64::try_from(*ms).ok(),
@@ -229,7 +233,7 @@ pub(crate) fn nonce(properties: &BasicProperties) -> Option<i64> {
     }
 }
 
-/// How often the broker has handed a message out before, where it counts.
+/// Returns the broker's count of earlier deliveries. `None` if the header is missing or invalid.
 pub(crate) fn delivery_count(properties: &BasicProperties) -> Option<u32> {
     let value = properties.headers().as_ref()?.inner().get(HEADER_DELIVERY_COUNT)?;
     let count = match value {
@@ -245,6 +249,7 @@ pub(crate) fn delivery_count(properties: &BasicProperties) -> Option<u32> {
     Some(u32::try_from(count.max(0)).unwrap_or(u32::MAX))
 }
 
+/// Returns a header value, truncated to `MAX_HEADER_BYTES`.
 fn text(value: &str) -> AMQPValue {
     AMQPValue::LongString(LongString::from(truncate(value, MAX_HEADER_BYTES)))
 }
@@ -253,7 +258,7 @@ fn truncate_short(value: &str) -> ShortString {
     ShortString::from(truncate(value, MAX_SHORT_STRING_BYTES))
 }
 
-/// The longest beginning of a text that fits and ends with a whole character.
+/// Truncates `value` to at most `max` bytes, at a character boundary.
 fn truncate(value: &str, max: usize) -> &str {
     if value.len() <= max {
         return value;

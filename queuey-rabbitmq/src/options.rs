@@ -1,4 +1,4 @@
-//! How the backend talks to its broker, and what it says while doing so.
+//! Settings of the RabbitMQ backend.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -16,53 +16,58 @@ use crate::{
     reconnect::{BackoffPolicy, ReconnectPolicy},
 };
 
-/// How queues come to be on the broker.
+/// Mode that decides if the backend creates its queues or expects them to exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum TopologyMode {
-    /// The backend declares them.
+    /// The backend declares the queues. This is the default.
     #[default]
     Declare,
-    /// Somebody else makes them; the backend looks whether they are there, and names all that are missing.
+    /// An operator creates the queues. The backend checks that they exist, and reports all missing ones.
     Verify,
-    /// Somebody else makes them, and the backend takes that for granted.
+    /// An operator creates the queues. The backend uses them without a check.
     Assume,
 }
 
-/// Where dead letters go.
+/// Destination of dead letters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum DeadLetters {
-    /// To the queue `{name}.dead`, which the backend declares.
+    /// The backend declares the queue `{name}.dead` and publishes dead letters to it. This is the default.
     #[default]
     Declare,
-    /// To the queue `{name}.dead`, which is somebody else's to make. From RabbitMQ 4.0 on a quorum queue wants an `x-delivery-limit` that is
-    /// never reached, or drops what came back 20 times.
+    /// The backend publishes to the queue `{name}.dead`, which an operator creates.
+    ///
+    /// If that is a quorum queue, give it a very high `x-delivery-limit`. Otherwise RabbitMQ 4.0 and later
+    /// drop a dead letter after 20 redeliveries.
     Publish,
-    /// Nowhere by this backend: a delivery is rejected, and a dead-letter policy of the operator takes it. **Without
-    /// such a policy the broker drops it.** Malformed messages are rejected too.
+    /// The backend rejects the delivery, and the operator's dead-letter policy routes it. **Without such a
+    /// policy the broker drops the message.** Malformed messages are rejected too.
     Reject,
 }
 
-/// Where jobs wait for their time.
+/// Kind of queue in which delayed jobs wait.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Holds {
-    /// In queues of the kind of their own: for a quorum queue in replicated ones, for a classic queue in classic ones. **A broker
-    /// that crashes loses what came back from those in its last moments.**
+    /// Quorum queues use replicated delay queues, and classic queues use classic ones. This is the default.
+    ///
+    /// **A broker crash loses the jobs that left a classic delay queue just before the crash.**
     #[default]
     AsQueue,
-    /// Always in replicated ones. They outlive a crash of the broker once they are a second old. Waits are rounded up to whole
-    /// seconds, and a queue that is full, missing or on a node that is down holds up what waits for it.
+    /// All queues use replicated delay queues, which survive a broker crash once they are a second old.
+    ///
+    /// Delays are rounded up to whole seconds. Due jobs keep waiting while their work queue is full, missing
+    /// or on a node that is down.
     Replicated,
 }
 
-/// The shortest time in which a publish can be given up on.
+/// Smallest valid `publish_timeout`.
 const MIN_PUBLISH_TIMEOUT: Duration = Duration::from_millis(100);
 
 type OnEvent = Arc<dyn Fn(ConnectionEvent) + Send + Sync>;
 
-/// Settings of a [`RabbitMqBackend`](crate::RabbitMqBackend); the defaults suit most.
+/// Settings of a [`RabbitMqBackend`](crate::RabbitMqBackend). The defaults suit most applications.
 ///
 /// ```
 /// use std::time::Duration;
@@ -121,7 +126,7 @@ impl Default for RabbitMqOptions {
     }
 }
 
-/// The name of the program and its process id.
+/// Returns the default connection name: the program's name and its process id.
 fn program() -> String {
     let path = std::env::args_os().next().unwrap_or_default();
     let name = std::path::Path::new(&path).file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -129,20 +134,20 @@ fn program() -> String {
 }
 
 impl RabbitMqOptions {
-    /// What the broker shows as the name of the connections. Default: the program's name and its process id.
+    /// Sets the connection name that the broker shows. Default: the program's name and its process id.
     #[must_use]
     pub fn connection_name(self, name: impl Into<String>) -> Self {
         Self { connection_name: name.into(), ..self }
     }
 
-    /// More addresses of the same broker, tried in turn after the one that was given to connect to. Default: none.
+    /// Sets more addresses of the same cluster, tried in order after the main address. Default: none.
     #[must_use]
     pub fn with_addresses<A: Into<String>>(self, addresses: impl IntoIterator<Item = A>) -> Self {
         Self { addresses: addresses.into_iter().map(Into::into).collect(), ..self }
     }
 
-    /// Sets a function that returns user and password for each connect. They replace the login in the addresses. Use it
-    /// for secrets that are rotated, and for tokens. Default: none.
+    /// Sets a function that returns user and password for each connect. They replace the login in the
+    /// addresses. Use it for secrets that are rotated, and for tokens. Default: none.
     ///
     /// ```
     /// use queuey_rabbitmq::{Credentials, RabbitMqOptions};
@@ -160,112 +165,113 @@ impl RabbitMqOptions {
         Self { credentials: Some(CredentialsSource::new(ask)), ..self }
     }
 
-    /// What is appended to a queue's name for its dead letters. Default: `.dead`.
+    /// Sets the suffix of the names of dead-letter queues. Default: `.dead`.
     #[must_use]
     pub fn dead_suffix(self, suffix: impl Into<String>) -> Self {
         Self { dead_suffix: suffix.into(), ..self }
     }
 
-    /// Where dead letters go. Default: to a queue that the backend declares.
+    /// Sets the destination of dead letters. Default: [`DeadLetters::Declare`].
     #[must_use]
     pub fn dead_letters(self, dead_letters: DeadLetters) -> Self {
         Self { dead_letters, ..self }
     }
 
-    /// Whether the backend declares the dead-letter queues: [`DeadLetters::Declare`] or [`DeadLetters::Publish`].
+    /// Selects [`DeadLetters::Declare`] if `true`, and [`DeadLetters::Publish`] if `false`. Default: `true`.
     #[must_use]
     pub fn declare_dead_letter_queues(self, declare: bool) -> Self {
         self.dead_letters(if declare { DeadLetters::Declare } else { DeadLetters::Publish })
     }
 
-    /// What is appended to a queue's name, before a dot and the milliseconds, for its hold queues. Default: `.deferred`.
+    /// Sets the suffix in the names of hold queues, `{queue}{suffix}.{milliseconds}`. Default: `.deferred`.
     #[must_use]
     pub fn deferred_suffix(self, suffix: impl Into<String>) -> Self {
         Self { deferred_suffix: suffix.into(), ..self }
     }
 
-    /// Where jobs wait for their time. Default: in queues of the kind of their own.
+    /// Sets the kind of queue in which delayed jobs wait. Default: [`Holds::AsQueue`].
     #[must_use]
     pub fn holds(self, holds: Holds) -> Self {
         Self { holds, ..self }
     }
 
-    /// What retries and delayed jobs are rounded up to; zero is a millisecond. Default: 1 s.
+    /// Sets the step to which hold queues round up retries and delayed jobs. Zero means 1 ms. Default: 1 s.
     #[must_use]
     pub fn retry_granularity(self, granularity: Duration) -> Self {
         Self { retry_granularity: granularity, ..self }
     }
 
-    /// What deferrals are rounded up to; zero is a millisecond. Default: 1 s.
+    /// Sets the step to which hold queues round up deferrals. Zero means 1 ms. Default: 1 s.
     #[must_use]
     pub fn deferred_granularity(self, granularity: Duration) -> Self {
         Self { deferred_granularity: granularity, ..self }
     }
 
-    /// Over how many channels messages are published, at least one. Default: 2.
+    /// Sets the number of channels for publishing. Zero means 1. Default: 2.
     #[must_use]
     pub fn publish_channels(self, channels: u16) -> Self {
         Self { publish_channels: channels.max(1), ..self }
     }
 
-    /// How long a connection may take to be made, its handshake included. Default: 10 s.
+    /// Sets the timeout for connecting, including the handshake. Default: 10 s.
     #[must_use]
     pub fn connect_timeout(self, timeout: Duration) -> Self {
         Self { connect_timeout: timeout, ..self }
     }
 
-    /// How long a publish or a declare may take, reconnects included; at least 100 ms. Default: 30 s.
+    /// Sets the timeout of a publish or declare, including reconnects. Minimum: 100 ms. Default: 30 s.
     #[must_use]
     pub fn publish_timeout(self, timeout: Duration) -> Self {
         Self { publish_timeout: timeout, ..self }
     }
 
-    /// How long a publish waits while the broker takes no messages; zero fails at once, `None` waits as long as it
-    /// takes. Default: 30 s.
+    /// Sets how long a publish waits while the broker blocks publishers. Zero fails immediately, and `None`
+    /// waits without a limit. Default: 30 s.
     #[must_use]
     pub fn blocked_timeout(self, timeout: impl Into<Option<Duration>>) -> Self {
         Self { blocked_timeout: timeout.into(), ..self }
     }
 
-    /// How a lost connection is rebuilt; `None` gives it up at once. Default: at once, then after 500 ms doubling to
-    /// 30 s, for ever.
+    /// Sets the backoff for reconnecting and resubscribing. `None` turns both off. Default: an immediate
+    /// attempt, then unlimited attempts with a delay that doubles from 500 ms to 30 s.
     #[must_use]
     pub fn reconnect(self, policy: impl Into<Option<BackoffPolicy>>) -> Self {
         let policy = policy.into().map(|policy| Arc::new(policy) as Arc<dyn ReconnectPolicy>);
         Self { reconnect: policy, ..self }
     }
 
-    /// Like [`reconnect`](Self::reconnect), with a policy of your own.
+    /// Sets a custom policy in place of the backoff of [`reconnect`](Self::reconnect).
     #[must_use]
     pub fn reconnect_with(self, policy: impl ReconnectPolicy) -> Self {
         Self { reconnect: Some(Arc::new(policy)), ..self }
     }
 
-    /// How queues come to be on the broker. Default: the backend declares them.
+    /// Sets whether the backend creates its queues. Default: [`TopologyMode::Declare`].
     #[must_use]
     pub fn topology(self, mode: TopologyMode) -> Self {
         Self { topology: mode, ..self }
     }
 
-    /// How often a silent connection is asked for life, in whole seconds, at least one. Default: 30 s.
+    /// Sets the AMQP heartbeat, rounded down to whole seconds and at least 1 s. Default: 30 s.
     #[must_use]
     pub fn heartbeat(self, interval: Duration) -> Self {
         Self { heartbeat: interval, ..self }
     }
 
-    /// Hears of what happens to the connections. It must not block; what it panics with is logged.
+    /// Sets a callback for each [`ConnectionEvent`]. It must not block. Its panics are logged. Default: none.
     #[must_use]
     pub fn on_event(self, hear: impl Fn(ConnectionEvent) + Send + Sync + 'static) -> Self {
         Self { on_event: Some(Arc::new(hear)), ..self }
     }
 
-    /// Adds an observer of the connections and of what waits; what becomes of jobs is told by workers and producers. Default:
-    /// none.
+    /// Adds an observer of connections and delay queues. To observe jobs, add the observer to workers and
+    /// producers. Default: none.
     #[must_use]
     pub fn observer(self, observer: impl Observer) -> Self {
         Self { observers: self.observers.with(observer), ..self }
     }
 
+    /// Returns the suffixes of dead-letter and hold queues.
     pub(crate) fn names(&self) -> Names<'_> {
         Names { dead: &self.dead_suffix, hold: &self.deferred_suffix }
     }
@@ -274,11 +280,11 @@ impl RabbitMqOptions {
         u16::try_from(self.heartbeat.as_secs()).unwrap_or(u16::MAX).max(1)
     }
 
-    /// All addresses, the given one first.
+    /// Validates the options, and parses `url` followed by the additional addresses.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidAddress`], and others for settings that can't be kept.
+    /// Fails if an address, a granularity, a suffix or the publish timeout is invalid.
     pub(crate) fn all_addresses(&self, url: &str) -> Result<Vec<Address>> {
         let coarsest = self.retry_granularity.max(self.deferred_granularity);
         if coarsest > MAX_DELAY {
@@ -303,7 +309,7 @@ impl RabbitMqOptions {
 }
 
 impl fmt::Debug for RabbitMqOptions {
-    /// Shows hosts and ports of the addresses, for the rest may be secret.
+    /// Shows only host and port of each address, because the rest may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RabbitMqOptions")
             .field("connection_name", &self.connection_name)
@@ -339,7 +345,6 @@ mod tests {
 
     #[test]
     fn no_password_is_shown() {
-        // U03
         let addresses = ["amqp://user:secret@other", "amqp://user:secret#@third"];
         let shown = format!("{:?}", RabbitMqOptions::default().with_addresses(addresses));
         assert!(!shown.contains("secret") && shown.contains(r#"["other:5672", "an address"#), "{shown}");
@@ -350,7 +355,6 @@ mod tests {
 
     #[test]
     fn every_setting_is_shown() {
-        // U03
         let options = RabbitMqOptions::default()
             .connection_name("mailer")
             .dead_suffix(".buried")

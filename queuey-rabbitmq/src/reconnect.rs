@@ -1,25 +1,25 @@
-//! When to try again what was lost. Pure: chance comes in as an argument.
+//! Policies that decide when to reconnect or resubscribe.
 
 use std::{fmt, time::Duration};
 
 use queuey_core::{Backoff, Error, Jitter, RetryDecision, RetryPolicy};
 
-/// The wait after the first failure.
+/// Default delay after the first failure.
 const FIRST_DELAY: Duration = Duration::from_millis(500);
 
-/// The longest wait.
+/// Maximum delay of the default backoff.
 const MAX_DELAY: Duration = Duration::from_secs(30);
 
-/// The longest wait for a subscription on a connection that lives: a queue that somebody has made again is found soon.
+/// Maximum delay before resubscribing. It is short so that a recreated queue is consumed again soon.
 const MAX_CONSUMER_DELAY: Duration = Duration::from_secs(5);
 
-/// What is being rebuilt.
+/// The resource that an [`Attempt`] tried to restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Rebuilding {
     /// A connection to the broker.
     Connection,
-    /// A subscription to a queue, on a connection that lives.
+    /// A subscription to a queue, on an open connection.
     Consumer,
 }
 
@@ -27,16 +27,16 @@ pub enum Rebuilding {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Attempt<'a> {
-    /// How often it has failed in a row, this time included.
+    /// Number of consecutive failures, including this one.
     pub failures: u32,
-    /// Why it failed this time.
+    /// Error message of this attempt.
     pub error: &'a str,
-    /// What is being rebuilt.
+    /// The resource that the attempt tried to restore.
     pub rebuilding: Rebuilding,
 }
 
 impl<'a> Attempt<'a> {
-    /// An attempt that has failed for the `failures`-th time in a row: what a test gives to a policy of its own.
+    /// Creates a failed attempt, for testing a custom [`ReconnectPolicy`].
     pub fn new(failures: u32, error: &'a str, rebuilding: Rebuilding) -> Self {
         Attempt { failures, error, rebuilding }
     }
@@ -44,37 +44,38 @@ impl<'a> Attempt<'a> {
 
 /// Decides how long to wait before a lost connection or subscription is tried again.
 ///
-/// The first attempt after a loss is made at once. The count of failures starts anew after ten seconds of health.
+/// The first attempt after a loss is immediate. The failure count resets after ten seconds of uptime.
 ///
 /// ```
 /// use std::time::Duration;
 /// use queuey_rabbitmq::{Attempt, RabbitMqOptions, Rebuilding, ReconnectPolicy};
 ///
-/// /// Gives up where the broker knows the user no more, so that somebody looks.
+/// /// Gives up if the broker refuses the login, so that an operator notices.
 /// #[derive(Debug)]
-/// struct WhileWelcome;
+/// struct UntilRefused;
 ///
-/// impl ReconnectPolicy for WhileWelcome {
+/// impl ReconnectPolicy for UntilRefused {
 ///     fn next_delay(&self, attempt: Attempt<'_>) -> Option<Duration> {
 ///         let refused = attempt.error.contains("refused the login");
 ///         (!refused).then(|| Duration::from_secs(1) * attempt.failures.min(30))
 ///     }
 /// }
 ///
-/// let options = RabbitMqOptions::default().reconnect_with(WhileWelcome);
-/// assert!(format!("{options:?}").contains("WhileWelcome"));
+/// let options = RabbitMqOptions::default().reconnect_with(UntilRefused);
+/// assert!(format!("{options:?}").contains("UntilRefused"));
 ///
-/// let after = |error| WhileWelcome.next_delay(Attempt::new(2, error, Rebuilding::Connection));
+/// let after = |error| UntilRefused.next_delay(Attempt::new(2, error, Rebuilding::Connection));
 /// assert_eq!(after("connection reset"), Some(Duration::from_secs(2)));
 /// assert_eq!(after("the broker at mq:5672 refused the login"), None);
 /// ```
 pub trait ReconnectPolicy: fmt::Debug + Send + Sync + 'static {
-    /// How long to wait; `None` gives up for good.
+    /// Returns the delay before the next attempt, or `None` to give up permanently.
     fn next_delay(&self, attempt: Attempt<'_>) -> Option<Duration>;
 }
 
-/// Waits as a [`Backoff`] says, spread by jitter, up to a number of attempts; for a subscription on a connection that
-/// lives at most five seconds.
+/// A [`ReconnectPolicy`] with a [`Backoff`], jitter and an optional limit on attempts.
+///
+/// The delay before resubscribing on an open connection is at most five seconds.
 ///
 /// ```
 /// use std::time::Duration;
@@ -86,9 +87,9 @@ pub trait ReconnectPolicy: fmt::Debug + Send + Sync + 'static {
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct BackoffPolicy {
-    /// The waits; 500 ms doubling to 30 s by default.
+    /// Delays between attempts. Default: 500 ms, doubling up to 30 s.
     pub backoff: Backoff,
-    /// After how many failures in a row it gives up; never by default.
+    /// Number of consecutive failures after which the policy gives up. Default: `None`, which is unlimited.
     pub max_attempts: Option<u32>,
 }
 
@@ -99,7 +100,7 @@ impl Default for BackoffPolicy {
 }
 
 impl BackoffPolicy {
-    /// Waits as `backoff` says, for ever.
+    /// Creates a policy with this backoff and unlimited attempts.
     pub fn new(backoff: Backoff) -> Self {
         BackoffPolicy { backoff, max_attempts: None }
     }
@@ -110,8 +111,8 @@ impl BackoffPolicy {
         BackoffPolicy { max_attempts: Some(attempts), ..self }
     }
 
-    /// The rule, with chance from 0 to 1 given: a wait is spread over its upper half, so that a fleet that lost its
-    /// broker together does not come back together.
+    /// Returns the next delay, or `None` after `max_attempts`. The random `chance` (0 to 1) scales the delay
+    /// to between 50 and 100 %, so that workers reconnect at different times.
     fn decide(&self, failures: u32, chance: f64) -> Option<Duration> {
         if self.max_attempts.is_some_and(|max| failures >= max) {
             return None;
@@ -136,7 +137,7 @@ impl ReconnectPolicy for BackoffPolicy {
     }
 }
 
-/// Something that was lost, and that nobody tries to get back.
+/// A connection or consumer that the backend has stopped trying to restore, and the reason.
 #[derive(Debug, Clone)]
 pub(crate) struct GivenUp {
     pub(crate) what: String,
@@ -144,7 +145,7 @@ pub(crate) struct GivenUp {
 }
 
 impl GivenUp {
-    /// Gives up after so many attempts, the last of which ended like this; or without any, where reconnecting is off.
+    /// Describes the failure. `reason` is the last error, and `attempts` is `None` if reconnecting is off.
     pub(crate) fn new(what: String, attempts: Option<u32>, reason: &str) -> Self {
         let why = match attempts {
             None => format!("reconnecting is off (`reconnect(None)`), and it was lost: {reason}"),

@@ -1,16 +1,18 @@
-//! Many messages of one call.
+//! Batch publishing for `publish_many`.
 
 use queuey_core::{Envelope, Error, Result};
 
 use super::Shared;
 use crate::error::clone_reason;
 
-/// How many messages of one call are under way at a time.
+/// Maximum number of in-flight messages of one call.
 const MAX_BATCH_SIZE: usize = 1_000;
 
 impl Shared {
-    /// Publishes in rows, one after the other, so that what is under way has a bound. After one that was waited for in vain,
-    /// in whole or in part, the rest is not tried: else each would be waited for as long.
+    /// Publishes the jobs one batch at a time, and returns a result for each job.
+    ///
+    /// If the broker leaves any publish unanswered, the later batches fail without being sent. Otherwise each
+    /// of them would wait for the full timeout.
     pub(super) async fn publish_many(&self, envelopes: &[Envelope]) -> Vec<Result<()>> {
         let mut results: Vec<Result<()>> = Vec::with_capacity(envelopes.len());
         for batch in envelopes.chunks(MAX_BATCH_SIZE) {
@@ -33,7 +35,8 @@ impl Shared {
     }
 }
 
-/// Why a message was not confirmed, for others that are not tried after it; nothing where the broker gave an answer.
+/// Returns the error for the remaining batches if the broker left this publish unanswered. `None` means that
+/// publishing can continue.
 fn abort_reason(result: &Result<()>) -> Option<Error> {
     match result {
         Err(

@@ -6,12 +6,13 @@ use super::Shared;
 use crate::{amqp::connection::ConnectionHandle, topology::StartupDeclare};
 
 impl Shared {
+    /// Validates and declares the queues, and registers them for redeclaring after a reconnect.
     pub(super) async fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
         self.context.topology.check(configs)?;
         match self.consuming.get() {
             Some(connection) => self.startup_declare(connection, configs).declare(connection.live()).await,
-            // A declare on a connection that the broker does not read from would wait for as long as that lasts.
+            // `ready` waits until the broker unblocks the connection; an earlier declare would hang.
             None => {
                 self.startup_declare(&self.services.connection, configs)
                     .declare(self.services.connection.ready())
@@ -22,6 +23,7 @@ impl Shared {
         Ok(())
     }
 
+    /// Checks that the broker user may create the delay queues of these queues.
     pub(super) async fn prepare_holds(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
         for config in configs {
@@ -30,6 +32,7 @@ impl Shared {
         self.startup_declare(&self.services.connection, configs).check_delay_permissions().await
     }
 
+    /// Declares the schedule queue of each queue.
     pub(super) async fn prepare_schedules(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
         self.startup_declare(&self.services.connection, configs).declare_schedules().await

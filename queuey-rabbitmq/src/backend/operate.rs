@@ -1,4 +1,4 @@
-//! What operators ask of a broker: to look at queues without harm, and to move what is on them.
+//! Implementation of [`Operate`]: inspecting queues and moving their messages.
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,7 +35,7 @@ impl RabbitMqBackend {
         &self.0.services.connection
     }
 
-    /// The connection over which can be asked whatever becomes of the one that publishes.
+    /// Returns the consume connection, which answers queries even while the broker blocks publishers.
     async fn query_connection(&self) -> Result<&ConnectionHandle> {
         self.0.consume_connection().await
     }
@@ -56,12 +56,12 @@ impl RabbitMqBackend {
         &self.0.services.delay_queues
     }
 
-    /// Whether what goes to a queue is to outlive a restart, as far as is known here.
+    /// Returns `true` unless this backend declared the queue as non-durable.
     fn is_durable(&self, queue: &str) -> bool {
         self.0.context.topology.declared_config(queue).is_none_or(|config| config.durable)
     }
 
-    /// Publishes what could be made, and answers for each.
+    /// Publishes the messages that were encoded successfully. Returns one result per input, in order.
     async fn publish_encoded(&self, encoded: impl Iterator<Item = Result<Outgoing>>) -> Vec<Result<()>> {
         let mut messages = Vec::new();
         let encoded: Vec<Result<()>> =
@@ -79,7 +79,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
-        // In an alarm nothing is written to the connection that publishes, not even a question.
+        // During a broker alarm the publish connection is blocked for queries too.
         Box::pin(self.with_timeout(async move {
             level(&self.query_connection().await?.live().await?, &short_name(queue)?).await
         }))

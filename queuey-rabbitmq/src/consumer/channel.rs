@@ -1,4 +1,4 @@
-//! One subscription on one channel: made, drained, given up.
+//! Opens, drains and cancels one AMQP consumer on its own channel.
 
 use std::{
     sync::{
@@ -28,27 +28,27 @@ use crate::{
     topology::{DeclareError, job_consumer_arguments},
 };
 
-/// How long the broker may take to end a subscription where somebody waits for that.
+/// Timeout for cancelling a consumer or closing its channel.
 pub(super) const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A consumer tag is an AMQP short string.
+/// Maximum length of a consumer tag, which is an AMQP short string.
 const MAX_TAG_BYTES: usize = 255;
 
-/// A subscription that is under way.
+/// An AMQP consumer and its channel.
 pub(super) struct ConsumerChannel {
     pub(super) live: Arc<LiveConnection>,
     pub(super) channel: Channel,
     pub(super) consumer: Consumer,
     pub(super) source: Arc<DeliverySource>,
-    /// Fires when all of its deliveries are gone and their ends have reached the broker, or the channel is gone.
+    /// Fires when all deliveries are dropped and their acks have reached the broker, or the channel is lost.
     pub(super) ended: CancellationToken,
-    /// Fires when the broker delivers nothing more.
+    /// Fires when the consumer is cancelled and the broker has stopped delivering.
     consumer_stopped: CancellationToken,
     tag: ShortString,
 }
 
 impl ConsumerChannel {
-    /// Subscribes on a channel of its own, under a tag that was never used before.
+    /// Starts a consumer with a unique tag on a new channel.
     pub(super) async fn open(
         services: &Arc<SettleServices>,
         target: &ConsumeTarget,
@@ -59,8 +59,8 @@ impl ConsumerChannel {
         let arguments = job_consumer_arguments(&target.config);
         let is_plain = arguments.inner().is_empty();
         let subscribed = match subscribe(&live, target, &tag, arguments).await {
-            // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ 4.3 refuses
-            // the timeout on classic queues.
+            // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ
+            // 4.3 refuses the timeout on classic queues.
             Err(error) if !is_plain && has_failed_precondition(&error) => {
                 subscribe(&live, target, &tag, FieldTable::default()).await
             }
@@ -88,12 +88,13 @@ impl ConsumerChannel {
         })
     }
 
-    /// Ends the subscription and hands back what was not passed on. The deliveries that were stay good.
+    /// Cancels the consumer and requeues its buffered messages. Forwarded deliveries can still be settled.
     pub(super) async fn cancel(self) {
         self.cancel_before(tokio::time::sleep(CANCEL_TIMEOUT)).await;
     }
 
-    /// The same. Where the broker has not answered by `deadline`, all deliveries are lost.
+    /// Cancels the consumer and requeues its buffered messages. Abandons the channel, with all its
+    /// deliveries, if the cancel fails or `deadline` resolves first.
     pub(super) async fn cancel_before(mut self, deadline: impl Future<Output = ()>) {
         let Some(rest) = self.stop_before(deadline).await else { return self.abandon() };
         for received in rest {
@@ -101,7 +102,7 @@ impl ConsumerChannel {
         }
     }
 
-    /// Ends the subscription, and gives what was not passed on; nothing where the broker does not answer.
+    /// Cancels the consumer and returns its buffered messages. `None` if the cancel fails or times out.
     pub(super) async fn stop(&mut self) -> Option<Vec<Received>> {
         self.stop_before(tokio::time::sleep(CANCEL_TIMEOUT)).await
     }
@@ -123,8 +124,8 @@ impl ConsumerChannel {
         }
     }
 
-    /// Tells the broker that the tag is not used any more, although the broker has ended it itself: one of the 4.x series
-    /// may go on to deliver to it.
+    /// Sends `basic.cancel` after the broker has cancelled the consumer. Otherwise RabbitMQ 4.x may keep
+    /// delivering to the tag.
     pub(super) async fn confirm_broker_cancel(self) {
         self.source.cancelled.cancel();
         self.consumer_stopped.cancel();
@@ -132,10 +133,10 @@ impl ConsumerChannel {
         let _ = tokio::time::timeout(CANCEL_TIMEOUT, cancelling).await;
     }
 
-    /// The channel is gone, and with it the claim on all that was not settled.
+    /// Marks all unsettled deliveries as lost, and closes the channel in the background.
     pub(super) fn abandon(self) {
         self.source.lost.cancel();
-        // Where it is not gone, it must be, or what was received over it stays out for ever.
+        // The channel may still be open, and the broker requeues its messages only when it closes.
         tokio::spawn(async move {
             let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.channel.close()).await;
         });
@@ -160,7 +161,7 @@ fn has_failed_precondition(error: &lapin::Error) -> bool {
     Refusal::of(error).is_some_and(|refusal| refusal.code == PRECONDITION_FAILED)
 }
 
-/// A tag by which an operator knows the program and the queue; its number makes it unique on every connection.
+/// Returns the consumer tag `{program}.{queue}.{number}`, truncated to fit and unique in this process.
 fn unique_tag(program: &str, queue: &str) -> ShortString {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = format!(".{}", NEXT.fetch_add(1, Relaxed));

@@ -1,4 +1,4 @@
-//! Why a subscription ended, and why it could not be begun again.
+//! Reasons for the end of a consumer and for a failed resubscribe.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,26 +10,26 @@ use crate::{
     error::{RefusalDuration, describe},
 };
 
-/// How long a consumer may take to tell that its channel is gone.
+/// Time to wait, after a failed ack, for the consumer to report the channel's error.
 const CONSUMER_ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why the pumping has stopped.
+/// Reason that a subscription stopped forwarding from its current consumer.
 pub(super) enum EndReason {
-    /// No more is wanted, but all that has come.
+    /// The caller's `stop` future resolved. Buffered messages are still forwarded.
     Stopped,
     StreamDropped,
     BackendClosed,
-    /// There will be no connection to publish over, and so none for what follows a run.
+    /// The publish connection is permanently closed, so retries and dead letters can't be published.
     PublisherClosed,
     ConnectionLost,
-    /// The broker has ended the subscription; the channel lives.
+    /// The broker cancelled the consumer. The channel is still open.
     Cancelled,
     ChannelClosed(String),
-    /// Deliveries that can't be settled now take up its prefetch.
+    /// Slow settlements occupy at least half of the channel's prefetch.
     SlowSettlements,
 }
 
-/// Why no more comes.
+/// Classifies the end of the consumer's stream. `error` is its last item, if that was an error.
 pub(super) fn end_reason(active: &ConsumerChannel, error: Option<&lapin::Error>) -> EndReason {
     match error {
         _ if !active.live.is_connected() => EndReason::ConnectionLost,
@@ -39,11 +39,12 @@ pub(super) fn end_reason(active: &ConsumerChannel, error: Option<&lapin::Error>)
     }
 }
 
-/// Why an acknowledgement failed. A write fails before anybody knows of the loss, so the consumer is heard, which is told.
+/// Finds the cause of a failed ack. A write can fail before the connection is known to be lost, so this waits
+/// for the consumer's error.
 pub(super) async fn end_reason_after_failed_ack(active: &mut ConsumerChannel) -> EndReason {
     let consumer_error = async {
         while let Some(received) = active.consumer.next().await {
-            // What comes is lost with the channel.
+            // Deliveries are skipped: the broker requeues them when the channel closes.
             if let Err(error) = received {
                 return Some(error);
             }
@@ -56,17 +57,17 @@ pub(super) async fn end_reason_after_failed_ack(active: &mut ConsumerChannel) ->
     }
 }
 
-/// Why a subscription could not be begun again.
+/// Failure of one attempt to resubscribe.
 pub(super) enum ResubscribeError {
-    /// Asking again never helps.
+    /// No retry can succeed.
     Permanent(String),
-    /// Asking again does not help on this connection.
+    /// A retry can succeed only on a new connection.
     WhileConnected(String, Arc<LiveConnection>),
-    /// The broker would not; an operator may change that.
+    /// The broker refused. A retry may succeed after an operator fixes the cause.
     Transient(String),
-    /// The connection broke under it.
+    /// The connection was lost, or the attempt timed out.
     Lost(String),
-    /// There will be no connection any more.
+    /// The connection is permanently closed.
     ConnectionEnded,
 }
 

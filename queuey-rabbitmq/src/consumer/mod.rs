@@ -1,4 +1,4 @@
-//! Subscriptions: a channel for each, and a fresh one each time it is begun again.
+//! Subscriptions to job queues. Each has its own channel, and opens a new one when it resubscribes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -35,7 +35,7 @@ impl Consumers {
         Ok(Box::pin(deliveries))
     }
 
-    /// Resolves when all that was settled or handed back on a queue has reached the broker.
+    /// Waits until all settlements of a queue have reached the broker, or their channel is lost.
     pub(crate) async fn flush(&self, queue: &str) {
         let of_queue: Vec<_> =
             self.lock().iter().filter(|s| s.target.config.name == queue).cloned().collect();
@@ -45,13 +45,13 @@ impl Consumers {
         self.lock().retain(|subscription| !subscription.is_finished());
     }
 
-    /// The same for all queues.
+    /// Flushes the settlements of all queues.
     pub(crate) async fn flush_all(&self) {
         let all = self.lock().clone();
         join_all(all.iter().map(|subscription| subscription.flush())).await;
     }
 
-    /// The queues that have a consumer attached, each once, sorted.
+    /// Returns the queues that have an active consumer, sorted and deduplicated.
     pub(crate) fn consuming(&self) -> Vec<String> {
         let all = self.lock();
         let active = all.iter().filter(|subscription| subscription.is_consuming());
@@ -62,7 +62,7 @@ impl Consumers {
         queues
     }
 
-    /// The queues that can't be consumed at present, and why.
+    /// Returns the queue name and the reason of each suspended subscription.
     pub(crate) fn suspended(&self) -> Vec<(String, String)> {
         let all = self.lock();
         all.iter().filter_map(|s| Some((s.target.queue().to_owned(), s.suspended()?))).collect()

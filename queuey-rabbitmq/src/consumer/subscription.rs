@@ -1,4 +1,5 @@
-//! A subscription to a queue: decodes the messages of its consumer, and forwards them to the stream of the worker.
+//! A subscription to a queue: decodes the messages of its consumer, and forwards them to the stream of the
+//! worker.
 
 use std::{
     pin::{Pin, pin},
@@ -34,15 +35,16 @@ use crate::{
     topology::DeclareError,
 };
 
-/// How many channels of a subscription may have deliveries in hand. Those of the earlier ones can't be settled now, and
-/// would keep the others from coming in: so there may be this many times the prefetch unsettled.
+/// Maximum number of channels of a subscription with unsettled deliveries. A channel is added when slow
+/// settlements congest the current one, so up to this many times the prefetch can be unsettled.
 const MAX_CHANNELS: usize = 4;
+/// Interval at which a subscription with `MAX_CHANNELS` channels checks if one has ended.
 const CHANNEL_LIMIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How many deliveries are passed on before it is looked again whether there is a reason to stop.
+/// Maximum number of deliveries forwarded between two checks of the stop conditions.
 const MAX_FORWARD_BATCH: usize = 32;
 
-/// What a stream gives out.
+/// A delivery or an error on its way to the [`SubscriptionStream`].
 type Item = Result<RabbitMqDelivery>;
 
 /// A subscription to a queue. It ends when its stream is dropped.
@@ -50,23 +52,24 @@ pub(crate) struct Subscription {
     pub(super) target: ConsumeTarget,
     services: Arc<SettleServices>,
     connection: ConnectionHandle,
+    /// True while the subscription has a consumer on the broker.
     active: AtomicBool,
-    /// Why it is not attached, where that is not the connection's fault.
+    /// Reason that the queue can't be consumed. A lost connection doesn't set it.
     suspended: Mutex<Option<String>>,
-    /// The channels it had, as far as something of them is left.
+    /// The current channel and earlier ones that may have unsettled deliveries, each with its `ended` token.
     sources: Mutex<Vec<(Weak<DeliverySource>, CancellationToken)>>,
     /// Fires when the stream is dropped.
     dropped: CancellationToken,
-    /// Fires when it has ended, and handed back what it had.
+    /// Fires when the subscription's task has exited.
     ended: CancellationToken,
 }
 
 impl Subscription {
-    /// Subscribes, and from then on stays subscribed.
+    /// Subscribes, and spawns the task that forwards deliveries and resubscribes.
     ///
     /// # Errors
     ///
-    /// When the first subscribe fails: that is not tried again.
+    /// Fails if the first subscribe fails or times out. It is not retried.
     pub(super) async fn open(
         services: &Arc<SettleServices>,
         connection: &ConnectionHandle,
@@ -93,10 +96,11 @@ impl Subscription {
             Ok(active) => active?,
             Err(_) => return Err(subscription.subscribe_error("the broker did not answer in time")),
         };
-        // Messages that are no jobs keep their room until they are put aside. What is subscribed beside them needs some as well.
+        // A malformed message holds a permit until it is dead-lettered, so each channel needs its own share
+        // of the capacity.
         let (items, received) =
             mpsc::channel(usize::from(subscription.target.config.prefetch) * MAX_CHANNELS);
-        // At once, so that health says so when the caller looks.
+        // Set before the task starts, so that `health` lists the queue as soon as this call returns.
         subscription.active.store(true, SeqCst);
         tokio::spawn(subscription.clone().run(first, items, stop));
         Ok(SubscriptionStream { subscription, received })
@@ -119,7 +123,7 @@ impl Subscription {
         failure(format!("could not subscribe to queue `{}`: {why}", self.target.queue()))
     }
 
-    /// Passes on what comes until there is a reason to stop.
+    /// Forwards the consumer's messages to `items` until an [`EndReason`] occurs.
     async fn forward_until_end(
         &self,
         active: &mut ConsumerChannel,
@@ -139,7 +143,7 @@ impl Subscription {
                 () = self.needs_extra_channel(&active.source) => return EndReason::SlowSettlements,
                 received = active.consumer.next() => received,
             };
-            // What came with it follows at once: to look at all that may end this takes longer than to pass one on.
+            // Forward buffered messages in a batch: the `select!` costs more than forwarding one.
             let (mut next, mut left) = (Some(received), MAX_FORWARD_BATCH);
             while let Some(received) = next {
                 match received {
@@ -152,7 +156,7 @@ impl Subscription {
         }
     }
 
-    /// Ends the subscription, and passes on all that came before the end.
+    /// Cancels the consumer and forwards its buffered messages. Abandons the channel if the cancel fails.
     async fn stop_and_forward_rest(&self, mut active: ConsumerChannel, items: &mpsc::Sender<Item>) {
         match active.stop().await {
             Some(rest) => {
@@ -164,7 +168,7 @@ impl Subscription {
         }
     }
 
-    /// Resolves when what can't be settled takes up the prefetch, and there may be another subscription beside it.
+    /// Resolves when slow settlements congest `source` and the subscription is below `MAX_CHANNELS`.
     async fn needs_extra_channel(&self, source: &DeliverySource) {
         loop {
             source.slow_settlements.congested().await;
@@ -176,6 +180,8 @@ impl Subscription {
         }
     }
 
+    /// Decodes a message and sends it to the stream, or requeues it if the stream is gone. A malformed
+    /// message is dead-lettered instead, and a duplicate of a settled message is acked.
     async fn forward(&self, source: &Arc<DeliverySource>, received: Received, items: &mpsc::Sender<Item>) {
         let envelope = Envelope::from_bytes(&received.data);
         let key = envelope.as_ref().ok().and_then(|envelope| MessageKey::of(&received.properties, envelope));
@@ -183,7 +189,7 @@ impl Subscription {
         let envelope = match envelope {
             Ok(envelope) => envelope,
             Err(why) => {
-                // Not more of these than the prefetch: each keeps its delivery until there is room for its report.
+                // The prefetch bounds these tasks: each leaves its message unacked until it has a permit.
                 let items = items.clone();
                 tokio::spawn(async move {
                     let permit = tokio::select! {
@@ -241,12 +247,12 @@ impl Subscription {
         self.lock_suspended().clone()
     }
 
-    /// Whether nothing of it is left.
+    /// Returns `true` if the task and all channels of the subscription have ended.
     pub(super) fn is_finished(&self) -> bool {
         self.ended.is_cancelled() && self.lock_sources().iter().all(|(_, ended)| ended.is_cancelled())
     }
 
-    /// Resolves when all that was settled or handed back has reached the broker.
+    /// Waits until all settlements have reached the broker, or their channel is lost.
     pub(super) async fn flush(&self) {
         if self.dropped.is_cancelled() {
             self.ended.cancelled().await;
@@ -270,7 +276,7 @@ impl Subscription {
     }
 }
 
-/// The stream of a subscription.
+/// Stream of deliveries. Dropping it requeues the buffered ones and ends the subscription.
 pub(super) struct SubscriptionStream {
     pub(super) subscription: Arc<Subscription>,
     received: mpsc::Receiver<Item>,
@@ -282,7 +288,7 @@ impl Stream for SubscriptionStream {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             match ready!(self.received.poll_recv(cx)) {
-                // The broker hands it out again.
+                // Skip a lost delivery, because the broker redelivers it.
                 Some(Ok(delivery)) if delivery.is_lost() => delivery.requeue_now(),
                 Some(Ok(delivery)) => return Poll::Ready(Some(Ok(Box::new(delivery)))),
                 Some(Err(error)) => return Poll::Ready(Some(Err(error))),

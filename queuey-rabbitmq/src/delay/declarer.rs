@@ -1,5 +1,7 @@
-//! The channels on which waits are declared. Each declare that is under way has one for itself: a broker may leave one without
-//! an answer for a minute, and a refusal closes its channel.
+//! Channel pool for declaring hold queues and delay levels.
+//!
+//! Each running declare has its own channel, because the broker may take a minute to answer, and a refusal
+//! closes the channel.
 
 use std::{
     collections::HashMap,
@@ -21,25 +23,25 @@ use crate::{
     blocked_settlements::BlockedSettlements,
 };
 
-/// How many channels are kept that nobody declares on.
+/// Maximum number of idle channels kept for reuse.
 const MAX_SPARE_CHANNELS: usize = 4;
 
-/// How many declares a channel is used for. The client library remembers every queue that was declared on a channel until that is
-/// closed.
+/// Number of uses after which a channel is closed. Until then, lapin remembers every queue declared on it.
 const MAX_DECLARES_PER_CHANNEL: u32 = 1_000;
 
-/// From this many turns on, those are forgotten that nobody has.
+/// Number of name locks above which unused ones are removed.
 const LOCK_PRUNE_THRESHOLD: usize = 256;
 
-/// How long an answer may take before that is told.
+/// Time after which an unanswered declare is reported as a blocked settlement.
 const SLOW_DECLARE_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// How often a hold queue may vanish under a publish before the caller hears of it.
+/// Maximum number of retries of a publish whose delay queue has disappeared.
 pub(super) const MAX_UNROUTABLE_RETRIES: u32 = 5;
 
-/// The pause before a declare is made again whose connection broke.
+/// Pause before retrying a declare that timed out or lost its connection.
 pub(super) const DECLARE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Runs the declares of delay queues on pooled channels.
 pub(super) struct Declarer {
     pub(super) connection: ConnectionHandle,
     blocked_settlements: BlockedSettlements,
@@ -48,11 +50,11 @@ pub(super) struct Declarer {
     name_locks: Mutex<HashMap<ShortString, Weak<tokio::sync::Mutex<()>>>>,
 }
 
-/// A channel on which nobody declares now.
+/// An idle channel in the pool.
 struct SpareChannel {
     channel: Channel,
     live: Weak<LiveConnection>,
-    /// How many declares it was used for.
+    /// Number of declares that have used the channel.
     declares: u32,
 }
 
@@ -71,7 +73,7 @@ impl Declarer {
         }
     }
 
-    /// Resolves when nobody else declares the same.
+    /// Locks a queue name, so that only one task at a time declares it.
     pub(super) async fn lock_name(&self, name: &ShortString) -> OwnedMutexGuard<()> {
         let name_lock = {
             let mut name_locks = lock(&self.name_locks);
@@ -88,11 +90,12 @@ impl Declarer {
         name_lock.lock_owned().await
     }
 
-    /// Declares something for a queue on a channel of its own, over the connection that there is now.
+    /// Runs `declare` with exclusive use of a channel. A slow declare is reported under the name `queue`.
     ///
     /// # Errors
     ///
-    /// Where there will be no connection any more. A connection that broke, or an answer that did not come, is the inner error.
+    /// The outer error means that the connection is permanently closed. The inner error is a lost connection,
+    /// a timeout or a failure to open the channel, and can be retried.
     pub(super) async fn declare<T>(
         &self,
         queue: &str,
@@ -110,7 +113,7 @@ impl Declarer {
         let answer = tokio::select! {
             biased;
             answer = tokio::time::timeout(self.timeout, answered) => answer.ok(),
-            // Others wait for their turn behind this one.
+            // Fail early, because other tasks may be waiting for the name lock.
             () = live.lost.cancelled() => None,
         };
         let Some(answer) = answer else { return Ok(Err(not_connected())) };
@@ -130,6 +133,7 @@ impl Declarer {
         spare.pop()
     }
 
+    /// Awaits `declaring`. After `SLOW_DECLARE_THRESHOLD`, lists `queue` as blocked until it resolves.
     async fn report_if_slow<T>(&self, queue: &str, declaring: impl Future<Output = T>) -> T {
         let mut declaring = pin!(declaring);
         if let Ok(answer) = tokio::time::timeout(SLOW_DECLARE_THRESHOLD, declaring.as_mut()).await {

@@ -1,4 +1,5 @@
-//! Delays messages in hold queues. A publish counts only if a [lease](super::lease) shows that the queue outlives the delay.
+//! Delays messages in hold queues. A publish counts only if a [lease](super::lease) shows that the queue
+//! outlives the delay.
 
 use std::{
     collections::HashMap,
@@ -29,13 +30,13 @@ use crate::{
     topology::{DeclareError, QueueSpec, declare_queue, hold_queue_spec},
 };
 
-/// After this many publishes that were too slow, the hold is made longer.
+/// Number of publishes confirmed too late for their lease, from which each retry doubles the delay.
 const MAX_SLOW_PUBLISHES: u32 = 2;
 
-/// How many names are tried for a hold queue, where others have queues of these names.
+/// Maximum number of longer delays to try if a hold queue exists with other arguments.
 const MAX_NAME_CONFLICTS: u32 = 3;
 
-/// From this many leases on, those are forgotten that can not be renewed when another comes.
+/// Minimum number of stored leases before expired ones are removed.
 const LEASE_PRUNE_THRESHOLD: usize = 256;
 
 /// Publisher to the hold queues of all queues.
@@ -49,16 +50,16 @@ pub(super) struct HoldQueues {
 /// The leases of all hold queues.
 struct Leases {
     by_queue: HashMap<ShortString, Lease>,
-    /// Where there are more, those are forgotten that can't be renewed.
+    /// Size of `by_queue` above which expired leases are removed.
     prune_above: usize,
 }
 
-/// A declare of a hold queue.
+/// Record of a successful declare, which keeps a hold queue alive for twice its TTL.
 #[derive(Clone)]
 struct Lease {
-    /// When the declare was sent.
+    /// Time at which the declare was sent.
     sent: Moment,
-    /// When the first declare of a row was sent over which the queue has lived throughout.
+    /// Send time of the earliest declare since which the queue has existed without a gap.
     alive_since: Moment,
     ttl_ms: u32,
     live: Weak<LiveConnection>,
@@ -69,17 +70,18 @@ impl Lease {
         self.sent.age()
     }
 
+    /// Returns `true` if the lease is young enough for a publish and its connection is still up.
     fn is_fresh(&self) -> bool {
         is_fresh(self.age(), self.ttl_ms) && self.live.upgrade().is_some_and(|live| !live.lost.is_cancelled())
     }
 
-    /// The lease of a queue that has just answered another declare.
+    /// Returns the lease after another successful declare, which was sent at `sent`.
     fn renewed(&self, sent: Moment) -> Self {
         let alive_since = if has_lived(self.age(), self.ttl_ms) { self.alive_since } else { sent };
         Lease { sent, alive_since, ..self.clone() }
     }
 
-    /// Whether the queue of an earlier lease is still the one of this.
+    /// Returns `true` if the hold queue has existed without a gap since `earlier`, on the same connection.
     fn covers(&self, earlier: &Lease) -> bool {
         Weak::ptr_eq(&self.live, &earlier.live) && self.alive_since <= earlier.sent
     }
@@ -91,7 +93,8 @@ impl HoldQueues {
         HoldQueues { publisher, options, leases, declarer }
     }
 
-    /// Publishes a message to the hold queue of its delay. Republishes the message if that queue may have expired.
+    /// Publishes a message to the hold queue of its delay. Republishes the message if that queue may have
+    /// expired.
     pub(super) async fn publish(
         &self,
         message: &Message,
@@ -119,7 +122,7 @@ impl HoldQueues {
                     conflicts += 1;
                     ttl_ms = request.extended_ttl_ms(conflicts)?;
                 }
-                // An earlier try may come back all the same.
+                // The copy from an earlier attempt may still be delivered.
                 Err(_) if slow > 0 => return Err(Error::Unconfirmed { job_id: message.id }),
                 Err(error) => return Err(error),
             }
@@ -136,7 +139,8 @@ impl HoldQueues {
         }
     }
 
-    /// Puts a message into its hold queue once. False where it is there, but may go down with its queue.
+    /// Publishes a message to its hold queue once. `Ok(false)` means that the broker confirmed the message,
+    /// but the queue may have expired with it.
     async fn try_publish(
         &self,
         message: &Message,
@@ -158,7 +162,7 @@ impl HoldQueues {
         if is_trusted(lease.age(), ttl_ms) {
             return Ok(true);
         }
-        // The confirm came late: the queue must answer another declare, our own or one that was made in the meantime.
+        // The confirm was late. A newer declare, by any task, must show that the queue has survived.
         tokio::select! {
             now = self.lease(message.queue().as_str(), spec, ttl_ms) => {
                 let has_lived = now.is_ok_and(|now| now.covers(&lease));
@@ -171,7 +175,7 @@ impl HoldQueues {
         }
     }
 
-    /// The lease at hand where enough is left of it, else a new one.
+    /// Returns the stored lease if it is fresh. Otherwise declares the hold queue for a new lease.
     async fn lease(&self, queue: &str, spec: &QueueSpec, ttl_ms: u32) -> Result<Lease> {
         if let Some(lease) = self.fresh_lease(&spec.name) {
             self.observe(HoldLease::Shared);
@@ -215,7 +219,7 @@ impl HoldQueues {
         self.lock().by_queue.get(queue).filter(|lease| lease.is_fresh()).cloned()
     }
 
-    /// The lease that another declare renews.
+    /// Returns the stored lease of any age, or `None` if the queue has no lease on this connection.
     fn previous_lease(&self, queue: &ShortString, live: &Arc<LiveConnection>) -> Option<Lease> {
         self.lock().by_queue.get(queue).filter(|lease| lease.live.as_ptr() == Arc::as_ptr(live)).cloned()
     }
@@ -225,12 +229,12 @@ impl HoldQueues {
         leases.by_queue.insert(queue.clone(), lease);
         if leases.by_queue.len() > leases.prune_above {
             leases.by_queue.retain(|_, lease| has_lived(lease.age(), lease.ttl_ms));
-            // Twice as many as live, so that looking at all of them is rare however many there are.
+            // Doubling the threshold amortizes the cost of the scan.
             leases.prune_above = LEASE_PRUNE_THRESHOLD.max(2 * leases.by_queue.len());
         }
     }
 
-    /// The queue is gone, unless it was declared anew in the meantime.
+    /// Removes the lease of a hold queue that has disappeared, unless the lease is newer than `gone`.
     fn remove_lease(&self, queue: &ShortString, gone: &Lease) {
         let mut leases = self.lock();
         if leases.by_queue.get(queue).is_some_and(|lease| lease.sent <= gone.sent) {

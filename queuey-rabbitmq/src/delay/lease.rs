@@ -1,19 +1,19 @@
-//! How long a hold queue is sure to live, and what that says of a message that was put there. Pure but for the clocks.
+//! Timing rules that decide if a hold queue outlives a message published to it.
 //!
-//! A hold queue deletes itself, with all that waits in it, when twice its time has passed since it was last declared. A
-//! message that reaches it within one time is released before that; a later one may be lost without a word. So a declare
-//! is a lease, counted from the moment it was sent:
+//! The broker deletes a hold queue, with all its messages, two TTLs after its last declare. A message that
+//! arrives within one TTL leaves the queue before that. A later message may be lost silently. So a declare is
+//! a lease, counted from the time it was sent:
 //!
 //! ```text
-//! declare sent          ½                      1                       1.8    2   (times)
-//!      |--- trusted ----|--- declare again: it has lived if answered ---|-- ✗ --| gone
+//! declare sent          ½                      1                       1.8    2   (TTLs)
+//!      |--- trusted ----|--- safe if another declare is answered -------|-- ✗ --| gone
 //! ```
 
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::topology::MAX_DEFERRAL_MS;
 
-/// A moment on both clocks: the one that never goes back, and the one that goes on while a machine is suspended.
+/// A point in time on the monotonic clock and on the wall clock, which also runs during a system suspend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Moment {
     monotonic: Instant,
@@ -25,28 +25,28 @@ impl Moment {
         Moment { monotonic: Instant::now(), wall: SystemTime::now() }
     }
 
-    /// How long ago that is, at the most.
+    /// Returns the elapsed time, by the clock that has advanced more.
     pub(super) fn age(&self) -> Duration {
         self.monotonic.elapsed().max(self.wall.elapsed().unwrap_or_default())
     }
 }
 
-/// Whether a lease of this age is worth a publish: enough of it is left for the confirm to come in time.
+/// Returns `true` if a lease of this age leaves enough time for a publish and its confirm.
 pub(super) fn is_fresh(age: Duration, ttl_ms: u32) -> bool {
     age < ttl_duration(ttl_ms) / 4
 }
 
-/// Whether a message is safe whose confirm came at this age of the lease.
+/// Returns `true` if a message confirmed at this lease age is safe without another declare.
 pub(super) fn is_trusted(age: Duration, ttl_ms: u32) -> bool {
     age <= ttl_duration(ttl_ms) / 2
 }
 
-/// Whether a queue that answered another declare at this age of the lease has lived throughout.
+/// Returns `true` if a declare answered at this lease age proves that the queue has existed without a gap.
 pub(super) fn has_lived(age: Duration, ttl_ms: u32) -> bool {
     age < ttl_duration(ttl_ms) * 9 / 5
 }
 
-/// A hold that gives a slow connection more time; never a shorter one.
+/// Doubles a TTL, up to the maximum, to give a slow connection more time.
 pub(super) fn doubled_ttl(ttl_ms: u32) -> u32 {
     ttl_ms.saturating_mul(2).min(MAX_DEFERRAL_MS)
 }

@@ -39,8 +39,8 @@ impl DelayLevels {
         DelayLevels { publisher, declared: Mutex::default(), declarer }
     }
 
-    /// Sends a message through the delay levels of its queue. They are replicated, and let go of it only when the next has it: so
-    /// it is certain to come back once it is confirmed.
+    /// Publishes a message to the delay levels of its queue. A confirmed message is safe, because each level
+    /// is replicated and keeps the message until the next queue confirms it.
     pub(super) async fn publish(
         &self,
         message: &Message,
@@ -67,14 +67,14 @@ impl DelayLevels {
         }
     }
 
-    /// Makes sure that the levels are there.
+    /// Declares the levels of `route`, unless they were already declared on this connection.
     async fn ensure_declared(&self, queue: &ShortString, route: LevelRoute, job_id: Uuid) -> Result<()> {
         if self.known_levels(queue).covers(route) {
             return Ok(());
         }
         let _name_guard = self.declarer.lock_name(queue).await;
         loop {
-            // Another caller may have made them in the meantime.
+            // Another caller may have declared the levels in the meantime.
             let mut levels = self.known_levels(queue);
             if levels.covers(route) {
                 return Ok(());
@@ -86,7 +86,7 @@ impl DelayLevels {
             });
             match making.await? {
                 Ok(Ok(())) => return Ok(()),
-                // Levels that lead nowhere can't be made.
+                // The work queue is missing, so the lowest level can't be bound to it.
                 Ok(Err(DeclareError::Refused { missing: true, .. })) => {
                     return Err(Error::Unroutable { job_id, queue: queue.to_string() });
                 }
@@ -99,6 +99,7 @@ impl DelayLevels {
         }
     }
 
+    /// Returns the levels of `queue` that were declared on a connection that is still up.
     fn known_levels(&self, queue: &ShortString) -> Levels {
         let lives =
             |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
@@ -108,8 +109,8 @@ impl DelayLevels {
     }
 }
 
-/// Queues whose delay levels the broker refused, each with the connection of the refusal. The levels are tried again on
-/// the next connection.
+/// Queues whose delay levels the broker refused, each with the connection of the refusal. The levels are
+/// tried again on the next connection.
 #[derive(Default)]
 pub(super) struct ForbiddenLevels(Mutex<HashMap<String, Weak<LiveConnection>>>);
 

@@ -1,7 +1,10 @@
-//! Waiting: a delay is rounded up, what it waits in declared, and the message put there.
+//! Delayed publishing: rounds the delay up, declares the delay queues and publishes the message to them.
 //!
-//! For a classic queue that is a hold queue, and the message is trusted only when it is certain to come back: when and why that
-//! is, is told in [`lease`]. For a quorum queue it is delay levels, which stay.
+//! - Classic queues use hold queues, one per delay. A hold queue expires, so a publish needs a [`lease`].
+//! - Quorum queues, and all queues with `Holds::Replicated`, use delay levels, which are replicated and
+//!   permanent. `topology::levels` explains them.
+//!
+//! With `Holds::AsQueue`, a quorum queue falls back to hold queues if the user may not use its levels.
 
 use std::{
     future::{Future, poll_fn},
@@ -53,11 +56,13 @@ impl DelayQueues {
         DelayQueues { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declarer }
     }
 
-    /// Holds a message; it is certain to come back when this is Ok. Gives up when `cancel` resolves.
+    /// Publishes a message with a delay, or fails when `cancel` resolves. `Ok` means that the broker has
+    /// confirmed the message in a queue that outlives the delay.
     ///
     /// # Errors
     ///
-    /// As a publish; once a message was put into a queue that can't be trusted, [`Error::Unconfirmed`].
+    /// [`Error::Unconfirmed`] if a copy has reached a hold queue that may expire too early. Otherwise
+    /// [`Error::DelayTooLong`], or the error of the declare or publish.
     pub(crate) async fn publish(
         &self,
         message: &Message,
@@ -81,8 +86,8 @@ impl DelayQueues {
     }
 }
 
-/// Once it has resolved, it does so whenever it is asked again: an answer may come at that very moment, and leave more to
-/// be done.
+/// Wraps `cancel` so that it can be polled again after it has resolved. A confirm may arrive at the same
+/// moment, and the next step then polls `cancel` again.
 fn latch(cancel: impl Future<Output = Error>) -> impl Future<Output = Error> {
     let (mut cancel, mut latched) = (Box::pin(cancel), None);
     poll_fn(move |cx| {

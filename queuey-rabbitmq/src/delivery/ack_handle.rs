@@ -1,4 +1,4 @@
-//! The claim on one delivery: it is ended once, its successor first, or goes back when it is dropped.
+//! The handle that settles one delivery, or requeues it when dropped unsettled.
 
 use std::{
     sync::{
@@ -18,23 +18,23 @@ mod successor;
 use super::{recently_settled::MessageKey, source::DeliverySource};
 use crate::{amqp::acks::AckMethod, error::failure, topology::consumer_timeout};
 
-/// Why a delivery could not be ended as it should.
+/// Failure to settle a delivery.
 pub(crate) enum SettleFailure {
-    /// It is out of our hands: the broker hands it out again.
+    /// This process no longer owns the delivery. The broker redelivers the message.
     Lost(Error),
-    /// This can never succeed; something else may.
+    /// This settlement has failed for good, but the delivery can still be settled in another way.
     Permanent(Error),
 }
 
-/// The claim on a delivery. A clone is the same claim; when the last is gone and nobody has ended the delivery, it goes
-/// back.
+/// Shared handle for settling one delivery. Dropping the last clone requeues an unsettled delivery.
 #[derive(Clone)]
 pub(crate) struct AckHandle(Arc<AckState>);
 
+/// State shared by the clones of an [`AckHandle`].
 struct AckState {
     source: Arc<DeliverySource>,
     tag: u64,
-    /// `None` for a message without a nonce, which can't be recognized when it comes again.
+    /// `None` if the message has no nonce, so that a redelivery can't be recognized.
     key: Option<MessageKey>,
     received: Instant,
     settled: AtomicBool,
@@ -56,7 +56,7 @@ impl AckHandle {
         &self.0.source
     }
 
-    /// Resolves when the broker hands the delivery out again, whatever is done with it.
+    /// Resolves when the delivery is lost: its channel is gone, or the broker's ack timeout has requeued it.
     pub(crate) fn lost(&self) -> BoxFuture<'static, ()> {
         let (lost, cancelled) = (self.0.source.lost.clone(), self.0.source.cancelled.clone());
         let ack_deadline = self.0.ack_deadline();
@@ -72,7 +72,7 @@ impl AckHandle {
         })
     }
 
-    /// Ends the delivery.
+    /// Acks, nacks or rejects the delivery, and waits for the write. Fails if the delivery is lost.
     pub(crate) async fn settle(&self, end: AckMethod) -> Result<(), SettleFailure> {
         self.0.settled.store(true, SeqCst);
         if self.0.is_lost() || !self.0.source.acks.send(self.0.tag, end).await {
@@ -81,8 +81,10 @@ impl AckHandle {
         Ok(())
     }
 
-    /// Acknowledges the delivery with the next frame. A job that is done has nothing to wait for: if the channel dies before the
-    /// frame is through, the message comes again, and this process acknowledges it. Another process runs it again.
+    /// Queues an ack without waiting for the write. Fails if the delivery is lost.
+    ///
+    /// If the channel closes before the write, the broker redelivers the message. This process then
+    /// recognizes and acks it. Another process runs the job again.
     pub(crate) fn ack(&self) -> Result<(), SettleFailure> {
         self.0.settled.store(true, SeqCst);
         if self.0.is_lost() || !self.0.source.acks.send_now(self.0.tag, AckMethod::Ack) {
@@ -92,18 +94,19 @@ impl AckHandle {
         Ok(())
     }
 
-    /// Whether the broker hands the delivery out again, whatever is done with it.
+    /// Returns `true` if the delivery can no longer be settled, so that the broker redelivers it.
     pub(crate) fn is_lost(&self) -> bool {
         self.0.is_lost()
     }
 
-    /// Hands the delivery back without waiting for it.
+    /// Queues a nack with requeue, without waiting for the write.
     pub(crate) fn requeue_now(&self) {
         self.0.settled.store(true, SeqCst);
         self.0.source.acks.send_now(self.0.tag, AckMethod::NackRequeue);
     }
 }
 
+/// Sleeps until `time`, or forever if it is `None`.
 async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time.into()).await,
@@ -117,8 +120,8 @@ impl AckState {
         self.key.inspect(|key| self.source.recently_settled.remember(*key)).is_some()
     }
 
-    /// When the broker takes the delivery back by itself, where that is known. It says so by ending the subscription,
-    /// and takes a late acknowledgement without a word.
+    /// Returns the time at which the broker requeues the delivery, or `None` if it is unknown. The broker
+    /// only signals this by cancelling the consumer, and silently accepts a late ack.
     fn ack_deadline(&self) -> Option<Instant> {
         self.received.checked_add(consumer_timeout(&self.source.config)?)
     }

@@ -1,4 +1,4 @@
-//! Messages that are no job: put aside byte for byte, with the reason, so that none of them stalls a consumer.
+//! Dead-letters messages that are not valid envelopes, with the body unchanged, so they can't stall a queue.
 
 use std::time::Duration;
 
@@ -16,16 +16,17 @@ use crate::{
     options::DeadLetters,
 };
 
-/// What a dead letter gives as the reason.
+/// Value of the `x-death-reason` header of a malformed message.
 const DEATH_REASON: &str = "malformed envelope";
 
-/// The most bytes of the message that its report carries.
+/// Maximum number of body bytes in an [`Error::Malformed`].
 const MAX_REPORTED_BYTES: usize = 64 * 1024;
 
-/// How long a message is kept that can't be put aside, so that it does not go round without a pause.
+/// Pause before requeuing a message that can't be dead-lettered. It prevents a tight redelivery loop.
 const REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
-/// Puts a message aside. Gives what is to be reported, or nothing where the broker hands the message out again.
+/// Dead-letters a malformed message, or rejects it with `DeadLetters::Reject`. Returns the error to report to
+/// the worker, or `None` if settling failed and the broker redelivers the message.
 pub(crate) async fn dead_letter_malformed(
     ack_handle: AckHandle,
     received: Received,
@@ -63,7 +64,7 @@ pub(crate) async fn dead_letter_malformed(
                 "a message that is no job can't be put aside: handed back in a while"
             );
             tokio::time::sleep(REQUEUE_DELAY).await;
-            // Where even that fails, the broker has it already.
+            // If the nack fails, the delivery is lost and the broker requeues it anyway.
             let _ = ack_handle.settle(AckMethod::NackRequeue).await;
             None
         }

@@ -1,4 +1,30 @@
-//! A delivery of a job, and how each settlement is carried out: the successor first, then the acknowledgement.
+//! Deliveries of jobs, and their settlement on the broker.
+//!
+//! To settle a delivery is to ack, requeue or reject it. A retry, deferral, dead letter or copy first
+//! publishes a *successor*. The original is acked only after the broker has confirmed the successor.
+//!
+//! # Settlements that fail
+//!
+//! [`transience`] classifies the error of a failed publish. The cases are:
+//!
+//! - **Lost publish connection, broker alarm, missing confirm.** The publish is retried. The connection
+//!   reports the problem once, as `ConnectionLost` or `Blocked`, and in `Health::connected` or
+//!   `Health::blocked`.
+//! - **Full or missing queue, broker limit, missing permission.** The publish is retried with pauses of up to
+//!   5 s until an operator fixes the cause. Each job logs one warning. The queue appears in
+//!   `Health::held_up`, and reports `SettlingHeldUp` and `SettlingResumed` once.
+//! - **Hold queue with other arguments.** The job uses the hold queue of the next longer delay.
+//! - **Successor that can never be published**, such as an oversized one. The delivery returns to the worker,
+//!   which dead-letters it as `undeliverable`.
+//! - **Failed copy of a redelivery.** The worker runs the original, and the redelivery goes uncounted.
+//! - **Lost consumer channel.** The settlement fails, and the broker redelivers the message.
+//!   [`recently_settled`] detects the duplicate if the successor was already confirmed.
+//! - **Publish connection given up** by the reconnect policy (`GaveUp`, `Health::given_up`). The worker
+//!   stops, and its deliveries are requeued.
+//!
+//! Retries end after about half of the ack timeout. The delivery is then requeued, and its job runs again.
+//! Other jobs keep running during the retries: the worker frees the slot before it settles, and
+//! [`slow_settlements`] keeps the prefetch from filling up.
 
 use std::time::Duration;
 
@@ -27,19 +53,19 @@ use crate::{
     options::DeadLetters,
 };
 
-/// A job in the hands of a worker.
+/// A received job and the handle that settles it.
 pub(crate) struct RabbitMqDelivery {
     ack_handle: AckHandle,
     envelope: Envelope,
     redelivered: bool,
     delivery_count: Option<u32>,
-    /// When it was to come back from where it was held.
+    /// Due time of a delayed job, in milliseconds since the Unix epoch. `None` if it had no delay.
     available_at_ms: Option<u64>,
 }
 
 impl RabbitMqDelivery {
     pub(crate) fn new(ack_handle: AckHandle, envelope: Envelope, received: &Received) -> Self {
-        // Only a quorum queue counts; on a classic one the header may be anybody's.
+        // Only quorum queues count deliveries. On a classic queue, the header comes from the publisher.
         let header_count = delivery_count(&received.properties);
         let delivery_count = match ack_handle.source().counts_deliveries {
             Some(counts_deliveries) => counts_deliveries.then_some(header_count.unwrap_or(0)),
@@ -50,11 +76,12 @@ impl RabbitMqDelivery {
         RabbitMqDelivery { ack_handle, envelope, redelivered, delivery_count, available_at_ms }
     }
 
-    /// Hands a delivery back that no worker has seen.
+    /// Requeues a delivery that never reached the worker, without waiting for the write.
     pub(crate) fn requeue_now(self) {
         self.ack_handle.requeue_now();
     }
 
+    /// Carries out a settlement on the broker.
     async fn apply(&self, settlement: Settlement) -> Result<(), SettleFailure> {
         match settlement {
             Settlement::Ack | Settlement::Discard => self.ack_handle.ack(),
@@ -89,7 +116,7 @@ impl RabbitMqDelivery {
     }
 
     fn delay_request(&self, delay: Duration, granularity: Duration) -> DelayRequest {
-        // A little longer is better than not at all.
+        // A slightly longer delay is better than a blocked settlement.
         DelayRequest {
             config: self.ack_handle.source().config.clone(),
             delay,
@@ -107,6 +134,7 @@ impl RabbitMqDelivery {
         self.ack_handle.publish_then_ack(successor).await
     }
 
+    /// Moves the job to its dead-letter queue, or rejects it with `DeadLetters::Reject`.
     async fn publish_dead_letter(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
         let services = &self.ack_handle.source().services;
         if services.context.options.dead_letters == DeadLetters::Reject {
@@ -121,14 +149,15 @@ impl RabbitMqDelivery {
         self.ack_handle.publish_then_ack(successor).await
     }
 
-    /// What is published for a delivery goes to the queue it was consumed from, whatever its body says.
+    /// Encodes a successor for the subscription's queue, regardless of the queue named in the envelope.
     fn encode(&self, next: &Envelope) -> Result<Message, SettleFailure> {
         let config = &self.ack_handle.source().config;
         let message = Message::job(next, &config.name, config.durable).map_err(SettleFailure::Permanent)?;
         Ok(message.with_attempt(self.envelope.attempt))
     }
 
-    /// Makes what takes the place of a redelivery. It keeps the nonce if it has a higher count: the two keys must differ.
+    /// Encodes the copy that replaces a redelivery. The copy keeps the nonce only if its redelivery count is
+    /// higher, because its [`MessageKey`] must differ from the original's.
     fn redelivery_copy(&self, next: &Envelope) -> Result<Message, SettleFailure> {
         let message = self.encode(next)?;
         Ok(match self.ack_handle.key() {

@@ -1,5 +1,12 @@
-//! Messages that this process has settled lately. If an acknowledgement is lost with its connection, the broker delivers the message
-//! again; it is then acknowledged, because another run or another copy would make two jobs of one.
+//! Remembers the messages that this process has settled, to detect duplicates.
+//!
+//! If an ack is lost with its connection, the broker redelivers the original, although the job is done or its
+//! successor is already queued. Running or copying the original would duplicate the job, and each further
+//! connection loss would multiply the copies.
+//!
+//! So each message carries a random nonce, which a redelivery copy shares with its original. A message whose
+//! nonce and redelivery count were already settled is acked without running. The job id can't replace the
+//! nonce, because two enqueues may use the same id.
 
 use std::{
     collections::VecDeque,
@@ -14,8 +21,8 @@ use crate::message::nonce;
 /// Maximum number of remembered messages per queue. The oldest are forgotten.
 const MAX_REMEMBERED: usize = 16_384;
 
-/// Identifies a message. Two enqueues under one job id have different nonces. A copy that counts a redelivery keeps the nonce, and has a
-/// higher count than its original.
+/// Identifies a message. Two enqueues under one job id have different nonces. A copy that counts a redelivery
+/// keeps the nonce, and has a higher count than its original.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MessageKey {
     pub(crate) nonce: i64,
@@ -43,7 +50,7 @@ impl RecentlySettled {
         keys.push_back(key);
     }
 
-    /// Returns true if a delivery is left over from a message that was settled. It may be the original of a copy that was settled.
+    /// Returns `true` if a delivery is a duplicate: this message or a later copy of it was already settled.
     pub(crate) fn contains(&self, key: MessageKey, redelivered: bool) -> bool {
         // An operator may publish an old message once more. Its first delivery is always run.
         let may_be_left_over = redelivered || key.redeliveries > 0;

@@ -1,4 +1,4 @@
-//! What settling needs of the backend, and what takes the place of a delivery.
+//! Backend services that settlements use, and the [`Successor`] that replaces a delivery.
 
 use std::{
     collections::HashMap,
@@ -25,35 +25,35 @@ use crate::{
     topology::dead_queue_name,
 };
 
-/// How often it is looked at whether the copy of a redelivery can be published, and after how many looks in vain the
-/// redelivery itself is run.
+/// Interval between checks of the connection while the copy of a redelivery is being published.
 const REPUBLISH_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Consecutive checks without a usable connection after which the original runs instead of its copy.
 const MAX_DISCONNECTED_POLLS: u32 = 10;
 
-/// How long the broker is taken to take messages, once it has.
+/// Minimum time between two probes for a broker alarm.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A queue that is not there.
+/// Routing key of the alarm probe. No queue is expected to have this name.
 const NONEXISTENT_QUEUE: &str = "queuey.nowhere";
 
-/// What settling needs of the backend.
+/// Publisher, delay queues and probes shared by all deliveries of a backend.
 pub(crate) struct SettleServices {
     pub(crate) context: BackendContext,
-    /// The link that messages are published over.
+    /// The publish connection.
     pub(crate) connection: ConnectionHandle,
     pub(crate) publisher: Publisher,
     pub(crate) delay_queues: DelayQueues,
     pub(crate) blocked_settlements: BlockedSettlements,
-    /// The messages that were settled lately, by the queue of their jobs.
+    /// Recently settled messages, by queue name.
     recently_settled: Mutex<HashMap<String, Arc<RecentlySettled>>>,
-    /// Held by the subscription that is tried alone, to find the queue with a message that can't be read.
+    /// Lock that makes subscriptions resubscribe one at a time, to find a queue with an unparsable message.
     pub(crate) parse_error_probe: tokio::sync::Mutex<()>,
-    /// When it was last tried whether the broker takes messages.
+    /// End time of the last probe for a broker alarm. `None` before the first probe.
     pub(crate) last_alarm_probe: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl SettleServices {
-    /// Starts what publishes over a link.
+    /// Creates the services and starts the publisher on `connection`.
     pub(crate) fn new(context: BackendContext, connection: ConnectionHandle) -> Self {
         let publisher = Publisher::start(&connection, context.options.publish_channels);
         let blocked_settlements = BlockedSettlements::new(context.reporter.clone());
@@ -76,19 +76,19 @@ impl SettleServices {
         }
     }
 
-    /// Returns the messages of a queue that were settled lately. All subscriptions to the queue share them.
+    /// Returns the messages of a queue that were settled recently. All subscriptions to the queue share them.
     pub(super) fn recently_settled(&self, queue: &str) -> Arc<RecentlySettled> {
         let mut recently_settled = self.recently_settled.lock().unwrap_or_else(PoisonError::into_inner);
         recently_settled.entry(queue.to_owned()).or_default().clone()
     }
 
-    /// The dead-letter queue of a queue.
+    /// Returns the name of the dead-letter queue of `queue`.
     pub(crate) fn dead_queue(&self, queue: &str) -> String {
         dead_queue_name(queue, &self.context.options.dead_suffix)
     }
 
-    /// Resolves when a copy is not to be waited for any more: at once in an alarm, soon where there is no connection, else
-    /// with the patience of a producer.
+    /// Resolves when the publish of a redelivery copy should be cancelled: as soon as the broker blocks
+    /// publishers, after a second without a connection, or at the normal publish timeout.
     pub(super) async fn republish_timeout(&self) -> Error {
         let unavailable = async {
             let mut closed = 0;
@@ -105,17 +105,19 @@ impl SettleServices {
         }
     }
 
-    /// Publishes something to nowhere, unless that was done a moment ago: of an alarm the broker tells only those who publish, and takes in what they
-    /// have written when it is over. A copy would come then, though its original was run.
+    /// Publishes an unroutable message to detect a broker alarm, at most once per `MIN_PROBE_INTERVAL`.
+    ///
+    /// The broker reports an alarm only to connections that publish, and accepts their messages after the
+    /// alarm. Without the probe, a redelivery copy would arrive then, although its original has already run.
     pub(super) async fn probe_for_alarm(&self) {
         let mut last_alarm_probe = self.last_alarm_probe.lock().await;
         if last_alarm_probe.is_some_and(|at| at.elapsed() < MIN_PROBE_INTERVAL) {
             return;
         }
-        // With an id, by which what comes back is known.
+        // The publisher needs an id to match the returned message.
         let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
         if let Ok(probe) = Message::raw(NONEXISTENT_QUEUE, properties, Vec::new()) {
-            // It is refused as unroutable where there is no alarm.
+            // Without an alarm, the broker returns the probe as unroutable.
             let _ = self.publisher.publish_until(probe, self.republish_timeout()).await;
         }
         *last_alarm_probe = Some(Instant::now());
@@ -136,7 +138,7 @@ impl SettleServices {
         }
     }
 
-    /// Makes a dead-letter queue that was found missing.
+    /// Redeclares the missing dead-letter queue of `queue`, if the options allow it. Logs failures.
     pub(super) async fn recreate_dead_queue(&self, queue: &str) {
         let making = async {
             let Ok(live) = self.connection.ready().await else { return };
@@ -154,7 +156,7 @@ impl SettleServices {
     }
 }
 
-/// What takes the place of a delivery.
+/// Message that replaces a delivery. It must be confirmed before the original is acked.
 #[derive(Debug, Clone)]
 pub(crate) enum Successor {
     Immediate(Message),

@@ -1,4 +1,7 @@
-//! Deliveries whose settlement takes its time. They take up the prefetch, and nothing else comes in where they fill it.
+//! Counts settlements that take more than a second.
+//!
+//! Their deliveries are unacked, so enough of them would stop the broker from delivering. When they occupy
+//! half of a channel's prefetch, the subscription continues on a new channel, up to four channels in all.
 
 use std::sync::{
     Arc,
@@ -7,7 +10,7 @@ use std::sync::{
 
 use tokio::sync::Notify;
 
-/// How many of a subscription are late.
+/// Counter of the slow settlements on one consumer channel.
 #[derive(Debug)]
 pub(crate) struct SlowSettlements {
     prefetch: usize,
@@ -15,7 +18,7 @@ pub(crate) struct SlowSettlements {
     congested: Notify,
 }
 
-/// One of them. Dropped, it is settled.
+/// Guard that counts one settlement as slow until it is dropped.
 pub(crate) struct SlowGuard(Arc<SlowSettlements>);
 
 impl SlowSettlements {
@@ -35,12 +38,12 @@ impl SlowSettlements {
         SlowGuard(self.clone())
     }
 
-    /// Whether they take up half of the prefetch.
+    /// Returns `true` if slow settlements occupy at least half of the prefetch.
     pub(crate) fn is_congested(&self) -> bool {
         self.count.load(SeqCst) * 2 >= self.prefetch
     }
 
-    /// Resolves when they do.
+    /// Resolves when slow settlements occupy at least half of the prefetch.
     pub(crate) async fn congested(&self) {
         while !self.is_congested() {
             self.congested.notified().await;

@@ -11,34 +11,35 @@ use crate::amqp::{acks::AckSender, connection::LiveConnection};
 
 /// The queue of a subscription.
 pub(crate) struct ConsumeTarget {
-    /// The queue whose jobs they are.
+    /// Configuration of the queue that the jobs belong to.
     pub(crate) config: Arc<QueueConfig>,
-    /// The queue under its earlier name, if the jobs are consumed from there.
+    /// Former name of the queue, to consume from instead. `None` consumes the queue itself.
     pub(crate) old_queue: Option<ShortString>,
 }
 
 impl ConsumeTarget {
+    /// Returns the name of the broker queue to consume.
     pub(crate) fn queue(&self) -> &str {
         self.old_queue.as_ref().map_or(&self.config.name, ShortString::as_str)
     }
 }
 
-/// A consumer channel, as its deliveries see it. It is closed when the last of them is gone.
+/// State shared by all deliveries of one consumer channel. The channel closes after this is dropped.
 pub(crate) struct DeliverySource {
-    /// The queue whose jobs they are.
+    /// Configuration of the queue that the jobs belong to.
     pub(crate) config: Arc<QueueConfig>,
-    /// True if the broker counts the deliveries of a message. `None` if only the messages show it.
+    /// True for a quorum queue, which counts deliveries. `None` if the queue's kind is unknown.
     pub(crate) counts_deliveries: Option<bool>,
     pub(crate) services: Arc<SettleServices>,
     pub(crate) acks: AckSender,
     pub(crate) slow_settlements: Arc<SlowSettlements>,
-    /// The messages of the queue that were settled lately.
+    /// The messages of the queue that were settled recently.
     pub(crate) recently_settled: Arc<RecentlySettled>,
-    /// Settlements that are under way.
+    /// Running tasks that publish a successor and ack its original.
     pub(super) settle_tasks: TaskTracker,
-    /// Fires when the broker will hand out again all that was not settled.
+    /// Fires when the channel is lost. The broker then redelivers all its unsettled messages.
     pub(crate) lost: CancellationToken,
-    /// Fires when the broker has ended the subscription while the channel lives.
+    /// Fires when the broker cancels the consumer but leaves the channel open.
     pub(crate) cancelled: CancellationToken,
     /// Number of unsettled deliveries of the connection.
     pub(crate) in_flight: Arc<AtomicUsize>,
@@ -68,7 +69,7 @@ impl DeliverySource {
         }
     }
 
-    /// Resolves when all that was settled or handed back has reached the broker, or the channel is gone.
+    /// Waits until all settlements have reached the broker, or the channel is lost.
     pub(crate) async fn flush(&self) {
         self.settle_tasks.close();
         self.settle_tasks.wait().await;

@@ -1,23 +1,22 @@
-//! Whether a settlement that failed may succeed later, and by whose doing. Pure; ARCHITECTURE.md has the table of what
-//! follows.
+//! Classifies the errors of publishing a successor. The [parent module](super) lists the consequences.
 
 use queuey_core::Error;
 
-/// What is to be expected of another try.
+/// Class of a publish error, which decides if the publish is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Transience {
-    /// The trouble passes by itself.
+    /// The problem goes away without intervention.
     Transient,
-    /// Something has to change on the broker: a limit, a permission, a queue, a node that is down.
+    /// An operator must fix a limit, a permission, a queue or a node that is down.
     NeedsOperator,
-    /// It can never succeed, whoever does what.
+    /// No retry can succeed.
     Permanent,
 }
 
 impl Transience {
     pub(crate) fn of(error: &Error) -> Self {
         match error {
-            // What is given up ends the subscription as well, and the delivery goes to another worker.
+            // `GaveUp` also ends the subscription, so the delivery goes to another worker.
             Error::NotConnected
             | Error::GaveUp { .. }
             | Error::Blocked { .. }

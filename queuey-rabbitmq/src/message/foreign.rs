@@ -1,4 +1,4 @@
-//! What is kept of a message that somebody else has written. Pure.
+//! Selects the properties and headers that the dead letter of a malformed message keeps.
 
 use lapin::{
     BasicProperties,
@@ -10,13 +10,13 @@ use crate::topology::headers::{
     HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_ORIGINAL_QUEUE,
 };
 
-/// What is kept of foreign headers, in bytes.
+/// Maximum total size of the copied headers.
 const MAX_FOREIGN_HEADER_BYTES: usize = 32 * 1024;
 
-/// How deep foreign headers may be nested to be kept.
+/// Maximum nesting depth of a copied header.
 pub(super) const MAX_NESTING: usize = 8;
 
-/// What is kept of the properties of a foreign message.
+/// Returns the properties and headers that are safe to copy to a dead letter.
 pub(super) fn kept_properties(foreign: &BasicProperties) -> BasicProperties {
     let mut properties = BasicProperties::default().with_headers(kept_headers(foreign.headers().as_ref()));
     macro_rules! keep {
@@ -38,7 +38,7 @@ pub(super) fn kept_properties(foreign: &BasicProperties) -> BasicProperties {
     properties
 }
 
-/// The foreign headers that fit, but for the broker's own bookkeeping and for names we write ourselves.
+/// Returns the headers that fit the size and nesting limits, except for reserved names.
 fn kept_headers(foreign: Option<&FieldTable>) -> FieldTable {
     let mut headers = FieldTable::default();
     let mut budget = MAX_FOREIGN_HEADER_BYTES;
@@ -57,7 +57,8 @@ fn kept_headers(foreign: Option<&FieldTable>) -> FieldTable {
     headers
 }
 
-/// Names that mean something to the broker or to us: copied, they would route, loop or lie.
+/// Returns `true` for headers of the broker or of queuey. Copying them could reroute the message, cause a
+/// loop or record false data.
 fn is_reserved(name: &str) -> bool {
     const OWN_HEADERS: [&str; 9] = [
         HEADER_ATTEMPT,
@@ -78,7 +79,8 @@ fn is_reserved(name: &str) -> bool {
         || OWN_HEADERS.contains(&name)
 }
 
-/// The bytes a value takes on the wire; `None` for what is nested too deep or can't be written.
+/// Returns an upper bound of the encoded size in bytes. `None` if the value is nested too deeply or can't be
+/// encoded.
 pub(super) fn wire_size(value: &AMQPValue, nesting: usize) -> Option<usize> {
     let payload = match value {
         AMQPValue::LongString(text) => 4 + text.len(),

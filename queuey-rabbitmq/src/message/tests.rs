@@ -162,7 +162,7 @@ fn the_brokers_count_is_read_in_every_width() {
     assert_eq!(delivery_count(&BasicProperties::default()), None);
 }
 
-/// Headers as foreign clients may send them, deep and large ones too.
+/// Generates header values that other clients may send, including large and deeply nested ones.
 fn foreign() -> impl Strategy<Value = AMQPValue> {
     let leaf = prop_oneof![
         any::<bool>().prop_map(AMQPValue::Boolean),

@@ -1,4 +1,4 @@
-//! Asks the leader of a queue's schedules what it has, for nobody else can see what it holds.
+//! Lists the schedules of a queue by asking the leader, whose unacked firings are hidden from other clients.
 
 use std::time::Duration;
 
@@ -19,20 +19,20 @@ use crate::{
     topology::schedule_queue_name,
 };
 
-/// How long a leader may take to answer.
+/// Timeout for the leader's reply.
 const LEADER_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// After so much silence all that is on a queue has come.
+/// Time without a message after which the schedule queue counts as fully read.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The broker's own queue for answers: they come over the channel that has asked.
+/// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
 const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// The schedules of a queue; none where it never had any.
+/// Lists the schedules of a queue. The listing is empty if the schedule queue doesn't exist.
 ///
 /// # Errors
 ///
-/// How the connection was lost.
+/// Fails if the connection is lost or the broker refuses a request.
 pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Result<Listing> {
     let live = connection.ready().await?;
     let failed = |error| failure(format!("the schedules of queue `{queue}`: {}", describe(&error)));
@@ -53,7 +53,7 @@ pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Res
     Ok(listing)
 }
 
-/// What the leader answers, where there is one.
+/// Requests the listing from the leader. `None` if no valid reply arrives in time.
 async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option<Listing>> {
     let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
     let mut answers = channel
@@ -61,7 +61,7 @@ async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result
         .await?;
     let question = Notice::Question { reply_to: DIRECT_REPLY_TO.to_owned() };
     let Ok(question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
-    // Nobody needs the answer later.
+    // Expire the request, because a later reply would be useless.
     let expiration = ShortString::from(LEADER_REPLY_TIMEOUT.as_millis().to_string());
     let properties = question.properties.clone().with_expiration(expiration);
     let options = BasicPublishOptions::default();
@@ -71,7 +71,7 @@ async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result
     Ok(answer.and_then(|answer| Listing::from_bytes(&answer.data)))
 }
 
-/// What is on the queue while nobody leads. It goes back when the channel is closed.
+/// Reads the firings from a schedule queue without a leader. Closing the channel requeues them.
 async fn browse_firings(channel: &Channel, schedules: ShortString) -> lapin::Result<Listing> {
     let options = BasicConsumeOptions::default();
     let mut left = channel.basic_consume(schedules, "".into(), options, FieldTable::default()).await?;

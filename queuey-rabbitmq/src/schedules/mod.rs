@@ -1,8 +1,8 @@
-//! A worker's place at the schedules of a queue: a channel of its own, on which it consumes the schedule queue and publishes all that it
-//! fires.
+//! A worker's subscription to a schedule queue.
 //!
-//! The broker gives the messages of that queue to one consumer until that has gone. What is published comes over the same channel,
-//! so that it can't arrive once the broker has given them to another.
+//! The broker delivers to one subscriber at a time (single active consumer), which is the leader. The leader
+//! holds the last firing of each schedule unacked. It publishes on the channel on which it consumes, so its
+//! publishes can't arrive after another worker has become the leader.
 
 use std::{
     sync::{
@@ -44,28 +44,30 @@ use crate::{
     topology::{DeclareError, schedule_consumer_arguments, schedule_queue_name},
 };
 
-/// How long the broker may take to close a channel.
+/// Timeout for closing the channel.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long the broker may take to confirm an answer.
+/// Timeout for publishing the reply to a listing request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A place at the schedules of a queue.
+/// A subscription to a schedule queue, which consumes and publishes on one channel.
 struct ScheduleSubscription {
     live: Arc<LiveConnection>,
     channel: Channel,
-    /// Where it is looked whether the queue is there: a channel on which it is not is closed.
+    /// Separate channel for checking that the work queue exists, because a failed check closes its channel.
     check_channel: Mutex<Option<Channel>>,
     program: String,
+    /// Name of the work queue.
     queue: ShortString,
+    /// Name of the schedule queue.
     schedules: String,
 }
 
-/// Takes a place, once the broker takes messages.
+/// Waits until the connection accepts publishes, then declares the schedule queue and subscribes to it.
 ///
 /// # Errors
 ///
-/// What the broker refuses, or how the connection was lost.
+/// Fails if the connection is lost or the broker refuses a request.
 pub(crate) async fn take_seat(
     connection: &ConnectionHandle,
     context: &BackendContext,
@@ -73,7 +75,7 @@ pub(crate) async fn take_seat(
 ) -> Result<Seated> {
     let live = connection.ready().await?;
     let failed = |error| failure(format!("the schedules of queue `{}`: {}", config.name, describe(&error)));
-    // Somebody may have deleted it.
+    // The schedule queue may have been deleted since startup.
     match context.topology.declare_schedules(&live.channels, config).await {
         Err(DeclareError::Refused { error, .. }) => return Err(error),
         Err(DeclareError::Lost(error)) => return Err(failed(error)),
@@ -113,7 +115,7 @@ impl ScheduleSubscription {
     async fn consume(&self, config: &QueueConfig) -> lapin::Result<lapin::Consumer> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         self.channel.confirm_select(ConfirmSelectOptions::default()).await?;
-        // Without a number, quorum queues have one of their own.
+        // Without an explicit prefetch, quorum queues apply their own limit.
         self.channel.basic_qos(u16::MAX, BasicQosOptions::default()).await?;
         let queue = ShortString::from(self.schedules.as_str());
         let tag = ShortString::from(format!("queuey.schedules.{}", NEXT.fetch_add(1, Relaxed)));
@@ -122,7 +124,8 @@ impl ScheduleSubscription {
             .await
     }
 
-    /// Publishes a message and waits for the answer, however long that takes: a broker that takes nothing now will.
+    /// Publishes a message and waits for the confirm. There is no timeout, because a blocked broker still
+    /// accepts the message after its alarm.
     async fn publish(&self, message: Result<Message>) -> Told {
         let message = match message {
             Ok(message) => message,
@@ -150,7 +153,7 @@ impl ScheduleSubscription {
         }
     }
 
-    /// Whether the queue of the jobs is there. Where it is not, the broker confirms a job that only the schedule queue got.
+    /// Fails if the work queue is missing. The broker would confirm a job that only the schedule queue got.
     async fn check_queue_exists(&self, job: &Envelope) -> Result<()> {
         let mut check_channel = self.check_channel.lock().await;
         let lost = |error| failure(describe(&error));
@@ -168,8 +171,8 @@ impl ScheduleSubscription {
             Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_missing()) => {
                 Err(Error::Unroutable { job_id: job.job_id, queue: self.queue.to_string() })
             }
-            // RabbitMQ 4.3 hides from a user without permissions whether a queue exists. This worker consumes the
-            // queue, so the queue most likely exists.
+            // RabbitMQ 4.3 hides from a user without permissions whether a queue exists. This worker consumes
+            // the queue, so the queue most likely exists.
             Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_forbidden()) => Ok(()),
             Err(error) => Err(lost(error)),
         }
@@ -208,7 +211,7 @@ impl Seat for ScheduleSubscription {
             let Ok(to) = short_name(reply_to) else { return };
             let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
             let body = listing.to_bytes();
-            // Whoever has asked may be gone. The client library keeps each confirm that nobody awaits.
+            // Ignore errors, because the requester may be gone. Await the confirm, or lapin retains it.
             let answering = async {
                 self.channel
                     .basic_publish(ShortString::default(), to, options, &body, properties)
@@ -221,7 +224,7 @@ impl Seat for ScheduleSubscription {
 
     fn let_go(&self, number: u64) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            // Where it fails the place is lost, and what was held is told again.
+            // If the ack fails, the channel is lost and the broker redelivers the notice.
             let _ = self.channel.basic_ack(number, BasicAckOptions::default()).await;
         })
     }

@@ -1,4 +1,4 @@
-//! Notices of a schedule queue ↔ AMQP messages. All that they say is in headers, so that one goes with any job.
+//! Encodes and decodes the notices of a schedule queue. They use headers, so that the body can be any job.
 
 use lapin::{
     BasicProperties,
@@ -21,27 +21,27 @@ const HEADER_UNKNOWN_SINCE: &str = "x-unknown-since";
 const HEADER_BARRIER: &str = "x-barrier";
 const HEADER_DOUBT: &str = "x-doubt";
 
-/// Queues that get a message beside the one that it is for. The broker puts it into all of them, and takes the header out.
+/// Header with additional routing keys. The broker copies the message to those queues and removes the header.
 const HEADER_BCC: &str = "BCC";
 
-/// A job with its firing, for its queue and for the schedule queue beside it.
+/// Encodes a scheduled job with its firing. One publish routes it to the work queue and the schedule queue.
 ///
 /// # Errors
 ///
-/// For a name that is too long.
+/// Fails if the queue name is too long.
 pub(super) fn fired(job: &Envelope, firing: &Firing, schedules: &str) -> Result<Message> {
     let copy = FieldArray::from(vec![AMQPValue::LongString(schedules.into())]);
     let message = with_firing(Message::job(job, &job.queue, true)?, firing);
     Ok(message.with_header(HEADER_BCC, AMQPValue::FieldArray(copy)))
 }
 
-/// A notice for a schedule queue.
+/// Encodes a notice for the schedule queue `schedules`.
 ///
 /// # Errors
 ///
-/// For a name that is too long.
+/// Fails if the queue name or the reply address is too long.
 pub(super) fn message(notice: &Notice, schedules: &str) -> Result<Message> {
-    // What carries no job is an envelope all the same, so that there is one way to make a message.
+    // A notice without a job gets a placeholder envelope, so that all messages share one encoder.
     let bare =
         || Message::job(&Envelope::raw("queuey.schedule", schedules, Default::default()), schedules, true);
     Ok(match notice {
@@ -73,7 +73,7 @@ fn with_firing(message: Message, firing: &Firing) -> Message {
     }
 }
 
-/// What a message says.
+/// Decodes a notice. Returns [`Notice::Unknown`] for an unrecognized message.
 pub(super) fn read(properties: &BasicProperties, body: &[u8]) -> Notice {
     let text = |name| match header(properties, name)? {
         AMQPValue::LongString(text) => std::str::from_utf8(text.as_bytes()).ok().map(str::to_owned),

@@ -1,4 +1,4 @@
-//! What every kind of queue is declared with.
+//! Arguments for declaring and consuming each kind of queue.
 
 use std::time::Duration;
 
@@ -14,59 +14,62 @@ use crate::{
     options::{DeadLetters, RabbitMqOptions},
 };
 
-/// The argument that says how the broker keeps a queue: `classic`, `quorum` or `stream`.
+/// Queue argument for the queue type: `classic`, `quorum` or `stream`.
 pub const ARG_QUEUE_TYPE: &str = "x-queue-type";
-/// The argument that says how long a message may wait, in milliseconds.
+/// Queue argument for the time after which a message expires, in milliseconds.
 pub const ARG_MESSAGE_TTL: &str = "x-message-ttl";
-/// The argument that says after how long a queue that is not used deletes itself, in milliseconds.
+/// Queue argument for the time after which the broker deletes an unused queue, in milliseconds.
 pub const ARG_EXPIRES: &str = "x-expires";
-/// The argument that says how many priorities a queue has.
+/// Queue argument for the highest message priority.
 pub const ARG_MAX_PRIORITY: &str = "x-max-priority";
-/// The argument that names the exchange of what the broker drops; the default exchange here, but for delay levels.
+/// Queue argument for the dead-letter exchange. queuey uses the default exchange, except between delay
+/// levels.
 pub const ARG_DEAD_LETTER_EXCHANGE: &str = "x-dead-letter-exchange";
-/// The argument that names the queue of what the broker drops.
+/// Queue argument for the routing key of expired and rejected messages.
 pub const ARG_DEAD_LETTER_ROUTING_KEY: &str = "x-dead-letter-routing-key";
-/// The argument that says how often a quorum queue hands a message out.
+/// Queue argument for the maximum number of redeliveries in a quorum queue.
 pub const ARG_DELIVERY_LIMIT: &str = "x-delivery-limit";
-/// The argument that says how long a delivery of a quorum queue may stay unsettled, in milliseconds.
+/// Queue and consumer argument for the acknowledgement timeout of a quorum queue, in milliseconds.
 pub const ARG_CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 
-/// The argument that says what a full queue does.
+/// Queue argument for the behaviour of a full queue.
 pub const ARG_OVERFLOW: &str = "x-overflow";
-/// The argument that says whether a quorum queue lets go of a message before the next queue has confirmed it.
+/// Queue argument that can make a quorum queue keep a dead-lettered message until the target confirms it.
 pub const ARG_DEAD_LETTER_STRATEGY: &str = "x-dead-letter-strategy";
 
-/// The argument that says whether one consumer gets everything until it goes.
+/// Queue argument that makes the broker deliver to only one consumer at a time.
 pub const ARG_SINGLE_ACTIVE_CONSUMER: &str = "x-single-active-consumer";
 
-/// The argument that says how many bytes a queue may have.
+/// Queue argument for the maximum size of a queue, in bytes.
 pub const ARG_MAX_LENGTH_BYTES: &str = "x-max-length-bytes";
-/// The argument that says how many bytes a stream lets go of at a time.
+/// Queue argument for the segment size of a stream, in bytes. A stream discards whole segments.
 pub const ARG_SEGMENT_BYTES: &str = "x-stream-max-segment-size-bytes";
 
-/// How long a message may be held where its queue says nothing: the broker's own limit.
+/// RabbitMQ's default acknowledgement timeout, assumed for a queue without `ack_timeout`.
 pub(crate) const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Acknowledgement timeout of a job on RabbitMQ 4.3 if its queue has no `ack_timeout`.
 ///
-/// The argument of a consumer beats the node's own limit, which the operator may have raised for long jobs. So this
-/// timeout is long.
+/// The argument of a consumer overrides the node's own limit, which the operator may have raised for long
+/// jobs. So this timeout is long.
 const DEFAULT_CONSUMER_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The broker's own limit is this many times the worker's: a backstop for what no worker sees.
+/// Ratio of `x-delivery-limit` to `redelivery_limit`. The broker's limit catches redeliveries that workers
+/// miss.
 const DELIVERY_LIMIT_FACTOR: u32 = 2;
 
-/// A queue as it is declared.
+/// Name, durability and arguments with which a queue is declared.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct QueueSpec {
     pub(crate) name: ShortString,
     pub(crate) durable: bool,
     pub(crate) arguments: FieldTable,
-    /// What will do as well where it is there already.
+    /// Alternative that is accepted if the queue already exists with those arguments.
     pub(crate) fallback: Option<Box<QueueSpec>>,
     /// Drawback of this queue compared with one that is declared today. `None` if it has no drawback.
     pub(crate) drawback: Option<&'static str>,
-    /// The dead-letter queue without which the broker drops what such a queue rejects. `None` if the queue can do without one.
+    /// The dead-letter queue without which the broker drops what such a queue rejects. `None` if the queue
+    /// can do without one.
     pub(crate) dead_queue: Option<Box<QueueSpec>>,
 }
 
@@ -86,7 +89,8 @@ impl QueueSpec {
             .with(ARG_QUEUE_TYPE, text(kind)))
     }
 
-    /// The same with an argument, or `durable`, as the broker writes it; `none` is without it.
+    /// Returns a copy with an argument, or `durable`, set to `value` in the notation of the broker's errors.
+    /// The value `none` removes the argument.
     pub(super) fn with_value(&self, argument: &str, value: &str) -> Self {
         let mut spec = self.clone();
         if argument == "durable" {
@@ -108,12 +112,12 @@ impl QueueSpec {
         self
     }
 
-    /// Leads what the broker drops to the queue `to`.
+    /// Routes expired and rejected messages to the queue `to`.
     fn dead_lettering_to(self, to: &str) -> Self {
         self.with(ARG_DEAD_LETTER_EXCHANGE, text("")).with(ARG_DEAD_LETTER_ROUTING_KEY, text(to))
     }
 
-    /// What an argument, or `durable`, is here, as the broker writes it.
+    /// Returns the value of an argument, or of `durable`, in the notation of the broker's errors.
     pub(crate) fn value_of(&self, argument: &str) -> String {
         match (argument, self.arguments.inner().get(argument)) {
             ("durable", _) => self.durable.to_string(),
@@ -126,7 +130,7 @@ impl QueueSpec {
         }
     }
 
-    /// All that it would be declared with, for one that is not there.
+    /// Lists all arguments as differences, to describe a missing queue.
     pub(crate) fn wanted(&self) -> Vec<Difference> {
         let names = self.arguments.inner().keys().map(ShortString::as_str);
         let wanted = |argument: &str| Difference {
@@ -137,15 +141,17 @@ impl QueueSpec {
         names.map(wanted).collect()
     }
 
-    /// Never passive, exclusive, deleted with its last consumer, or unanswered.
+    /// Returns the declare options. All flags except `durable` are off.
     pub(crate) fn options(&self) -> QueueDeclareOptions {
         QueueDeclareOptions { durable: self.durable, ..QueueDeclareOptions::default() }
     }
 }
 
-/// What a consumer of the schedules of a queue asks for. RabbitMQ 4.3 gives what was held for too long to another and leaves the channel
-/// open, so that two would lead for a moment: the broker's own limit must not be below the one that firings are told anew for.
-/// Older versions close the channel, and ignore this.
+/// Returns the arguments of a consumer of a schedule queue.
+///
+/// After an ack timeout, RabbitMQ 4.3 redelivers to another consumer and leaves the channel open, so two
+/// workers would briefly lead. The argument sets the timeout that the leader assumes when it republishes its
+/// firings. Older versions ignore the argument and close the channel.
 pub(crate) fn schedule_consumer_arguments(config: &QueueConfig) -> FieldTable {
     let mut arguments = FieldTable::default();
     if config.kind == QueueKind::Quorum {
@@ -155,17 +161,17 @@ pub(crate) fn schedule_consumer_arguments(config: &QueueConfig) -> FieldTable {
     arguments
 }
 
-/// Returns how long a broker that applies the timeout of the consumer waits for the acknowledgement of a job. `None` on
-/// classic queues.
+/// Returns how long a broker that applies the timeout of the consumer waits for the acknowledgement of a job.
+/// `None` on classic queues.
 pub(crate) fn consumer_timeout(config: &QueueConfig) -> Option<Duration> {
     (config.kind == QueueKind::Quorum).then(|| config.ack_timeout.unwrap_or(DEFAULT_CONSUMER_TIMEOUT))
 }
 
 /// Returns the arguments of a consumer of jobs.
 ///
-/// RabbitMQ 4.3 accepts a late acknowledgement without an error, so the worker must know the timeout. The argument of
-/// the consumer beats policies and the node's setting. Older versions ignore the argument, and close the channel when
-/// an acknowledgement is late.
+/// RabbitMQ 4.3 accepts a late acknowledgement without an error, so the worker must know the timeout. The
+/// argument of the consumer overrides policies and the node's setting. Older versions ignore the argument,
+/// and close the channel when an acknowledgement is late.
 pub(crate) fn job_consumer_arguments(config: &QueueConfig) -> FieldTable {
     let mut arguments = FieldTable::default();
     if let Some(timeout) = consumer_timeout(config) {
@@ -174,7 +180,7 @@ pub(crate) fn job_consumer_arguments(config: &QueueConfig) -> FieldTable {
     arguments
 }
 
-/// The queue that workers consume.
+/// Returns the spec of the queue that workers consume.
 pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueSpec> {
     let mut spec = QueueSpec::new(&config.name, config.durable, config.kind)?;
     if let Some(ttl) = config.message_ttl {
@@ -198,17 +204,18 @@ pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -
     if options.dead_letters != DeadLetters::Reject {
         return Ok(routed);
     }
-    // The argument of a queue beats the operator's policy, so new queues are declared without it.
+    // The argument of a queue overrides the operator's policy, so new queues are declared without it.
     let dead_queue = Some(Box::new(dead_queue_spec(&config.name, config.kind, options)?));
     let old = QueueSpec { drawback: Some(KEEPS_OLD_ROUTE), dead_queue, ..routed };
     Ok(QueueSpec { fallback: Some(Box::new(old)), ..spec })
 }
 
-/// The queue of dead letters, of the kind of the queue they come from. It may have been there before that became another.
+/// Returns the spec of a dead-letter queue of the same kind as its work queue. The other kind is the
+/// fallback, because the work queue may have changed its kind.
 pub(crate) fn dead_queue_spec(queue: &str, kind: QueueKind, options: &RabbitMqOptions) -> Result<QueueSpec> {
     let name = dead_queue_name(queue, &options.dead_suffix);
     let classic = QueueSpec::new(&name, true, QueueKind::Classic)?;
-    // From 4.0 on a quorum queue drops what was handed out 20 times, and each look at it counts.
+    // Since RabbitMQ 4.0, a quorum queue drops a message after 20 redeliveries, and reading it can count.
     let quorum = QueueSpec::new(&name, true, QueueKind::Quorum)?
         .with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(i32::MAX.into()));
     let (spec, other) = match kind {
@@ -218,19 +225,20 @@ pub(crate) fn dead_queue_spec(queue: &str, kind: QueueKind, options: &RabbitMqOp
     Ok(QueueSpec { fallback: Some(Box::new(other)), ..spec })
 }
 
-/// The queue of the schedules of a queue, of the same kind. It outlives the broker's restart in any case, for the last firing does.
+/// Returns the spec of a schedule queue of the same kind as its work queue. It is always durable, because the
+/// last firings must survive a broker restart.
 pub(crate) fn schedule_queue_spec(config: &QueueConfig) -> Result<QueueSpec> {
     let spec = QueueSpec::new(&schedule_queue_name(&config.name), true, config.kind)?
         .with(ARG_SINGLE_ACTIVE_CONSUMER, AMQPValue::Boolean(true));
-    // Each worker that goes hands all of it out once more.
+    // Every change of leader redelivers all firings.
     let unlimited = AMQPValue::LongLongInt(i32::MAX.into());
     Ok(if config.kind == QueueKind::Quorum { spec.with(ARG_DELIVERY_LIMIT, unlimited) } else { spec })
 }
 
-/// About how many bytes a control log keeps: some thousand messages, of which each says all that holds.
+/// Approximate size limit of a control log: a few thousand messages, each with the full control state.
 const MAX_CONTROL_LOG_BYTES: i64 = 1_000_000;
 
-/// The stream in which all workers are told something. What is old goes, a segment at a time.
+/// Returns the spec of a control log, a stream that discards its oldest segment when it is full.
 pub(crate) fn control_log_spec(log: &str) -> Result<QueueSpec> {
     let spec = QueueSpec {
         name: short_name(log)?,
@@ -246,7 +254,8 @@ pub(crate) fn control_log_spec(log: &str) -> Result<QueueSpec> {
         .with(ARG_SEGMENT_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES / 4)))
 }
 
-/// The queue of a delay level. It keeps a job until the next one has confirmed it, and refuses what it can't keep.
+/// Returns the spec of a delay level's queue. It keeps a job until the next queue confirms it, and rejects
+/// publishes when it is full.
 pub(crate) fn level_queue_spec(queue: &str, level: u8) -> Result<QueueSpec> {
     let spec = QueueSpec::new(&delay_level_name(queue, level), true, QueueKind::Quorum)?
         .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(1_000 << level))
@@ -258,8 +267,8 @@ pub(crate) fn level_queue_spec(queue: &str, level: u8) -> Result<QueueSpec> {
     })
 }
 
-/// The queue that holds jobs for `ttl_ms`. Its arguments follow from its name, so that no two programs can disagree.
-/// It is classic: a quorum queue would not be kept alive by another declare.
+/// Returns the spec of the hold queue for `ttl_ms`. The name determines the arguments, so all programs agree
+/// on them. The queue is classic, because a redeclare doesn't reset the expiry of a quorum queue.
 pub(crate) fn hold_queue_spec(
     config: &QueueConfig,
     ttl_ms: u32,

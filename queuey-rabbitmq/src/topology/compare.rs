@@ -1,4 +1,4 @@
-//! Queues that are there beside how they would be declared.
+//! Compares existing queues with their specs.
 
 use queuey_core::{
     __private::{Difference, mismatch},
@@ -14,8 +14,8 @@ use super::{
 use crate::amqp::channels::Channels;
 
 impl Topology {
-    /// The same error with all that differ, where it is a mismatch of one of these queues. Each question costs a channel, so
-    /// this is for those who read the answer, and not for what is tried again and again.
+    /// Extends a `QueueMismatch` of one of these queues with all differing arguments. Returns other errors
+    /// unchanged. Each probe uses up a channel, so don't call this in a retry loop.
     pub(crate) async fn with_all_differences(
         &self,
         channels: &Channels,
@@ -29,14 +29,14 @@ impl Topology {
         };
         let mut differences = DifferenceSearch::new(&declared);
         if differences.record_reply(Err(&error)) {
-            // What was learnt until the connection breaks is told.
+            // If the search fails, report the differences found so far.
             let _ = find_differences(channels, &mut differences).await;
         }
         mismatch(queue, &differences.found_so_far)
     }
 
-    /// Returns how an existing queue differs from its declaration, and the drawback of a queue that can be used all the
-    /// same. A missing queue has neither.
+    /// Returns how an existing queue differs from `spec`. A queue that matches the fallback has no
+    /// differences, but may have a drawback. A missing queue has neither.
     pub(crate) async fn differences(
         &self,
         channels: &Channels,
@@ -54,7 +54,7 @@ impl Topology {
         Ok((differences.found_so_far, None))
     }
 
-    /// How a queue and its dead-letter queue would be made.
+    /// Returns the specs of a work queue and of its dead-letter queue, regardless of the topology mode.
     pub(crate) fn work_and_dead_specs(&self, config: &QueueConfig) -> Result<[QueueSpec; 2]> {
         Ok([
             work_queue_spec(config, &self.options)?,
@@ -63,11 +63,11 @@ impl Topology {
     }
 }
 
-/// Asks the broker until all is known that differs.
+/// Sends probe declares until the search is complete.
 ///
 /// # Errors
 ///
-/// The state of the connection, or a missing permission to configure the queue: the broker then compares nothing.
+/// Fails if the connection is lost, or the user lacks the permission to configure the queue.
 async fn find_differences(
     channels: &Channels,
     differences: &mut DifferenceSearch,

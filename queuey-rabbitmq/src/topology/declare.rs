@@ -19,12 +19,12 @@ use crate::{
     options::{DeadLetters, TopologyMode},
 };
 
-/// How many queues are declared at once. None waits for another: a broker may leave one without an answer for a minute.
+/// Maximum number of concurrent declares. They run concurrently because one may take a minute.
 pub(crate) const MAX_CONCURRENT_DECLARES: usize = 32;
 
 impl Topology {
-    /// Makes a queue and its dead-letter queue, or looks for them, as the mode says. Gives those that are missing, and not to be
-    /// made.
+    /// Declares or verifies a queue and its dead-letter queue, depending on the topology mode. Returns the
+    /// names of the missing queues.
     pub(crate) async fn declare(
         &self,
         channels: &Channels,
@@ -34,7 +34,7 @@ impl Topology {
         for spec in self.specs(config).map_err(local_refusal)? {
             match self.declare_one(&mut channel, channels, &spec).await {
                 Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
-                // It is there, and its node will be.
+                // The queue exists, and will be usable when its node is back.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
                     warn!(queue = config.name, error = with_sources(&error), "gone on without it");
                 }
@@ -49,8 +49,8 @@ impl Topology {
         Ok(missing)
     }
 
-    /// Declares a queue again that was declared before, on the channel at hand. It can be served without its dead-letter queue:
-    /// what is to go there waits.
+    /// Redeclares a known queue, reusing `channel` if it is open. A refused dead-letter queue is only logged,
+    /// because jobs can run while dead letters wait.
     pub(crate) async fn redeclare_queue(
         &self,
         channel: &mut Option<Channel>,
@@ -72,7 +72,8 @@ impl Topology {
         self.bind_to_levels(channel, channels, config).await
     }
 
-    /// A queue that was made anew has lost its place behind its delay levels.
+    /// Binds a queue that uses delay levels to the lowest one, because a recreated queue has lost that
+    /// binding. A refusal is `Ok`.
     async fn bind_to_levels(
         &self,
         channel: &mut Option<Channel>,
@@ -101,7 +102,8 @@ impl Topology {
         }
     }
 
-    /// What there must be for a queue, in the order in which it is made: what leads somewhere comes after that.
+    /// Returns the queues to declare or verify for `config`. The dead-letter queue comes first, because the
+    /// work queue routes to it.
     pub(super) fn specs(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
         let (dead, work) = (
             dead_queue_spec(&config.name, config.kind, &self.options)?,
@@ -115,7 +117,7 @@ impl Topology {
         })
     }
 
-    /// Declares one queue, or finds one there that will do as well.
+    /// Declares or verifies one queue. Accepts an existing queue that matches the spec's fallback.
     async fn declare_one(
         &self,
         channel: &mut Option<Channel>,
@@ -150,7 +152,7 @@ impl Topology {
         }
     }
 
-    /// Declares the dead-letter queue of a queue alone, where that is ours to make; it was found missing.
+    /// Declares the dead-letter queue of `queue`. Does nothing if the options leave that to an operator.
     pub(crate) async fn declare_dead(&self, channels: &Channels, queue: &str) -> Result<(), DeclareError> {
         if self.options.dead_letters != DeadLetters::Declare || self.options.topology != TopologyMode::Declare
         {
@@ -175,7 +177,7 @@ impl Topology {
         declared
     }
 
-    /// Makes the queue of the schedules of a queue, or looks for it, as the mode says.
+    /// Declares, verifies or assumes the schedule queue, depending on the topology mode.
     pub(crate) async fn declare_schedules(
         &self,
         channels: &Channels,
@@ -187,7 +189,7 @@ impl Topology {
         self.declare_on_spare_channel(channels, &schedule_queue_spec(config).map_err(local_refusal)?).await
     }
 
-    /// Makes a control log, or looks for it where nothing is to be made.
+    /// Declares a control log in `TopologyMode::Declare`. Checks that it exists in the other modes.
     pub(crate) async fn declare_control(&self, channels: &Channels, log: &str) -> Result<(), DeclareError> {
         let spec = control_log_spec(log).map_err(local_refusal)?;
         let mut channel = None;
@@ -198,11 +200,11 @@ impl Topology {
         }
     }
 
-    /// Declares again all that was declared. What is refused is told and left out, so that it costs the others nothing.
+    /// Redeclares all known queues in `TopologyMode::Declare`. Logs and skips a refused queue.
     ///
     /// # Errors
     ///
-    /// When the connection breaks.
+    /// Fails if the connection is lost.
     async fn redeclare_all(&self, channels: &Channels) -> Result<(), lapin::Error> {
         if self.options.topology != TopologyMode::Declare {
             return Ok(());
@@ -220,7 +222,7 @@ impl Topology {
             Ok(())
         };
         let declaring: Vec<_> = wanted.iter().map(|config| redeclared(config).boxed()).collect();
-        // All of them, also where the connection breaks: the one that broke it is left out next time.
+        // Await all declares even if one breaks the connection, so that it is recorded and skipped next time.
         let concurrency = channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
         let redeclared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
         channels.close_spare();
@@ -236,8 +238,8 @@ impl Redeclare for Topology {
 
 /// Checks that a queue exists.
 ///
-/// RabbitMQ 4.3 answers only users who have a permission on the queue, which a producer does not need. Without a
-/// permission the queue is assumed to exist.
+/// RabbitMQ 4.3 answers only users who have a permission on the queue, which a producer does not need.
+/// Without a permission the queue is assumed to exist.
 async fn verify(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
     match declare_passive(channel, spec).await {
         Err(DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. }) => {
@@ -252,7 +254,7 @@ async fn verify(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError>
     }
 }
 
-/// Makes a queue, or accepts the one that exists, whatever its arguments are.
+/// Declares a queue, or accepts an existing one with any arguments.
 async fn declare_or_accept(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
     match declare_queue(channel, spec).await {
         Err(DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => Ok(()),
@@ -260,7 +262,7 @@ async fn declare_or_accept(channel: &Channel, spec: &QueueSpec) -> Result<(), De
     }
 }
 
-/// An error where queues are missing that are not to be made.
+/// Fails with an error that lists the `missing` queues, if there are any.
 pub(crate) fn ensure_none_missing(missing: &[String]) -> Result<(), DeclareError> {
     if missing.is_empty() {
         return Ok(());

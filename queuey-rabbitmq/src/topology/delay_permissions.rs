@@ -15,12 +15,13 @@ use super::{
 use crate::{amqp::channels::Channels, error::with_sources};
 
 impl Topology {
-    /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which deletes
-    /// itself, or the lowest delay level.
+    /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which
+    /// deletes itself, or the lowest delay level.
     ///
     /// # Errors
     ///
-    /// A missing permission or a lost connection. Other errors are logged, and returned when a job is delayed.
+    /// A missing permission or a lost connection. Other errors are logged, and returned when a job is
+    /// delayed.
     pub(crate) async fn check_delay_permissions(
         &self,
         channels: &Channels,

@@ -1,20 +1,22 @@
-//! All that differs between a queue that exists and its declaration. The broker tells one argument at a time, so it is asked
-//! again, each time with what it has told. What to ask is decided without it.
+//! Finds all arguments in which an existing queue differs from its spec. This module does no I/O.
+//!
+//! The broker reports one mismatch per declare. So the search repeats the declare, each time with the values
+//! that the broker has reported so far.
 
 use queuey_core::{__private::Difference, Error};
 
 use super::arguments::{ARG_DELIVERY_LIMIT, ARG_MAX_PRIORITY, ARG_QUEUE_TYPE, QueueSpec};
 
-/// How many arguments are asked for, at most: each takes a channel.
+/// Maximum number of differences to find. Each probe uses up a channel.
 const MAX_DIFFERENCES: usize = 8;
 
-/// How the broker writes that there is no such argument.
+/// The broker's notation for an absent argument.
 const NONE: &str = "none";
 
-/// What is known of a queue that is not as it was declared.
+/// State of the search for the differences of one queue.
 pub(super) struct DifferenceSearch {
     declared: QueueSpec,
-    /// The declaration with all that is known of the queue.
+    /// The declared spec, updated with the actual values found so far.
     known: QueueSpec,
     pub(super) found_so_far: Vec<Difference>,
 }
@@ -24,7 +26,7 @@ impl DifferenceSearch {
         DifferenceSearch { declared: declared.clone(), known: declared.clone(), found_so_far: Vec::new() }
     }
 
-    /// Takes in what the broker has answered. Whether there may be more to learn.
+    /// Records the broker's reply to a declare. Returns `true` if another probe may find more.
     pub(super) fn record_reply(&mut self, answer: Result<(), &Error>) -> bool {
         let Err(Error::QueueMismatch { argument, found, .. }) = answer else {
             if answer.is_ok() {
@@ -33,7 +35,7 @@ impl DifferenceSearch {
             return false;
         };
         if *argument == self.invalid_argument() {
-            // It compares only what a queue of this kind can have: this is one of the other.
+            // The broker compares only arguments that the queue supports, so it is of the other kind.
             let other = if self.declares_quorum() { "classic" } else { "quorum" };
             self.record(ARG_QUEUE_TYPE, Some(other));
             return false;
@@ -41,7 +43,7 @@ impl DifferenceSearch {
         match self.found_so_far.last_mut() {
             Some(last) if last.argument == *argument => {
                 if last.found.is_some() || found.is_none() {
-                    // It is none that can be asked for, or its value never fits.
+                    // No progress: a probe can't express the value, or the reply always truncates it.
                     return false;
                 }
                 last.found.clone_from(found);
@@ -51,20 +53,20 @@ impl DifferenceSearch {
                 self.record(argument, found.as_deref());
             }
         }
-        // The broker cuts its text, and the value with it. Asked without the argument it has more room.
+        // If the value was truncated, omit the argument. That leaves more room in the next reply.
         self.known = self.known.with_value(argument, found.as_deref().unwrap_or(NONE));
         argument != ARG_QUEUE_TYPE && self.found_so_far.len() < MAX_DIFFERENCES
     }
 
-    /// What was left out of the last question, and not complained of again, the queue is without.
+    /// Records the last argument as absent if its value is unknown: the broker accepted a probe without it.
     fn confirm_absent(&mut self) {
         if let Some(last) = self.found_so_far.last_mut() {
             last.found.get_or_insert_with(|| NONE.to_owned());
         }
     }
 
-    /// The next declaration. It asks for what a queue of this kind can't have, which the broker overlooks where the queue
-    /// exists, and refuses where it does not: so that none is made, should somebody delete it at this moment.
+    /// Returns the next spec to declare. It has an invalid argument, which the broker ignores for an existing
+    /// queue and refuses for a new one. So a probe can't recreate a queue that was just deleted.
     pub(super) fn next_probe(&self) -> QueueSpec {
         self.known.with_value(self.invalid_argument(), "1")
     }
@@ -77,6 +79,7 @@ impl DifferenceSearch {
         });
     }
 
+    /// Returns an argument that the declared kind of queue doesn't support.
     fn invalid_argument(&self) -> &'static str {
         if self.declares_quorum() { ARG_MAX_PRIORITY } else { ARG_DELIVERY_LIMIT }
     }
@@ -99,7 +102,7 @@ mod tests {
         work_queue_spec(config, &RabbitMqOptions::default()).expect("a shape")
     }
 
-    /// What a broker answers: the first argument that differs of those that a queue of this kind can have.
+    /// Simulates the broker: reports the first differing argument that the existing queue supports.
     fn answer(existing: &QueueSpec, asked: &QueueSpec) -> Result<(), Error> {
         let quorum = existing.value_of(ARG_QUEUE_TYPE) == "quorum";
         let own = if quorum { ARG_DELIVERY_LIMIT } else { ARG_MAX_PRIORITY };
@@ -118,7 +121,6 @@ mod tests {
 
     #[test]
     fn the_broker_is_asked_until_all_is_known() {
-        // N09
         let plain = QueueConfig::new("q");
         let quorum = || plain.clone().kind(QueueKind::Quorum);
         let ttl = Duration::from_secs(5);
@@ -160,7 +162,7 @@ mod tests {
         }
     }
 
-    /// Asked with the argument, the broker has no room for its value.
+    /// With the argument in the declare, the broker's reply is too long to include the actual value.
     #[test]
     fn a_value_that_was_cut_off_is_asked_for_without_the_argument() {
         let answer = |found: Option<&str>| {

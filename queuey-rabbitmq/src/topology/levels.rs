@@ -1,8 +1,13 @@
-//! Delay levels: how a job waits in replicated queues, though those can't be made and deleted for each delay. The way through
-//! them is pure.
+//! Delay levels: a fixed set of replicated queues that can delay a job by any number of seconds.
 //!
-//! A delay is a sum of powers of two. Each power is a level: a topic exchange, and a quorum queue of the same name that holds
-//! for that many seconds. The routing key tells at which levels to wait, the highest first:
+//! A classic hold queue forwards a due job once, and drops it if the target quorum queue has no leader at
+//! that moment. A quorum queue can keep the job until the target confirms it. But a redeclare doesn't reset
+//! the expiry of a quorum queue, so one temporary queue per delay is impossible. Instead, 25 permanent levels
+//! cover all delays up to a year. Each work queue has its own levels, because a job that can't be forwarded
+//! blocks the jobs behind it.
+//!
+//! A delay is a sum of powers of two. Each power is a level: a topic exchange, and a quorum queue of the same
+//! name with a TTL of that many seconds. The routing key selects the levels to wait at, highest first:
 //!
 //! ```text
 //! 5 s = 1.0.1:   q.delay.02 ──1──► wait 4 s ──► q.delay.01 ──0──► q.delay.00 ──1──► wait 1 s ──► q
@@ -28,19 +33,20 @@ use crate::{
     options::{Holds, RabbitMqOptions},
 };
 
-/// How many levels there are.
+/// Maximum number of delay levels per queue.
 pub(crate) const LEVEL_COUNT: u8 = 25;
 
-/// The longest wait in levels: 388 days.
+/// Longest delay that the levels support: 388 days.
 pub(crate) const MAX_LEVEL_DELAY: Duration = Duration::from_secs((1 << LEVEL_COUNT) - 1);
 
-/// Whether what waits for a queue waits in levels.
+/// Returns `true` if the queue is configured to use delay levels instead of hold queues.
 pub(crate) fn has_levels(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
     config.kind == QueueKind::Quorum || options.holds == Holds::Replicated
 }
 
-/// Returns whether jobs may wait in classic hold queues if the user may not create delay levels. Before queuey had
-/// delay levels, the jobs of quorum queues waited there, and needed only permissions on `q.deferred.*`.
+/// Returns whether jobs may wait in classic hold queues if the user may not create delay levels. Before
+/// queuey had delay levels, the jobs of quorum queues waited there, and needed only permissions on
+/// `q.deferred.*`.
 pub(crate) fn can_fall_back_to_hold_queues(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
     config.kind == QueueKind::Quorum && options.holds == Holds::AsQueue
 }
@@ -60,7 +66,8 @@ pub(crate) struct LevelRoute(u32);
 impl LevelRoute {
     pub(crate) const SHORTEST: LevelRoute = LevelRoute(1);
 
-    /// The way of a delay, which is rounded up to a second. `None` above [`MAX_LEVEL_DELAY`].
+    /// Returns the route for `delay`, rounded up to whole seconds, at least 1. `None` above
+    /// [`MAX_LEVEL_DELAY`].
     pub(crate) fn of(delay: Duration) -> Option<Self> {
         let seconds = delay.as_nanos().div_ceil(1_000_000_000).max(1);
         let seconds = u32::try_from(seconds).ok()?;
@@ -71,7 +78,7 @@ impl LevelRoute {
         self.0
     }
 
-    /// The level at which it begins.
+    /// Returns the highest level, at which the route starts.
     pub(crate) fn highest(self) -> u8 {
         let highest = self.0.checked_ilog2().unwrap_or_default();
         u8::try_from(highest).unwrap_or_default()
@@ -81,7 +88,7 @@ impl LevelRoute {
         self.0 >> level & 1 == 1
     }
 
-    /// The routing key: a word for each level, the highest first.
+    /// Returns the routing key: `1` (wait) or `0` (skip) for each level, highest first.
     pub(crate) fn key(self) -> String {
         let words: Vec<_> =
             (0..=self.highest()).rev().map(|level| if self.waits_at(level) { "1" } else { "0" }).collect();
@@ -89,31 +96,33 @@ impl LevelRoute {
     }
 }
 
-/// The keys that an exchange sends into the queue of its level, or past it. A word is known by its place from the end.
+/// Returns the topic pattern for messages that wait at `level`, or skip it if `waits` is false. The pattern
+/// counts words from the end, because routing keys vary in length.
 fn binding_key(waits: bool, level: u8) -> String {
     format!("#.{}{}", u8::from(waits), ".*".repeat(level.into()))
 }
 
-/// What there is of the levels of a queue, as far as that is known.
+/// The level exchanges and level queues that are known to exist for one work queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Levels {
-    /// How many exchanges, from the lowest on.
+    /// Number of declared exchanges, counted from level 0.
     exchanges: u8,
-    /// The levels that have their queue, as bits.
+    /// Bit mask of the levels whose queue is declared.
     queues: u32,
 }
 
 impl Levels {
-    /// Whether a job can go this way.
+    /// Returns `true` if all exchanges and queues of `route` are declared.
     pub(crate) fn covers(self, route: LevelRoute) -> bool {
         route.highest() < self.exchanges && route.0 & !self.queues == 0
     }
 
-    /// Makes what a way needs and is not there yet, the lowest first, so that every level leads somewhere.
+    /// Declares the missing exchanges and queues of `route`, lowest first, so that each level's target
+    /// exists.
     ///
     /// # Errors
     ///
-    /// As a declare. What was made until then is there.
+    /// Fails at the first failed declare or bind. `self` keeps the progress up to that point.
     pub(crate) async fn declare_for(
         &mut self,
         channel: &Channel,
@@ -134,7 +143,8 @@ impl Levels {
     }
 }
 
-/// Makes the exchange of a level, and leads what does not wait there to the next one; the lowest leads to the queue itself.
+/// Declares the exchange of a level. Routes messages that skip the level to the next lower exchange, or from
+/// level 0 to the work queue.
 pub(crate) async fn declare_level_exchange(
     channel: &Channel,
     queue: &str,
@@ -180,7 +190,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Whether a topic pattern of ours matches a key, as a broker reads it: `#` is any number of words, `*` is one.
+    /// Matches a routing key against a binding key like the broker: `#` is any number of words, `*` is one.
     fn matches(binding_key: &str, key: &str) -> bool {
         let binding_key: Vec<_> = binding_key.split('.').skip(1).collect();
         let words: Vec<_> = key.split('.').collect();
@@ -188,7 +198,7 @@ mod tests {
         binding_key.iter().zip(&words[before..]).all(|(wanted, word)| *wanted == "*" || wanted == word)
     }
 
-    /// For how long a job is held that goes where the bindings lead it.
+    /// Returns the total delay in seconds of a message that follows the bindings.
     fn for_hold_queue(route: LevelRoute) -> u64 {
         let (key, mut seconds) = (route.key(), 0);
         for level in (0..=route.highest()).rev() {

@@ -1,18 +1,19 @@
-//! What exists on the broker and why.
+//! Names, arguments and message headers of the queues that queuey uses on the broker.
 //!
-//! All but waits in levels goes over the default exchange, and everything that matters is in the arguments of queues, so that an
-//! operator sees it all in one list:
+//! All routing uses the default exchange, except for delay levels. All settings are queue arguments, so an
+//! operator sees them in the list of queues.
 //!
-//! - `q`, the work queue;
-//! - `q.dead`, its dead letters;
-//! - `q.deferred.{ms}`, a hold queue for every distinct delay: what is put there comes back to `q` after that time. It
-//!   deletes itself when it was not used for twice as long;
-//! - `q.cron`, where it has schedules: their last firings, in the hands of the worker that fires them;
-//! - `prefix.control`, where workers are told something together: a stream;
-//! - for a quorum queue, and with [`Holds::Replicated`](crate::Holds), `q.delay.{level}` instead: an exchange and a quorum queue
-//!   for each power of two of a delay in seconds. They stay.
+//! - `q` is the work queue.
+//! - `q.dead` stores its dead letters.
+//! - `q.deferred.{ms}` is the hold queue for one delay. Its messages move to `q` after that time. The broker
+//!   deletes it when it has been unused for twice as long.
+//! - `q.delay.{level}` replaces hold queues for a quorum queue, and with [`Holds::Replicated`](crate::Holds).
+//!   Each level is a permanent exchange and quorum queue that delay jobs by 2^level seconds.
+//! - `q.cron` exists if `q` has schedules. It stores their last firings, which the leading worker holds
+//!   unacknowledged.
+//! - `prefix.control` is the stream of control messages for all workers.
 //!
-//! The functions here are for operators who look for those queues; the backend uses the same ones.
+//! Tools can use the functions of this module to compute the same names as the backend.
 
 mod names;
 pub(crate) mod headers;

@@ -1,20 +1,20 @@
-//! The names of the queues that belong to a queue, and the times that hold queues can keep.
+//! Names of the queues that belong to a work queue, and the delay limits of hold queues.
 
 use std::time::Duration;
 
 use queuey_core::__private::{PAUSED, SCHEDULES};
 
-/// The longest `x-message-ttl` and `x-expires` in use here: 32 bits of milliseconds.
+/// Largest `x-message-ttl` or `x-expires` of a hold queue, in milliseconds.
 pub const MAX_TTL_MS: u32 = u32::MAX;
 
-/// The longest hold: `x-expires` is twice that, and stays a 32-bit number.
+/// Longest delay of a hold queue, in milliseconds. Its `x-expires` is twice as long and must fit 32 bits.
 pub const MAX_DEFERRAL_MS: u32 = u32::MAX / 2;
 
-/// The shortest hold. A hold queue lives for twice its time after its last declare, and with less than that a publish
-/// could not be trusted to reach it in time.
+/// Shortest delay of a hold queue, in milliseconds. The queue expires two delays after its last declare, so a
+/// shorter delay would leave too little time for the publish.
 pub(crate) const MIN_HOLD_MS: u32 = 100;
 
-/// The name of the queue that keeps the dead letters of `queue`; the suffix is `.dead` unless configured.
+/// Returns the name of the dead-letter queue of `queue`. The backend's default suffix is `.dead`.
 ///
 /// ```
 /// assert_eq!(queuey_rabbitmq::topology::dead_queue_name("emails", ".dead"), "emails.dead");
@@ -24,7 +24,8 @@ pub fn dead_queue_name(queue: &str, suffix: &str) -> String {
     format!("{queue}{suffix}")
 }
 
-/// The name of the queue that holds jobs for `queue` for this long; the suffix is `.deferred` unless configured.
+/// Returns the name of the hold queue that delays jobs of `queue` by `ttl_ms` milliseconds. The backend's
+/// default suffix is `.deferred`.
 ///
 /// ```
 /// assert_eq!(
@@ -37,13 +38,13 @@ pub fn deferred_queue_name(queue: &str, suffix: &str, ttl_ms: u32) -> String {
     format!("{queue}{suffix}.{ttl_ms}")
 }
 
-/// The name of the queue whose presence says that `queue` is paused, for workers without a control log.
+/// Returns the name of the marker queue whose existence pauses `queue` for workers without a control log.
 #[must_use]
 pub fn pause_marker_name(queue: &str) -> String {
     format!("{queue}{PAUSED}")
 }
 
-/// The name of the queue that keeps the schedules of `queue`.
+/// Returns the name of the schedule queue of `queue`.
 ///
 /// ```
 /// assert_eq!(queuey_rabbitmq::topology::schedule_queue_name("emails"), "emails.cron");
@@ -53,7 +54,7 @@ pub fn schedule_queue_name(queue: &str) -> String {
     format!("{queue}{SCHEDULES}")
 }
 
-/// The name of a delay level of `queue`: of its exchange, and of the queue in which jobs wait 2^level seconds.
+/// Returns the name of the exchange and the queue that delay jobs of `queue` by 2^level seconds.
 ///
 /// ```
 /// assert_eq!(queuey_rabbitmq::topology::delay_level_name("emails", 3), "emails.delay.03");
@@ -63,14 +64,16 @@ pub fn delay_level_name(queue: &str, level: u8) -> String {
     format!("{queue}.delay.{level:02}")
 }
 
-/// Whether that is the name of a delay level.
+/// Returns `true` if `name` ends in `.delay.` and two digits.
 pub(crate) fn is_delay_level(name: &str) -> bool {
     let level = name.rsplit_once('.').filter(|(rest, _)| rest.ends_with(".delay"));
     level.is_some_and(|(_, level)| level.len() == 2 && level.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// How long a job is held that asks for `delay`: rounded up to the granularity (zero counts as a millisecond), at least
-/// one granularity and 100 ms, at most [`MAX_DEFERRAL_MS`]. `None` where either is above that: no hold queue can keep it.
+/// Returns the TTL of the hold queue for `delay`, in milliseconds.
+///
+/// The delay is raised to at least 100 ms, rounded up to a multiple of `granularity` (zero means 1 ms), and
+/// capped at [`MAX_DEFERRAL_MS`]. Returns `None` if `delay` or `granularity` exceeds that maximum.
 ///
 /// ```
 /// use std::time::Duration;
@@ -86,7 +89,7 @@ pub fn deferred_ttl_ms(delay: Duration, granularity: Duration) -> Option<u32> {
     let millis = |duration: Duration| duration.as_nanos().div_ceil(1_000_000);
     let (delay, granularity) = (millis(delay), millis(granularity).max(1));
     let longest = u128::from(MAX_DEFERRAL_MS);
-    // The ceiling is that of the delay, so that it does not depend on the granularity.
+    // Check before rounding, so that the longest valid delay is independent of the granularity.
     if delay > longest || granularity > longest {
         return None;
     }

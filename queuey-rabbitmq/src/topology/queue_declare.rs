@@ -1,4 +1,4 @@
-//! One declare on one channel, and what the broker says to it.
+//! Declares a single queue and classifies the errors.
 
 use lapin::options::QueueDeclareOptions;
 use queuey_core::{Error, Result};
@@ -9,18 +9,18 @@ use crate::{
     error::{Refusal, RefusalDuration, describe, with_sources},
 };
 
-/// Why a declare was not answered with yes.
+/// Failure of a declare, bind or subscribe.
 #[derive(Debug)]
 pub(crate) enum DeclareError {
-    /// The connection broke or the broker did not answer; asking again may help.
+    /// The connection broke or the broker did not answer. A retry may succeed.
     Lost(lapin::Error),
-    /// The broker said no.
+    /// The broker or a local check refused the request. `missing` means that a queue or exchange is absent.
     Refused { error: Error, lasts: RefusalDuration, missing: bool },
 }
 
 impl DeclareError {
     pub(crate) fn of(error: lapin::Error, queue: &str) -> Self {
-        // What closes a connection is no answer to a declare: a broker that shuts down has a code for it as well.
+        // Only channel errors are refusals. A broker that shuts down also sends a reply code.
         match Refusal::of(&error).filter(|_| error.is_amqp_soft_error()) {
             Some(refusal) => DeclareError::Refused {
                 error: refusal.declare_error(queue),
@@ -31,7 +31,7 @@ impl DeclareError {
         }
     }
 
-    /// What is said of it.
+    /// Returns the error message, including its sources.
     pub(crate) fn why(&self) -> String {
         match self {
             DeclareError::Lost(error) => describe(error),
@@ -39,8 +39,8 @@ impl DeclareError {
         }
     }
 
-    /// The same with the value that was asked for: the broker leaves it out where the name of the queue is long. A queue that is
-    /// not durable may be denied altogether.
+    /// Classifies a failed declare of `spec`. A denied non-durable queue is a permanent refusal. A mismatch
+    /// gets its wanted value from `spec`, because the broker truncates the reply for long queue names.
     fn for_spec(error: lapin::Error, spec: &QueueSpec) -> Self {
         if let Some(denied) = Refusal::of(&error).filter(|refusal| !spec.durable && refusal.is_denied()) {
             let why = format!(
@@ -59,12 +59,12 @@ impl DeclareError {
     }
 }
 
-/// A refusal of our own, before the broker is asked.
+/// Wraps an error of local validation as a refusal.
 pub(super) fn local_refusal(error: Error) -> DeclareError {
     DeclareError::Refused { error, lasts: RefusalDuration::ForNow, missing: false }
 }
 
-/// A channel that is open: the one at hand, or a new one after a refusal has closed that.
+/// Returns `channel` if it is open, and otherwise replaces it with a new one. Refusals close channels.
 pub(super) async fn ensure_channel<'a>(
     channel: &'a mut Option<Channel>,
     channels: &Channels,
@@ -83,7 +83,7 @@ pub(crate) async fn declare_queue(channel: &Channel, spec: &QueueSpec) -> Result
     declared.map(drop).map_err(|error| DeclareError::for_spec(error, spec))
 }
 
-/// Looks whether a queue is there.
+/// Checks that a queue exists, without creating it.
 pub(super) async fn declare_passive(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
     let passive = QueueDeclareOptions { passive: true, ..spec.options() };
     let found = channel.queue_declare(spec.name.clone(), passive, Default::default()).await;
@@ -114,7 +114,7 @@ mod tests {
             answered(false, denied),
             DeclareError::Refused { lasts: RefusalDuration::ForEver, .. }
         ));
-        // All that was asked on the connection has the same answer.
+        // All pending declares on the connection get the same reply.
         assert!(matches!(answered(true, denied), DeclareError::Lost(_)));
         assert!(matches!(answered(false, "INTERNAL_ERROR"), DeclareError::Lost(_)));
     }

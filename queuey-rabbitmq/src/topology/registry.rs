@@ -19,7 +19,7 @@ use crate::{
     options::{DeadLetters, RabbitMqOptions, TopologyMode},
 };
 
-/// The queues this backend knows, and what they are declared with.
+/// Registry of the queues that this backend has declared, with their configurations.
 #[derive(Debug)]
 pub(crate) struct Topology {
     pub(super) options: Arc<RabbitMqOptions>,
@@ -34,7 +34,7 @@ struct DeclaredQueue {
     suspension: Option<Suspension>,
 }
 
-/// Why a queue is not declared any more, and for how long.
+/// Reason and expected duration of the broker's refusal to redeclare a queue.
 #[derive(Debug, Clone)]
 pub(crate) struct Suspension {
     pub(crate) why: String,
@@ -46,11 +46,11 @@ impl Topology {
         Topology { options, known: Mutex::default(), logged_drawbacks: Mutex::default() }
     }
 
-    /// Checks queues before anything is made of them.
+    /// Validates queue configurations and checks for name collisions, without contacting the broker.
     pub(crate) fn check(&self, configs: &[QueueConfig]) -> Result<()> {
-        // Each by itself, for the first that is wrong is told.
+        // Check the new queues first, so that the error names the first invalid one in the caller's order.
         check_queues(configs, self.options.names())?;
-        // What was declared earlier belongs to the same backend: no name may be taken by it either.
+        // Names may also collide with queues that this backend declared earlier.
         let mut all: BTreeMap<String, QueueConfig> =
             self.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
         all.extend(configs.iter().map(|config| (config.name.clone(), config.clone())));
@@ -68,23 +68,23 @@ impl Topology {
         check_queues(&all.into_values().collect::<Vec<_>>(), self.options.names())
     }
 
-    /// How a queue was declared here; `None` for one that was not.
+    /// Returns the configuration of a queue, or `None` if this backend hasn't declared it.
     pub(crate) fn declared_config(&self, queue: &str) -> Option<Arc<QueueConfig>> {
         self.lock().get(queue).map(|known| known.config.clone())
     }
 
-    /// Why a queue was given up on.
+    /// Returns the suspension of a queue, or `None` if the queue is usable or unknown.
     pub(crate) fn suspension(&self, queue: &str) -> Option<Suspension> {
         self.lock().get(queue).and_then(|known| known.suspension.clone())
     }
 
-    /// The queues that were given up on, and why.
+    /// Returns the name and the reason of each suspended queue.
     pub(crate) fn suspended_queues(&self) -> Vec<(String, String)> {
         let known = self.lock();
         known.iter().filter_map(|(name, known)| Some((name.clone(), known.suspension.clone()?.why))).collect()
     }
 
-    /// Remembers a queue that is there, so that it is declared again when it may not be.
+    /// Registers a queue for redeclaring. A known queue keeps its first configuration and is resumed.
     pub(crate) fn remember(&self, config: &QueueConfig) {
         match self.lock().entry(config.name.clone()) {
             Entry::Occupied(mut known) => known.get_mut().suspension = None,
@@ -95,7 +95,7 @@ impl Topology {
         }
     }
 
-    /// Gives a queue up. Whether that is news.
+    /// Suspends a queue. Returns `false` if it was already suspended for the same reason.
     fn suspend(&self, queue: &str, suspension: Suspension) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(queue) else { return true };
@@ -104,14 +104,14 @@ impl Topology {
         has_changed
     }
 
-    /// A queue that was given up on is served again.
+    /// Clears the suspension of a queue.
     pub(crate) fn resume(&self, queue: &str) {
         if let Some(known) = self.lock().get_mut(queue) {
             known.suspension = None;
         }
     }
 
-    /// Tells of a declare that was refused after it had once been granted.
+    /// Logs a refused redeclare. A lasting refusal also suspends the queue, and is logged once per reason.
     pub(crate) fn record_refusal(&self, queue: &str, refused: &DeclareError) {
         let DeclareError::Refused { lasts, .. } = refused else { return };
         let why = refused.why();
@@ -121,7 +121,8 @@ impl Topology {
         }
     }
 
-    /// Returns the queues to declare on a new connection: all except those that the broker refuses permanently.
+    /// Returns the queues to declare on a new connection: all except those that the broker refuses
+    /// permanently.
     pub(super) fn queues_to_redeclare(&self) -> Vec<Arc<QueueConfig>> {
         let is_allowed = |known: &&DeclaredQueue| {
             !known.suspension.as_ref().is_some_and(|f| f.lasts == RefusalDuration::ForEver)
@@ -143,7 +144,7 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Says once what its owner should know of a queue.
+/// Logs the limitations that follow from the settings of a newly declared queue.
 fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
     let queue = config.name.as_str();
     if options.dead_letters == DeadLetters::Reject {

@@ -1,4 +1,4 @@
-//! What a program declares when it starts: all queues at a time, and it waits for none whose node is gone.
+//! Declares a program's queues concurrently at startup. A queue whose node is down doesn't block the start.
 
 use std::{future::Future, sync::Arc};
 
@@ -18,8 +18,8 @@ use crate::{
     error::{describe, failure, with_sources},
 };
 
-/// How long the broker's answer for a queue is waited for, as a part of `publish_timeout`: since 4.3 it takes a minute where the
-/// queue's node has crashed.
+/// Startup waits for each queue for `publish_timeout` divided by this number. Since RabbitMQ 4.3, a declare
+/// takes a minute if the queue's node has crashed.
 const QUEUE_TIMEOUT_DIVISOR: u32 = 3;
 
 /// The queues of a program that starts, and the connection over which they are declared.
@@ -30,11 +30,11 @@ pub(crate) struct StartupDeclare<'a> {
 }
 
 impl StartupDeclare<'_> {
-    /// Makes the queues with what belongs to them, or looks for them, as the mode says.
+    /// Declares or verifies the queues and their dead-letter queues, depending on the topology mode.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong; what is missing, where nothing is to be made; a broker that answers nothing in time.
+    /// The first refusal, the list of missing queues, a lost connection or a timeout.
     pub(crate) async fn declare(
         &self,
         live: impl Future<Output = Result<Arc<LiveConnection>>>,
@@ -57,11 +57,11 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Makes the shortest wait of each queue, to see whether the user may.
+    /// Declares the shortest delay queue of each queue, to check the user's permissions.
     ///
     /// # Errors
     ///
-    /// A missing permission; a broker that answers nothing in time.
+    /// A missing permission, a lost connection or a timeout.
     pub(crate) async fn check_delay_permissions(&self) -> Result<()> {
         self.with_timeout(async {
             let live = self.connection.ready().await?;
@@ -73,11 +73,11 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Makes the queue of the schedules of each queue, or looks for it, as the mode says.
+    /// Declares or verifies the schedule queue of each queue, depending on the topology mode.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong; a broker that answers nothing in time.
+    /// The first refusal, a lost connection or a timeout.
     pub(crate) async fn declare_schedules(&self) -> Result<()> {
         self.with_timeout(async {
             let live = self.connection.ready().await?;
@@ -89,8 +89,7 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Does this for each queue. One for which the broker has no answer is left to be done in the background: its channel can't
-    /// be closed before.
+    /// Runs `declare` for all queues concurrently. Returns the results in the order of `configs`.
     async fn declare_each<T, F>(
         &self,
         live: &Arc<LiveConnection>,
@@ -109,16 +108,18 @@ impl StartupDeclare<'_> {
                 self.declare_or_detach(live, config, declaring).map(move |declared| (at, declared)).boxed()
             })
             .collect();
-        // All come to their end: the first error in their order is told, whichever came first.
+        // Await all declares, so that the order of the queues decides which error is returned.
         let concurrency = live.channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
         let mut declared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
         live.channels.close_spare();
-        // The end of a connection comes last: it may be the answer to another declare.
+        // Prefer a refusal to a lost connection, which the refused declare may have caused.
         let is_lost = |declared: &Result<T, _>| matches!(declared, Err(DeclareError::Lost(_)));
         declared.sort_unstable_by_key(|(at, declared)| (is_lost(declared), *at));
         declared.into_iter().map(|(_, declared)| declared).collect()
     }
 
+    /// Awaits one declare. Returns the default value if the queue's node is down or the declare times out.
+    /// After a timeout the declare continues in the background, because its channel can't close earlier.
     async fn declare_or_detach<T: Default + Send + 'static>(
         &self,
         live: &LiveConnection,
@@ -130,7 +131,7 @@ impl StartupDeclare<'_> {
             timeout(self.connection.timeouts().0 / QUEUE_TIMEOUT_DIVISOR, &mut declaring).await
         {
             return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
-                // It is there, and its node will be.
+                // The queue exists, and will be usable when its node is back.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
                     warn!(queue = config.name, error = with_sources(&error), "gone on without it");
                     Ok(T::default())
@@ -138,7 +139,7 @@ impl StartupDeclare<'_> {
                 declared => declared,
             };
         }
-        // A broker that answers nobody is another matter.
+        // Opening a channel distinguishes one unavailable queue from an unresponsive broker.
         live.channel().await.map_err(DeclareError::Lost)?;
         let queue = config.name.clone();
         warn!(
@@ -164,7 +165,7 @@ impl StartupDeclare<'_> {
         )
     }
 
-    /// Declares with the patience of a caller, and gives the error that one sees.
+    /// Runs `declaring` with the same timeout as a publish, and converts its error for the caller.
     async fn with_timeout(
         &self,
         declaring: impl Future<Output = Result<Result<(), DeclareError>>>,
@@ -189,7 +190,7 @@ impl StartupDeclare<'_> {
     }
 }
 
-/// The names of queues, for messages; of many the first.
+/// Formats the first three queue names, and the number of the others, for an error message.
 fn format_queue_names(configs: &[QueueConfig]) -> String {
     const MAX_NAMES: usize = 3;
     let names: Vec<_> = configs.iter().take(MAX_NAMES).map(|config| format!("`{}`", config.name)).collect();

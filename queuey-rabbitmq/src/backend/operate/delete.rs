@@ -1,5 +1,7 @@
-//! Deleting a queue that nobody needs, and none with jobs on it. What comes to a quorum queue between the look and the end is lost, for
-//! the broker does not look itself there.
+//! Deletes a queue if it is empty and has no consumers.
+//!
+//! The broker can't check these conditions for a quorum queue, so this module checks them first. A message
+//! that reaches a quorum queue between the check and the delete is lost.
 
 use std::sync::Arc;
 
@@ -16,8 +18,10 @@ use crate::{
     topology::is_delay_level,
 };
 
-/// Deletes a queue, and the exchange of its name where it is a delay level, on connections of its own: the broker closes that of
-/// whoever asks to delete a quorum queue only if it is empty or unused.
+/// Deletes an empty, unused queue, and its exchange if it is a delay level. A missing queue is `Ok`.
+///
+/// Each attempt opens its own connection, because the broker closes the connection on a delete of a quorum
+/// queue with `if_empty` or `if_unused`.
 pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> {
     let mut options = QueueDeleteOptions { if_empty: true, if_unused: true, nowait: false };
     loop {
@@ -34,7 +38,7 @@ pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> 
         }
         let Err(error) = deleted else { return Ok(()) };
         match Refusal::of(&error) {
-            // So it is a quorum queue, and was looked at a moment ago.
+            // This is a quorum queue: check it again, then delete it unconditionally.
             Some(Refusal { code: NOT_IMPLEMENTED, .. }) if options.if_empty => {
                 options = QueueDeleteOptions { if_empty: false, if_unused: false, nowait: false };
             }
@@ -53,7 +57,7 @@ async fn try_delete(
 ) -> Result<(), lapin::Error> {
     let channel = live.channel().await?;
     channel.queue_delete(queue.clone(), options).await?;
-    // Any other exchange of its name is somebody else's.
+    // Only delay levels have an exchange that belongs to queuey.
     if is_delay_level(queue.as_str()) {
         channel.exchange_delete(queue.clone(), ExchangeDeleteOptions::default()).await?;
     }

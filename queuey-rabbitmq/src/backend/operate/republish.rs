@@ -1,6 +1,9 @@
-//! Dead letters that were looked at often are put anew. On RabbitMQ 3.10 and 4.0 each look at a quorum queue counts towards its
-//! delivery limit, on 4.3 each that is killed; and from 4.0 on a queue drops what came back 20 times, unless it was made with a limit. Ours are,
-//! with one that is never reached; but others may have made the queue, and a policy, which can't be seen here, may lower it.
+//! Republishes dead letters that were read often, to reset their delivery count.
+//!
+//! On RabbitMQ 3.10 and 4.0, every read of a quorum queue counts towards its delivery limit. On 4.3, only a
+//! read whose process is killed counts. Since 4.0, a queue without an explicit limit drops a message after 20
+//! redeliveries. queuey declares an unreachable limit, but an operator may have created the queue, or lowered
+//! the limit with a policy that AMQP doesn't show.
 
 use std::time::Duration;
 
@@ -14,20 +17,20 @@ use crate::{
     error::failure,
 };
 
-/// How often a dead letter comes back before it is put anew: half of what the broker grants.
+/// Delivery count at which dead letters are republished: half of the broker's default limit.
 const REPUBLISH_AT_DELIVERY_COUNT: u32 = 10;
 
-/// From then on nobody looks at letters that can't be put anew: some looks before the broker drops them.
+/// Delivery count from which a failed republish also fails the read, before the broker drops messages.
 const MAX_DELIVERY_COUNT: u32 = 16;
 
-/// How many are put at once. As many may be there twice when the program is killed.
+/// Messages republished per batch. A killed process leaves at most this many duplicates.
 const REPUBLISH_BATCH_SIZE: usize = 256;
 
-/// How long the broker may take for as many.
+/// Timeout for the confirms of one batch.
 const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl RabbitMqBackend {
-    /// Begins a pass over a queue, from which nothing is dropped for it.
+    /// Opens a browser on a queue. Republishes dead letters first if the oldest has a high delivery count.
     pub(super) async fn open_browser(&self, queue: &str) -> Result<QueueBrowser> {
         let dialler = self.dialler("scan");
         let mut browser = QueueBrowser::open(&dialler, queue).await?;
@@ -55,8 +58,9 @@ impl RabbitMqBackend {
         QueueBrowser::open(&dialler, queue).await
     }
 
-    /// Puts all messages of a pass on their queue again, in their order, and gives how many there were. The first goes alone: where the
-    /// broker takes none at present, no more than that is there twice later.
+    /// Republishes all messages of `browser` in order, removes the originals and returns their number.
+    ///
+    /// The first batch has one message, so that a broker that blocks publishers causes only one duplicate.
     async fn republish_all(&self, browser: &mut QueueBrowser, queue: &str) -> Result<usize> {
         let mut count = 0;
         loop {

@@ -22,7 +22,7 @@ use crate::{
     topology::{DeclareError, Suspension},
 };
 
-/// How long a subscription is watched that may break its connection.
+/// Time for which a new consumer is watched to see if a message of its queue breaks the connection.
 const PROBE_DURATION: Duration = Duration::from_secs(1);
 
 impl Subscription {
@@ -48,7 +48,8 @@ impl Subscription {
                 EndReason::StreamDropped => return active.cancel().await,
                 EndReason::BackendClosed => {
                     active.source.lost.cancel();
-                    // The client library cancels a consumer that is dropped, over a connection that is about to go.
+                    // Keep the consumer until then: on drop, lapin would cancel it over the closing
+                    // connection.
                     return self.connection.closed().await;
                 }
                 EndReason::PublisherClosed => {
@@ -75,7 +76,8 @@ impl Subscription {
                         queue = self.target.queue(),
                         "settling takes its time: subscribed anew beside that"
                     );
-                    // A broker that is silent is why. What it was sent may arrive yet, and would come twice if the deliveries were lost.
+                    // The broker may just be unresponsive, so wait long. Successors already sent may still
+                    // arrive, and abandoning their originals would duplicate the jobs.
                     let timeout = self.services.context.options.publish_timeout.max(CANCEL_TIMEOUT);
                     let deadline = async {
                         tokio::select! {
@@ -95,14 +97,14 @@ impl Subscription {
                 }
             };
             if self.target.old_queue.is_some() {
-                // It may be gone for good: whoever wants more of it looks again.
+                // An old queue may have been deleted for good. The caller decides whether to resubscribe.
                 return;
             }
             match self.resubscribe(reason, &mut failures, &mut stop).await {
                 Ok(next) => active = next,
                 Err(given_up) => {
                     if let Some(given_up) = given_up {
-                        // Where nobody takes it, nobody wants to know.
+                        // Sending fails only if the stream was dropped.
                         let _ = items.send(Err(given_up.into())).await;
                     }
                     return;
@@ -111,8 +113,9 @@ impl Subscription {
         }
     }
 
-    /// Subscribes again: at once after a lost connection or after a time of health, else with backoff. Fails where it has
-    /// come to its end, with the reason unless that was wanted.
+    /// Resubscribes and reports the events. `reason` is `None` after a lost connection.
+    ///
+    /// Returns `Err(Some(_))` if the reconnect policy gave up, and `Err(None)` after a requested stop.
     async fn resubscribe(
         &self,
         reason: Option<String>,
@@ -138,6 +141,7 @@ impl Subscription {
         Ok(active)
     }
 
+    /// Tries to resubscribe with backoff. Stays pending after a permanent refusal.
     async fn resubscribe_with_retry(
         &self,
         reason: Option<String>,
@@ -155,7 +159,7 @@ impl Subscription {
                 Ok(active) => return Ok(active),
                 Err(ResubscribeError::Permanent(error)) => {
                     self.set_suspended(Some(error));
-                    // Not asked again; the stream stays, and stays silent.
+                    // The stream stays open, but yields no more deliveries.
                     std::future::pending::<()>().await;
                 }
                 Err(ResubscribeError::WhileConnected(error, live)) => {
@@ -175,7 +179,7 @@ impl Subscription {
         }
     }
 
-    /// Resolves when nobody wants deliveries any more.
+    /// Resolves when the stream is dropped or the backend is closed.
     async fn stopped(&self) {
         tokio::select! {
             () = self.dropped.cancelled() => {}
@@ -183,7 +187,8 @@ impl Subscription {
         }
     }
 
-    /// The first time is at once. Fails where the policy gives up.
+    /// Sleeps for the reconnect policy's delay, which is zero before the first failure. Fails if the policy
+    /// gives up or reconnecting is off.
     async fn backoff(&self, failures: u32, why: &str) -> Result<(), GivenUp> {
         let policy = self.services.context.options.reconnect.as_ref();
         let wait = match (failures, policy) {
@@ -200,27 +205,29 @@ impl Subscription {
         Ok(())
     }
 
-    /// Why there will be no connection any more; nothing where the backend was closed.
+    /// Waits until `connection` is permanently closed and returns why. `None` if the backend was closed.
     async fn close_reason(&self, connection: &ConnectionHandle) -> Option<GivenUp> {
         connection.closed().await;
         let given_up = connection.state().given_up?;
         Some(GivenUp { what: self.description(), why: given_up.to_string() })
     }
 
-    /// What it is, for messages.
+    /// Returns the name of this consumer for error messages.
     fn description(&self) -> String {
         format!("the consumer of queue `{}`", self.target.config.name)
     }
 
+    /// Makes one attempt to redeclare the queue and subscribe. After a parse error broke the connection,
+    /// subscriptions do this one at a time, to find the queue with the unparsable message.
     async fn try_resubscribe(&self) -> Result<ConsumerChannel, ResubscribeError> {
         let mut live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         let probing = self.connection.state().lost_to_parse_error;
         let _alone = if probing { Some(self.services.parse_error_probe.lock().await) } else { None };
         if probing {
-            // The one before may have cost the connection.
+            // The previous probe may have broken the connection.
             live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         }
-        // Whatever holds for a connection only is asked on every one.
+        // Only a permanent refusal skips the declare. Others are retried on each connection.
         if let Some(Suspension { why, lasts: RefusalDuration::ForEver }) =
             self.services.context.topology.suspension(&self.target.config.name)
         {
@@ -236,7 +243,7 @@ impl Subscription {
         }
     }
 
-    /// Watches whether this subscription, alone on its connection, breaks it.
+    /// Watches a new consumer for `PROBE_DURATION`. Fails permanently if a parse error breaks the connection.
     async fn probe(&self, active: ConsumerChannel) -> Result<ConsumerChannel, ResubscribeError> {
         if tokio::time::timeout(PROBE_DURATION, active.live.lost.cancelled()).await.is_err() {
             return Ok(active);
@@ -254,7 +261,7 @@ impl Subscription {
         Err(ResubscribeError::Permanent(why))
     }
 
-    /// Subscribes to a queue that is there.
+    /// Starts a consumer on a new channel, without redeclaring the queue.
     async fn open_extra_channel(&self) -> Result<ConsumerChannel, String> {
         let attaching = async {
             let live = self.connection.live().await.map_err(|error| with_sources(&error))?;
@@ -277,6 +284,7 @@ impl Subscription {
         ConsumerChannel::open(&self.services, &self.target, live, &self.dropped).await
     }
 
+    /// Converts a refused declare or subscribe, and records the refusal if its reason is new.
     fn on_refusal(&self, refused: &DeclareError, live: Arc<LiveConnection>) -> ResubscribeError {
         let DeclareError::Refused { lasts, .. } = refused else { return ResubscribeError::ConnectionEnded };
         let why = refused.why();

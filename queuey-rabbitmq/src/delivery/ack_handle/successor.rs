@@ -19,16 +19,16 @@ use crate::{
     topology::DEFAULT_ACK_TIMEOUT,
 };
 
-/// How long a successor is tried for at least, however late the delivery is settled.
+/// Minimum time to retry a successor, even after a long job. Capped at half of the ack timeout.
 const MIN_RETRY_PERIOD: Duration = Duration::from_secs(30);
 
-/// How long a settlement may go on that nobody waits for any more.
+/// Time for which a settlement continues after its caller has dropped the future.
 const ABANDONED_GRACE: Duration = Duration::from_secs(2);
 
-/// Wait for the confirm of a successor after the delivery is lost. The confirm may be on its way over the other connection.
+/// Time to wait for a successor's confirm after the delivery is lost. Confirms use the other connection.
 const CONFIRM_GRACE: Duration = Duration::from_millis(200);
 
-/// A settlement that takes longer leaves its place in the prefetch to others, as far as there is room for that.
+/// Duration after which a settlement counts as slow, which can make the subscription add a channel.
 const SLOW_SETTLEMENT_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Pause after the first failed publish of a successor. It doubles with each failure.
@@ -38,7 +38,8 @@ const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 impl AckHandle {
-    /// Publishes what takes the delivery's place, as often as it takes while the delivery lives, and ends it.
+    /// Publishes `successor` with retries, then acks the original. Stops retrying on a permanent error or a
+    /// lost delivery, and requeues the original after about half of the ack timeout.
     pub(crate) async fn publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
         let ack_handle = self.clone();
         self.spawn_settlement(
@@ -47,13 +48,15 @@ impl AckHandle {
         .await
     }
 
-    /// Publishes what takes the delivery's place, and ends it; without patience, for the delivery can be run instead.
+    /// Publishes `successor` once, then acks the original. Fails fast, because the caller can run the
+    /// original instead.
     pub(crate) async fn try_publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
         let ack_handle = self.clone();
         self.spawn_settlement(|abandoned| async move { ack_handle.run_once(&successor, abandoned).await })
             .await
     }
 
+    /// Runs `publish_then_ack` inside its task.
     async fn run_with_retry(
         self,
         successor: &Successor,
@@ -63,7 +66,7 @@ impl AckHandle {
             return Err(self.0.lost_error());
         }
         let half = self.0.source.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT) / 2;
-        // None where the limit is beyond all clocks.
+        // `None` if the deadline overflows `Instant`.
         let deadline = self
             .0
             .received
@@ -79,6 +82,7 @@ impl AckHandle {
         self.after_publish(published).await
     }
 
+    /// Runs `try_publish_then_ack` inside its task.
     async fn run_once(
         self,
         successor: &Successor,
@@ -88,7 +92,7 @@ impl AckHandle {
         let publishing = async {
             services.probe_for_alarm().await;
             if self.is_lost() {
-                // The broker delivers the message again: a copy would be one more.
+                // The broker redelivers the message, so a copy would be a duplicate.
                 return Err(Error::NotConnected);
             }
             services.publish(successor, services.republish_timeout()).await
@@ -102,7 +106,8 @@ impl AckHandle {
         self.after_publish(published).await
     }
 
-    /// Acknowledges the delivery if its successor was published. If not, the delivery may be settled in another way, unless it is lost.
+    /// Acknowledges the delivery if its successor was published. If not, the delivery may be settled in
+    /// another way, unless it is lost.
     async fn after_publish(&self, published: Result<()>) -> Result<(), SettleFailure> {
         match published {
             Ok(()) => self.ack_replaced().await,
@@ -111,8 +116,8 @@ impl AckHandle {
         }
     }
 
-    /// Acknowledges the delivery after the broker has confirmed its successor. If the acknowledgement can't be written, the message
-    /// comes again; `Ok` says that this process acknowledges it then.
+    /// Acks the delivery after its successor is confirmed. A failed ack is still `Ok` if the message has a
+    /// nonce, because this process then recognizes and acks the redelivery.
     async fn ack_replaced(&self) -> Result<(), SettleFailure> {
         let is_remembered = self.0.remember();
         match self.settle(AckMethod::Ack).await {
@@ -127,8 +132,8 @@ impl AckHandle {
         tokio::time::sleep(CONFIRM_GRACE).await;
     }
 
-    /// Runs a settlement in a task of its own, so that a worker that is cut off does not part a successor that is confirmed
-    /// from the acknowledgement of its original.
+    /// Runs a settlement in its own task, so that aborting a worker can't separate a confirmed successor from
+    /// the ack of its original. The token passed to `start` fires when this future is dropped.
     async fn spawn_settlement<F>(
         &self,
         start: impl FnOnce(CancellationToken) -> F,
@@ -155,13 +160,13 @@ impl AckHandle {
     }
 }
 
-/// Resolves a while after nobody waits for a settlement any more.
+/// Resolves `ABANDONED_GRACE` after the caller has stopped waiting for the settlement.
 async fn abandoned_after_grace(abandoned: CancellationToken) {
     abandoned.cancelled().await;
     tokio::time::sleep(ABANDONED_GRACE).await;
 }
 
-/// Publishes until it works or never can. When that takes its time, the subscription is told.
+/// Publishes with retries, and counts the settlement as slow after `SLOW_SETTLEMENT_THRESHOLD`.
 async fn publish_tracking_slow(source: &DeliverySource, successor: &Successor) -> Result<()> {
     let mut publishing = pin!(publish_with_retry(source, successor));
     match tokio::time::timeout(SLOW_SETTLEMENT_THRESHOLD, publishing.as_mut()).await {
@@ -173,8 +178,8 @@ async fn publish_tracking_slow(source: &DeliverySource, successor: &Successor) -
     }
 }
 
-/// Publishes until it works or never can. Each publish is waited for as long as its connection lives, so that an alarm
-/// leaves no row of copies.
+/// Publishes `successor` until it is confirmed or fails permanently. An attempt has no timeout, because
+/// retrying during a broker alarm would pile up duplicates.
 async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> Result<()> {
     let (queue, mut pause) = (source.config.name.as_str(), FIRST_RETRY_PAUSE);
     let (mut has_failed, mut blocked_guard) = (false, None);
@@ -193,7 +198,7 @@ async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> R
             return Err(error);
         }
         let description = with_sources(&error);
-        // An operator may have mended the one, and meet the next.
+        // Update the reason: after an operator fixes one problem, the next attempt may hit another.
         blocked_guard = (transience == Transience::NeedsOperator)
             .then(|| source.services.blocked_settlements.enter(queue, &description))
             .or(blocked_guard);
@@ -207,7 +212,7 @@ async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> R
                         "a delivery can't be settled now: trying on"
                     );
                 }
-                // That the connection is troubled is said once, for all.
+                // The connection logs its own problems, once for all deliveries.
                 _ => debug!(queue, error = description, "a delivery can't be settled now: trying on"),
             }
         }
