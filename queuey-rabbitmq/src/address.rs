@@ -96,7 +96,7 @@ impl<'a> Parts<'a> {
         }
         if rest.contains('?') {
             return Err(
-                "`?` is not allowed unless encoded, and what would follow it is set in `RabbitMqOptions`",
+                "`?` is not allowed unless encoded, and query parameters are not supported: use `RabbitMqOptions`",
             );
         }
         let (authority, path) = match rest.split_once('/') {
@@ -104,7 +104,7 @@ impl<'a> Parts<'a> {
             None => (rest, None),
         };
         if path.is_some_and(|path| path.contains(['/', '@', ':'])) || authority.matches('@').count() > 1 {
-            return Err("`/`, `@` or `:` is where it is not allowed unless encoded");
+            return Err("`/`, `@` or `:` is not allowed in this position unless encoded");
         }
         let (login, host) = match authority.split_once('@') {
             Some((login, host)) => (Some(login), host),
@@ -131,9 +131,9 @@ impl<'a> Parts<'a> {
         let (host, port) = match self.host.strip_prefix('[') {
             Some(rest) => {
                 let (host, port) = rest.split_once(']').ok_or("its `[` has no `]`")?;
-                host.parse::<std::net::Ipv6Addr>().map_err(|_| "what is in `[...]` is no IPv6 address")?;
+                host.parse::<std::net::Ipv6Addr>().map_err(|_| "the host in `[...]` is not an IPv6 address")?;
                 if !(port.is_empty() || port.starts_with(':')) {
-                    return Err("what follows its `]` is no port");
+                    return Err("only `:port` may follow its `]`");
                 }
                 (host.to_owned(), port.strip_prefix(':').unwrap_or(port))
             }
@@ -150,7 +150,7 @@ impl<'a> Parts<'a> {
             port => {
                 // `parse` accepts a leading `+`.
                 let number = port.parse().ok().filter(|number| *number > 0 && !port.starts_with('+'));
-                Ok((host, number.ok_or("its port is no number from 1 to 65535")?))
+                Ok((host, number.ok_or("its port is not a number from 1 to 65535")?))
             }
         }
     }
@@ -241,11 +241,11 @@ mod tests {
         for port in ["0", "+5672", "-1", "65536", "56 72", "0x10"] {
             for host in ["h", "[::1]"] {
                 let error = Address::parse(&format!("amqp://{host}:{port}")).expect_err(port).to_string();
-                assert!(error.contains("its port is no number from 1 to 65535"), "{host}:{port}: {error}");
+                assert!(error.contains("its port is not a number from 1 to 65535"), "{host}:{port}: {error}");
             }
         }
         let error = Address::parse("amqp://[::1]5672").expect_err("taken").to_string();
-        assert!(error.contains("what follows its `]` is no port"), "{error}");
+        assert!(error.contains("only `:port` may follow its `]`"), "{error}");
         assert_eq!(parse("amqp://h:05672").3, 5672);
     }
 

@@ -274,7 +274,7 @@ impl Backend for RabbitMqBackend {
                 () = flushing => Ok(()),
                 () = self.0.context.closed.cancelled() => Err(Error::ShutDown),
                 () = tokio::time::sleep(self.0.context.options.publish_timeout) => Err(failure(format!(
-                    "what was settled on queue `{}` has not reached the broker in time",
+                    "the acknowledgements for queue `{}` have not reached the broker in time",
                     queue.name
                 ))),
             }

@@ -121,7 +121,7 @@ pub(crate) async fn join_control(
                 entry
                     .await
                     .inspect_err(|error| {
-                        debug!(log, error = describe(error), "place at the control log lost");
+                        debug!(log, error = describe(error), "lost the subscription to the control log");
                     })
                     .ok()
             }
@@ -138,7 +138,7 @@ pub(crate) async fn join_control(
 ///
 /// Fails if the connection is lost, the broker refuses the check or the marker's name is too long.
 pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Result<bool> {
-    let failed = |error| failure(format!("the pause marker of queue `{queue}`: {}", describe(&error)));
+    let failed = |error| failure(format!("cannot check the pause marker of queue `{queue}`: {}", describe(&error)));
     let channel = connection.live().await?.channel().await.map_err(failed)?;
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let marker = short_name(&pause_marker_name(queue))?;
@@ -156,7 +156,7 @@ pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Res
 }
 
 fn control_log_error(log: &str, error: &lapin::Error) -> Error {
-    failure(format!("the control log `{log}`: {}", describe(error)))
+    failure(format!("cannot access the control log `{log}`: {}", describe(error)))
 }
 
 async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Consumer> {
@@ -218,7 +218,7 @@ impl ControlPublisher {
             Ok(Ok(_)) => Err(Error::Refused { queue: self.log.to_string() }),
             Ok(Err(error)) => Err(control_log_error(self.log.as_str(), &error)),
             Err(_) => {
-                Err(failure(format!("the broker did not confirm in time what was told in `{}`", self.log)))
+                Err(failure(format!("the broker did not confirm in time a control message to `{}`", self.log)))
             }
         }
     }

@@ -161,10 +161,10 @@ pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
             ),
         },
         Some(Refusal { code: NOT_ALLOWED, text }) => failure(format!(
-            "the broker at {host} refused the virtual host ({text}); it must exist, with its special characters percent-encoded (`/` is `%2f`), and an address that ends in `/` names one without a name"
+            "the broker at {host} refused the virtual host ({text}); it must exist, with its special characters percent-encoded (`/` is `%2f`), and an address that ends in `/` selects the virtual host with an empty name"
         )),
         None if matches!(error.kind(), ErrorKind::ParsingError(_)) => failure(format!(
-            "could not connect to the broker at {host}: what answers there is not AMQP; if its port takes TLS, the address begins with `amqps://`"
+            "could not connect to the broker at {host}: the reply is not AMQP; if the port uses TLS, begin the address with `amqps://`"
         )),
         _ => match describe(error) {
             text if is_plain_answer(&text) => failure(format!(

@@ -205,7 +205,7 @@ impl Subscription {
             }
         };
         if key.is_some_and(|key| source.recently_settled.contains(key, received.redelivered)) {
-            debug!(job_id = %envelope.job_id, queue = self.target.queue(), "a settled job came again: acknowledged");
+            debug!(job_id = %envelope.job_id, queue = self.target.queue(), "acknowledged a duplicate of a settled job");
             // If this acknowledgement is lost as well, the message comes once more.
             let _ = ack_handle.ack();
             return;
@@ -264,7 +264,7 @@ impl Subscription {
                 None => ended.cancelled().await,
             }
         }
-        debug!(queue = self.target.queue(), "all acknowledgements are through");
+        debug!(queue = self.target.queue(), "flushed all acknowledgements");
     }
 
     fn lock_suspended(&self) -> MutexGuard<'_, Option<String>> {

@@ -133,7 +133,7 @@ impl HoldQueues {
                     message,
                     queue,
                     ttl_ms,
-                    "the broker is slow: a job is held longer, to be safe"
+                    "the broker is slow; doubling the job's delay so that its hold queue does not expire first"
                 );
             }
         }
@@ -204,7 +204,7 @@ impl HoldQueues {
                 Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
                 // The connection broke; wait for the next one.
                 Ok(Err(DeclareError::Lost(error))) | Err(error) => {
-                    debug!(queue = spec.name.as_str(), error = describe(&error), "hold queue not declared");
+                    debug!(queue = spec.name.as_str(), error = describe(&error), "hold queue declare failed");
                     tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
                 }
             }

@@ -135,9 +135,9 @@ impl AckState {
         SettleFailure::Lost(if self.source.services.context.closed.is_cancelled() {
             Error::ShutDown
         } else if self.is_lost() {
-            failure("the connection or the channel that it came over is gone")
+            failure("the connection or channel of the delivery is closed")
         } else {
-            failure("it took too long")
+            failure("the settlement took too long")
         })
     }
 }

@@ -61,7 +61,7 @@ pub(crate) async fn dead_letter_malformed(
             tracing::error!(
                 queue,
                 error,
-                "a message that is no job can't be put aside: handed back in a while"
+                "cannot dead-letter a malformed message; requeuing it after a pause"
             );
             tokio::time::sleep(REQUEUE_DELAY).await;
             // If the nack fails, the delivery is lost and the broker requeues it anyway.

@@ -110,7 +110,7 @@ impl RabbitMqDelivery {
                 self.publish_dead_letter(cause.as_str(), &reason).await
             }
             other => Err(SettleFailure::Permanent(failure(format!(
-                "this version does not know how to settle a delivery like this: {other:?}"
+                "this version of the backend does not support the settlement: {other:?}"
             )))),
         }
     }

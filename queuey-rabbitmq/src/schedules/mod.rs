@@ -74,7 +74,7 @@ pub(crate) async fn take_seat(
     config: &QueueConfig,
 ) -> Result<Seated> {
     let live = connection.ready().await?;
-    let failed = |error| failure(format!("the schedules of queue `{}`: {}", config.name, describe(&error)));
+    let failed = |error| failure(format!("cannot subscribe to the schedules of queue `{}`: {}", config.name, describe(&error)));
     // The schedule queue may have been deleted since startup.
     match context.topology.declare_schedules(&live.channels, config).await {
         Err(DeclareError::Refused { error, .. }) => return Err(error),
@@ -101,7 +101,7 @@ pub(crate) async fn take_seat(
         .map(move |received| match received {
             Ok(received) => Some((received.delivery_tag, notice::read(&received.properties, &received.data))),
             Err(error) => {
-                debug!(queue, error = describe(&error), "place at the schedules lost");
+                debug!(queue, error = describe(&error), "lost the subscription to the schedule queue");
                 None
             }
         })

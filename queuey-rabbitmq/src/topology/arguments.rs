@@ -74,7 +74,7 @@ pub(crate) struct QueueSpec {
 }
 
 /// The drawback of a work queue that an older version declared with `DeadLetters::Reject`.
-const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route for dead letters, which beats your dead-letter policy: rejected jobs go to the dead-letter queue of this queue. Give the queue a new name, and they go where your policy leads";
+const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route for dead letters, which overrides your dead-letter policy: rejected jobs go to the dead-letter queue of this queue. Give the queue a new name to make your policy apply";
 
 /// The drawback of a classic dead-letter queue of a quorum queue.
 const DEAD_LETTERS_ON_ONE_NODE: &str =

@@ -36,7 +36,7 @@ impl Topology {
                 Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
                 // The queue exists, and will be usable when its node is back.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(queue = config.name, error = with_sources(&error), "gone on without it");
+                    warn!(queue = config.name, error = with_sources(&error), "queue is unavailable; continuing without it");
                 }
                 other => other?,
             }
@@ -63,7 +63,7 @@ impl Topology {
                     let error = with_sources(&error);
                     warn!(
                         queue = config.name,
-                        error, "the dead-letter queue can't be had: dead letters will wait"
+                        error, "cannot declare the dead-letter queue; dead letters will wait until it is available"
                     );
                 }
                 other => other?,
@@ -268,7 +268,7 @@ pub(crate) fn ensure_none_missing(missing: &[String]) -> Result<(), DeclareError
         return Ok(());
     }
     let what = format!(
-        "queues are missing on the broker, which this backend was told not to make: {}",
+        "queues are missing on the broker; create them, or use `TopologyMode::Declare`: {}",
         missing.join(", ")
     );
     Err(DeclareError::Refused { error: failure(what), lasts: RefusalDuration::ForNow, missing: true })

@@ -56,7 +56,7 @@ impl Topology {
             }
             Err(DeclareError::Refused { error, .. }) => {
                 let error = with_sources(&error);
-                warn!(queue = config.name, error, "a hold queue can't be declared: jobs can't wait in it");
+                warn!(queue = config.name, error, "cannot declare a delay queue; delays may fail");
                 Ok(())
             }
             other => other,
@@ -70,7 +70,7 @@ impl Topology {
             false => format!("hold queues `{queue}{}.*`", self.options.deferred_suffix),
         };
         format!(
-            "{refusal}: jobs of queue `{queue}` can't wait without their {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
+            "{refusal}: jobs of queue `{queue}` can't be delayed without the {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
         )
     }
 }

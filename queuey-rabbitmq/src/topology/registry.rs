@@ -117,7 +117,7 @@ impl Topology {
         let why = refused.why();
         let suspension = Suspension { why: why.clone(), lasts: *lasts };
         if *lasts == RefusalDuration::ForNow || self.suspend(queue, suspension) {
-            error!(queue, error = why, ?lasts, "queue can't be declared again: the others go on without it");
+            error!(queue, error = why, ?lasts, "queue can't be declared again; other queues continue");
         }
     }
 
@@ -156,7 +156,7 @@ fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
     if config.kind == QueueKind::Quorum {
         info!(
             queue,
-            "quorum queue: a deferral comes back ahead of the backlog on RabbitMQ 4.3, two for one on 4.0, and in its turn on 3.x"
+            "quorum queue: a deferred job that is due runs before the backlog on RabbitMQ 4.3, is interleaved with it 2:1 on 4.0, and runs after it on 3.x"
         );
         if config.ack_timeout.is_some() {
             info!(
@@ -168,7 +168,7 @@ fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
             let dead = dead_queue_name(queue, &options.dead_suffix);
             warn!(
                 queue,
-                "the delivery limit of a quorum queue that is not declared here can't be seen: it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
+                "cannot check the delivery limit of a quorum queue that this backend does not declare; it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
             );
         }
     }

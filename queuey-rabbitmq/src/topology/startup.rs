@@ -133,7 +133,7 @@ impl StartupDeclare<'_> {
             return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
                 // The queue exists, and will be usable when its node is back.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(queue = config.name, error = with_sources(&error), "gone on without it");
+                    warn!(queue = config.name, error = with_sources(&error), "queue is unavailable; continuing without it");
                     Ok(T::default())
                 }
                 declared => declared,
@@ -144,11 +144,11 @@ impl StartupDeclare<'_> {
         let queue = config.name.clone();
         warn!(
             queue,
-            "the broker does not answer a declare of this queue: its node may be down; gone on without it"
+            "the broker does not answer a declare of this queue: its node may be down; continuing without it"
         );
         tokio::spawn(async move {
             if let Ok(Err(refused)) = declaring.await {
-                error!(queue, error = refused.why(), "the queue could not be declared after all");
+                error!(queue, error = refused.why(), "the background declare of the queue failed");
             }
         });
         Ok(T::default())

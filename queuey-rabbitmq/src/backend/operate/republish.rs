@@ -42,15 +42,15 @@ impl RabbitMqBackend {
         browser.end().await;
         match renewed {
             Ok(count) => {
-                info!(queue, count, "dead letters put anew, for each look counts towards a delivery limit");
+                info!(queue, count, "republished dead letters, because each read counts towards the delivery limit");
             }
             Err(error) if returns < MAX_DELIVERY_COUNT => {
-                warn!(queue, returns, %error, "dead letters could not be put anew, and the broker may drop what came back 20 times");
+                warn!(queue, returns, %error, "cannot republish dead letters; the broker may drop them after 20 redeliveries");
             }
             Err(error) => {
                 let what = format!(
-                    "the letters of `{queue}` came back {returns} times, and the broker may drop them at the 21st; they are read again once \
-                     they can be put anew, which takes a broker that takes messages and the permission to publish ({error})"
+                    "the dead letters in `{queue}` were redelivered {returns} times, and the broker may drop them after 20; they must be republished \
+                     before the next read: clear any broker alarm and grant the permission to publish ({error})"
                 );
                 return Err(Error::AccessRefused { what });
             }
@@ -77,7 +77,7 @@ impl RabbitMqBackend {
                 return Ok(count);
             }
             let putting = self.publish_encoded(batch.iter().map(|read| put(queue, &read.message)));
-            let late = |_| failure(format!("the broker did not take messages within {REPUBLISH_TIMEOUT:?}"));
+            let late = |_| failure(format!("the broker did not confirm the messages within {REPUBLISH_TIMEOUT:?}"));
             let results = timeout(REPUBLISH_TIMEOUT, putting).await.map_err(late)?;
             let confirmed =
                 batch.iter().zip(&results).filter(|(_, put)| put.is_ok()).map(|(read, _)| read.number);

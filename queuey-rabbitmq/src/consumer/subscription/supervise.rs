@@ -74,7 +74,7 @@ impl Subscription {
                 EndReason::SlowSettlements => {
                     debug!(
                         queue = self.target.queue(),
-                        "settling takes its time: subscribed anew beside that"
+                        "settlements are slow; subscribing on an additional channel"
                     );
                     // The broker may just be unresponsive, so wait long. Successors already sent may still
                     // arrive, and abandoning their originals would duplicate the jobs.
@@ -252,11 +252,11 @@ impl Subscription {
         if !self.connection.state().lost_to_parse_error {
             return Err(ResubscribeError::Lost("the connection broke".to_owned()));
         }
-        let why = "a message on it can't be read, and breaks the connection: remove it, then start again"
+        let why = "a message in the queue can't be read and breaks the connection; remove the message, then restart the worker"
             .to_owned();
         error!(
             queue = self.target.config.name,
-            why, "queue is not consumed any more: the others go on without it"
+            why, "stopped consuming this queue; other queues continue"
         );
         Err(ResubscribeError::Permanent(why))
     }

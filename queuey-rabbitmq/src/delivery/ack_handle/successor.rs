@@ -151,7 +151,7 @@ impl AckHandle {
         warn_about_message!(
             successor.message(),
             &self.0.source.config.name,
-            "a delivery could not be settled in half the time the broker gives: handed back"
+            "cannot settle a delivery within half of the ack timeout; requeuing it"
         );
         match self.settle(AckMethod::NackRequeue).await {
             Ok(()) => self.0.lost_error(),
@@ -187,7 +187,7 @@ async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> R
         let error = match source.services.publish(successor, std::future::pending()).await {
             Ok(()) => {
                 if has_failed {
-                    info!(queue = source.config.name, "a delivery is settled after trouble");
+                    info!(queue = source.config.name, "settlement succeeded after retries");
                 }
                 return Ok(());
             }
@@ -209,11 +209,11 @@ async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> R
                         successor.message(),
                         queue,
                         error = description,
-                        "a delivery can't be settled now: trying on"
+                        "a delivery can't be settled now; retrying"
                     );
                 }
                 // The connection logs its own problems, once for all deliveries.
-                _ => debug!(queue, error = description, "a delivery can't be settled now: trying on"),
+                _ => debug!(queue, error = description, "a delivery can't be settled now; retrying"),
             }
         }
         if matches!((successor, &error), (Successor::DeadLetter(_), Error::Unroutable { .. })) {
