@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_encoded_is_refused_with_a_hint_and_without_the_secret() {
+    fn an_invalid_address_fails_with_a_hint_and_hides_the_secret() {
         for text in [
             "",
             "localhost",
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_none_is_refused() {
+    fn an_invalid_port_is_refused() {
         for port in ["0", "+5672", "-1", "65536", "56 72", "0x10"] {
             for host in ["h", "[::1]"] {
                 let error = Address::parse(&format!("amqp://{host}:{port}")).expect_err(port).to_string();

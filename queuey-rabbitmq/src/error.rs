@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_too_large_is_told_with_its_limit() {
+    fn size_and_limit_of_an_oversized_message_are_parsed() {
         let text =
             "PRECONDITION_FAILED - message size 135266304 is larger than configured max size 134217728";
         assert_eq!(refusal(406, text).too_large(), Some((135_266_304, 134_217_728)));

@@ -392,14 +392,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_make_no_sense_are_made_to() {
+    fn out_of_range_settings_are_clamped() {
         let options = RabbitMqOptions::default().publish_channels(0).heartbeat(Duration::from_millis(5));
         assert_eq!((options.publish_channels, options.heartbeat_seconds()), (1, 1));
         assert_eq!(RabbitMqOptions::default().heartbeat(Duration::MAX).heartbeat_seconds(), u16::MAX);
     }
 
     #[test]
-    fn a_granularity_that_no_hold_can_keep_is_refused() {
+    fn a_granularity_above_the_maximum_delay_is_refused() {
         for options in [
             RabbitMqOptions::default().retry_granularity(Duration::MAX),
             RabbitMqOptions::default().deferred_granularity(MAX_DELAY + Duration::from_millis(1)),

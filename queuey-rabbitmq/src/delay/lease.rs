@@ -71,7 +71,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_trusted_is_released_before_its_queue_goes(age in 0..5_000_000_000_u64, ttl in 100..=MAX_DEFERRAL_MS) {
+        fn a_trusted_message_is_released_before_its_queue_expires(age in 0..5_000_000_000_u64, ttl in 100..=MAX_DEFERRAL_MS) {
             let age = Duration::from_millis(age);
             let (release, gone) = (age + ttl_duration(ttl), ttl_duration(ttl) * 2);
             prop_assert!(!is_trusted(age, ttl) || release < gone);

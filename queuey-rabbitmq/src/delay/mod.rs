@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn enough_is_enough_whenever_it_is_asked_again() {
+    async fn a_latch_returns_its_error_on_every_poll() {
         let mut cancel = pin!(latch(async {
             tokio::task::yield_now().await;
             Error::Blocked { reason: "memory".into() }

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn half_of_the_prefetch_is_many() {
+    fn a_channel_is_congested_at_half_of_its_prefetch() {
         let slow_settlements = SlowSettlements::new(4);
         let first = slow_settlements.enter();
         assert!(!slow_settlements.is_congested());

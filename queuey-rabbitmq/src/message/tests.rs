@@ -74,7 +74,7 @@ fn the_trace_of_a_job_is_in_headers_too() {
 }
 
 #[test]
-fn what_does_not_fit_is_cut_at_a_character_or_refused() {
+fn long_properties_are_truncated_and_long_queue_names_are_refused() {
     let mut long = envelope();
     long.job_type = "日".repeat(100);
     let message = Message::job(&long, "q", true).expect("a message");
@@ -208,7 +208,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_fits_and_is_a_beginning(text in ".{0,100}", max in 0..300_usize) {
+    fn truncate_returns_a_prefix_that_fits(text in ".{0,100}", max in 0..300_usize) {
         let beginning = truncate(&text, max);
         prop_assert!(beginning.len() <= max && text.starts_with(beginning));
         prop_assert!(text.len() <= max || beginning.len() + 4 > max);

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_notice_comes_back_as_it_went() {
+    fn a_notice_survives_encoding_and_decoding() {
         let firing = Firing {
             schedule: "reports.daily#2".into(),
             tick: 1_774_746_000_000,

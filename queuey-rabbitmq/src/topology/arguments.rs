@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_whose_dead_letters_a_policy_takes_names_no_place_for_them() {
+    fn reject_mode_declares_no_dead_letter_route() {
         let options = RabbitMqOptions::default().dead_letters(DeadLetters::Reject);
         let config = QueueConfig::new("q").kind(QueueKind::Quorum).dead_letter_expired(true);
         let spec = work_queue_spec(&config, &options);

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_broker_is_asked_until_all_is_known() {
+    fn the_search_finds_all_differing_arguments() {
         let plain = QueueConfig::new("q");
         let quorum = || plain.clone().kind(QueueKind::Quorum);
         let ttl = Duration::from_secs(5);

@@ -199,7 +199,7 @@ mod tests {
     }
 
     /// Returns the total delay in seconds of a message that follows the bindings.
-    fn for_hold_queue(route: LevelRoute) -> u64 {
+    fn total_delay(route: LevelRoute) -> u64 {
         let (key, mut seconds) = (route.key(), 0);
         for level in (0..=route.highest()).rev() {
             let waits = matches(&binding_key(true, level), &key);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_is_rounded_up_to_a_second_and_has_an_end() {
+    fn a_delay_is_rounded_up_to_seconds_and_has_a_maximum() {
         let ms = Duration::from_millis;
         for (delay, route) in [
             (ms(0), Some((1, "1"))),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_is_open_when_all_its_levels_are_there() {
+    fn a_route_is_covered_when_all_its_levels_are_declared() {
         let route = LevelRoute(0b101);
         for (exchanges, queues, open) in
             [(3, 0b101, true), (3, 0b111, true), (2, 0b101, false), (3, 0b100, false)]
@@ -239,12 +239,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_goes_through_the_levels_is_held_for_its_delay_and_never_less(ms in 0..33_554_431_000_u64) {
+        fn the_levels_of_a_route_add_up_to_the_rounded_delay(ms in 0..33_554_431_000_u64) {
             let delay = Duration::from_millis(ms);
             let route = LevelRoute::of(delay).expect("short enough");
-            prop_assert_eq!(for_hold_queue(route), u64::from(route.seconds()));
-            prop_assert!(Duration::from_secs(for_hold_queue(route)) >= delay);
-            prop_assert!(for_hold_queue(route) <= 1 || Duration::from_secs(for_hold_queue(route) - 1) < delay);
+            prop_assert_eq!(total_delay(route), u64::from(route.seconds()));
+            prop_assert!(Duration::from_secs(total_delay(route)) >= delay);
+            prop_assert!(total_delay(route) <= 1 || Duration::from_secs(total_delay(route) - 1) < delay);
         }
     }
 }

@@ -102,7 +102,7 @@ mod tests {
     use crate::{options::RabbitMqOptions, topology::arguments::work_queue_spec};
 
     #[test]
-    fn only_a_queue_that_is_not_durable_is_denied_with_a_feature() {
+    fn a_denied_feature_is_a_refusal_only_for_a_non_durable_queue() {
         let answered = |durable, text: &str| {
             let closed = AMQPError::new(AMQPErrorKind::Hard(AMQPHardError::INTERNALERROR), text.into());
             let config = queuey_core::QueueConfig::new("q").kind(QueueKind::Classic).durable(durable);
