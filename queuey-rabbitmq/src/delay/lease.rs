@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! declare sent          ½                      1                       1.8    2   (TTLs)
-//!      |--- trusted ----|--- safe if another declare is answered -------|-- ✗ --| gone
+//!      |--- trusted ----|--- safe if another declare is answered ------|-- ✗ --| gone
 //! ```
 
 use std::time::{Duration, Instant, SystemTime};
