@@ -1,14 +1,14 @@
-//! Reads `amqp://user:password@host:port/vhost`, strictly: what is not encoded is refused, not guessed at.
+//! Strict parser for `amqp://user:password@host:port/vhost`. Unencoded special characters are errors.
 
 use std::fmt;
 
 use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo};
 use queuey_core::{Error, Result, backend::trim_address};
 
-/// What an address is expected to look like; it is in every refusal.
+/// Description of the address format, appended to every parse error.
 const FORMAT_HINT: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
 
-/// Where a broker is and how to log in there.
+/// Parsed broker address, including the login.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     tls: bool,
@@ -26,7 +26,7 @@ impl fmt::Debug for Address {
 }
 
 impl Address {
-    /// Reads an address.
+    /// Parses an address.
     ///
     /// # Errors
     ///
@@ -44,7 +44,7 @@ impl Address {
         Ok(address)
     }
 
-    /// Host and port, for messages.
+    /// Returns `host:port` for errors and logs.
     pub(crate) fn display_host(&self) -> String {
         let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
         format!("{host}:{}", self.port)
@@ -60,7 +60,7 @@ impl Address {
         (&self.host, self.port)
     }
 
-    /// The same address for the client library.
+    /// Converts the address to a lapin URI. `heartbeat` is in seconds.
     pub(crate) fn uri(&self, heartbeat: u16) -> AMQPUri {
         AMQPUri {
             scheme: if self.tls { AMQPScheme::AMQPS } else { AMQPScheme::AMQP },
@@ -75,7 +75,7 @@ impl Address {
     }
 }
 
-/// An address in pieces, still encoded.
+/// Components of an address, still percent-encoded.
 struct Parts<'a> {
     tls: bool,
     login: Option<&'a str>,
@@ -96,7 +96,7 @@ impl<'a> Parts<'a> {
         }
         if rest.contains('?') {
             return Err(
-                "`?` is not allowed unless encoded, and what would follow it is set in `RabbitMqOptions`",
+                "`?` is not allowed unless encoded, and query parameters are not supported: use `RabbitMqOptions`",
             );
         }
         let (authority, path) = match rest.split_once('/') {
@@ -104,7 +104,7 @@ impl<'a> Parts<'a> {
             None => (rest, None),
         };
         if path.is_some_and(|path| path.contains(['/', '@', ':'])) || authority.matches('@').count() > 1 {
-            return Err("`/`, `@` or `:` is where it is not allowed unless encoded");
+            return Err("`/`, `@` or `:` is not allowed in this position unless encoded");
         }
         let (login, host) = match authority.split_once('@') {
             Some((login, host)) => (Some(login), host),
@@ -113,6 +113,7 @@ impl<'a> Parts<'a> {
         Ok(Parts { tls, login, host, path })
     }
 
+    /// Decodes and validates the components, and fills in the defaults.
     fn parse(&self) -> Result<Address, &'static str> {
         let (user, password) = match self.login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
             Some((user, password)) => (decode(user)?, decode(password)?),
@@ -130,9 +131,9 @@ impl<'a> Parts<'a> {
         let (host, port) = match self.host.strip_prefix('[') {
             Some(rest) => {
                 let (host, port) = rest.split_once(']').ok_or("its `[` has no `]`")?;
-                host.parse::<std::net::Ipv6Addr>().map_err(|_| "what is in `[...]` is no IPv6 address")?;
+                host.parse::<std::net::Ipv6Addr>().map_err(|_| "the host in `[...]` is not an IPv6 address")?;
                 if !(port.is_empty() || port.starts_with(':')) {
-                    return Err("what follows its `]` is no port");
+                    return Err("only `:port` may follow its `]`");
                 }
                 (host.to_owned(), port.strip_prefix(':').unwrap_or(port))
             }
@@ -147,15 +148,15 @@ impl<'a> Parts<'a> {
         match port {
             "" => Ok((host, if self.tls { 5671 } else { 5672 })),
             port => {
-                // A number may be parsed with a sign.
+                // `parse` accepts a leading `+`.
                 let number = port.parse().ok().filter(|number| *number > 0 && !port.starts_with('+'));
-                Ok((host, number.ok_or("its port is no number from 1 to 65535")?))
+                Ok((host, number.ok_or("its port is not a number from 1 to 65535")?))
             }
         }
     }
 }
 
-/// Decodes percent-encoding; refuses what should have been encoded.
+/// Decodes percent-encoding. Fails on unencoded special characters, bad escapes and invalid UTF-8.
 fn decode(text: &str) -> Result<String, &'static str> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_encoded_is_refused_with_a_hint_and_without_the_secret() {
+    fn an_invalid_address_fails_with_a_hint_and_hides_the_secret() {
         for text in [
             "",
             "localhost",
@@ -236,16 +237,15 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_none_is_refused() {
-        // B09
+    fn an_invalid_port_is_refused() {
         for port in ["0", "+5672", "-1", "65536", "56 72", "0x10"] {
             for host in ["h", "[::1]"] {
                 let error = Address::parse(&format!("amqp://{host}:{port}")).expect_err(port).to_string();
-                assert!(error.contains("its port is no number from 1 to 65535"), "{host}:{port}: {error}");
+                assert!(error.contains("its port is not a number from 1 to 65535"), "{host}:{port}: {error}");
             }
         }
         let error = Address::parse("amqp://[::1]5672").expect_err("taken").to_string();
-        assert!(error.contains("what follows its `]` is no port"), "{error}");
+        assert!(error.contains("only `:port` may follow its `]`"), "{error}");
         assert_eq!(parse("amqp://h:05672").3, 5672);
     }
 

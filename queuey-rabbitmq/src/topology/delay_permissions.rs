@@ -15,12 +15,13 @@ use super::{
 use crate::{amqp::channels::Channels, error::format_error_chain};
 
 impl Topology {
-    /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which deletes
-    /// itself, or the lowest delay level.
+    /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which
+    /// deletes itself, or the lowest delay level.
     ///
     /// # Errors
     ///
-    /// A missing permission or a lost connection. Other errors are logged, and returned when a job is delayed.
+    /// A missing permission or a lost connection. Other errors are logged, and returned when a job is
+    /// delayed.
     pub(crate) async fn check_delay_permissions(
         &self,
         channels: &Channels,
@@ -55,7 +56,7 @@ impl Topology {
             }
             Err(DeclareError::Refused { error, .. }) => {
                 let error = format_error_chain(&error);
-                warn!(queue = config.name, error, "a hold queue can't be declared: jobs can't wait in it");
+                warn!(queue = config.name, error, "cannot declare a delay queue; delays may fail");
                 Ok(())
             }
             other => other,
@@ -69,7 +70,7 @@ impl Topology {
             false => format!("hold queues `{queue}{}.*`", self.options.deferred_suffix),
         };
         format!(
-            "{refusal}: jobs of queue `{queue}` can't wait without their {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
+            "{refusal}: jobs of queue `{queue}` can't be delayed without the {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
         )
     }
 }
