@@ -24,7 +24,10 @@ pub(crate) fn ensure_confirmable(context: &Context, action: &str) -> Result<(), 
     if context.assume_yes || is_interactive() {
         return Ok(());
     }
-    Err(Failure::new(Exit::Refused, format!("{action} needs `--yes` because there is no terminal for a confirmation prompt")))
+    Err(Failure::new(
+        Exit::Refused,
+        format!("{action} needs `--yes` because there is no terminal for a confirmation prompt"),
+    ))
 }
 
 /// Asks a yes/no question, unless `--yes` was given. `Ok` means confirmed.

@@ -26,7 +26,10 @@ pub(crate) fn extend_from_file(
     let bytes = std::fs::read(file).map_err(|error| usage_error(error.to_string()))?;
     let spec = parse(&bytes).map_err(usage_error)?;
     if spec.v != VERSION {
-        return Err(usage_error(format!("it has format version {}, but this program supports only version {VERSION}", spec.v)));
+        return Err(usage_error(format!(
+            "it has format version {}, but this program supports only version {VERSION}",
+            spec.v
+        )));
     }
     known.extend(spec.queues);
     Ok(known)

@@ -141,7 +141,8 @@ impl Sources<'_> {
                 return Err(Failure::new(Exit::Usage, why));
             }
             (Some(error), false) => {
-                self.output.print_message(&format!("jobs in flight, delayed jobs and rates are unknown: {error}"));
+                self.output
+                    .print_message(&format!("jobs in flight, delayed jobs and rates are unknown: {error}"));
             }
             (None, false) => {}
         }

@@ -14,8 +14,9 @@ pub(crate) fn parse_time(text: &str) -> Result<SystemTime, String> {
         let zoned = time.to_zoned_datetime(TimeZone::UTC).map_err(|error| error.to_string())?;
         return to_system_time(zoned.timestamp());
     }
-    let invalid =
-        || format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`");
+    let invalid = || {
+        format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`")
+    };
     let ago = text.parse::<Span>().map_err(|_| invalid())?;
     let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
     let ago = ago.abs().try_into().map_err(|_| invalid())?;

@@ -105,8 +105,10 @@ async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure
         |one| matches!(one.state, Standing::Create | Standing::Change | Standing::Problem),
         output,
     )?;
-    output
-        .print_message(&format!("created: {}; existing with different arguments: {changed}", count(Standing::Create)));
+    output.print_message(&format!(
+        "created: {}; existing with different arguments: {changed}",
+        count(Standing::Create)
+    ));
     Ok(if changed > 0 { Exit::PartlyDone } else { Exit::Done })
 }
 

@@ -222,7 +222,11 @@ fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesBy
         unseen.push("found no work queue to check the permissions against".to_owned());
     }
     if unseen.is_empty() {
-        return vec![finding(Severity::Fine, "permissions", format!("`{user}` has all required permissions"))];
+        return vec![finding(
+            Severity::Fine,
+            "permissions",
+            format!("`{user}` has all required permissions"),
+        )];
     }
     unseen.into_iter().map(|why| finding(Severity::Unseen, "permissions", why)).collect()
 }
@@ -284,7 +288,11 @@ mod tests {
         let mut full = policy(r"^app\.mails$", "max-length");
         assert!(check_policies(&[full.clone()], &there)[0].detail.contains("drops the oldest jobs"));
         full.definition.insert("overflow".into(), "reject-publish".into());
-        assert_eq!(check_policies(&[full], &there)[0].severity, Severity::Fine, "a rejected publisher retries");
+        assert_eq!(
+            check_policies(&[full], &there)[0].severity,
+            Severity::Fine,
+            "a rejected publisher retries"
+        );
         let narrower = Policy { priority: 1, ..policy(r"\.deferred|\.delay|\.dead|mails$", "ha-mode") };
         let both = [policy(".*", "message-ttl"), narrower.clone()];
         assert_eq!(
@@ -294,9 +302,17 @@ mod tests {
         );
         let other_kind = Policy { apply_to: "quorum_queues".into(), priority: 1, ..policy(".*", "ha-mode") };
         let early = &check_policies(&[policy(r"\.deferred", "message-ttl"), other_kind], &there)[0];
-        assert_eq!(early.severity, Severity::Problem, "a policy for another queue type overrides nothing: {early:?}");
+        assert_eq!(
+            early.severity,
+            Severity::Problem,
+            "a policy for another queue type overrides nothing: {early:?}"
+        );
         let operators = Policy { is_operator_policy: true, ..policy(".*", "message-ttl") };
-        assert_eq!(check_policies(&[operators, narrower], &there).len(), 3, "an operator policy still applies");
+        assert_eq!(
+            check_policies(&[operators, narrower], &there).len(),
+            3,
+            "an operator policy still applies"
+        );
     }
 
     #[test]

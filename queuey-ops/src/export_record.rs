@@ -106,7 +106,10 @@ pub(crate) fn read(text: &str, is_edited: bool) -> Result<Letter, String> {
         }
     }
     if line.v != VERSION {
-        return Err(format!("it has format version {}, but this program supports only version {VERSION}", line.v));
+        return Err(format!(
+            "it has format version {}, but this program supports only version {VERSION}",
+            line.v
+        ));
     }
     let body = match (line.envelope, line.body_base64) {
         (Some(envelope), None) => envelope.get().as_bytes().to_vec(),

@@ -99,10 +99,7 @@ impl Instruments {
                 "Dead-letter hooks that panicked or took too long",
             ),
             fired: counter("queuey.schedule.fired", "{tick}", "Scheduled runs that were enqueued"),
-            schedule_lateness: seconds(
-                "queuey.schedule.late",
-                "Lateness of scheduled runs",
-            ),
+            schedule_lateness: seconds("queuey.schedule.late", "Lateness of scheduled runs"),
             paused: gauge("queuey.paused", "1 if this process has paused the queue, otherwise 0"),
             leader: gauge(
                 "queuey.schedule.leader",

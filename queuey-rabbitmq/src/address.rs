@@ -131,7 +131,8 @@ impl<'a> Parts<'a> {
         let (host, port) = match self.host.strip_prefix('[') {
             Some(rest) => {
                 let (host, port) = rest.split_once(']').ok_or("its `[` has no `]`")?;
-                host.parse::<std::net::Ipv6Addr>().map_err(|_| "the host in `[...]` is not an IPv6 address")?;
+                host.parse::<std::net::Ipv6Addr>()
+                    .map_err(|_| "the host in `[...]` is not an IPv6 address")?;
                 if !(port.is_empty() || port.starts_with(':')) {
                     return Err("only `:port` may follow its `]`");
                 }

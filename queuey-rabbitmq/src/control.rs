@@ -138,7 +138,8 @@ pub(crate) async fn join_control(
 ///
 /// Fails if the connection is lost, the broker refuses the check or the marker's name is too long.
 pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Result<bool> {
-    let failed = |error| failure(format!("cannot check the pause marker of queue `{queue}`: {}", describe(&error)));
+    let failed =
+        |error| failure(format!("cannot check the pause marker of queue `{queue}`: {}", describe(&error)));
     let channel = connection.live().await?.channel().await.map_err(failed)?;
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let marker = short_name(&pause_marker_name(queue))?;
@@ -217,9 +218,10 @@ impl ControlPublisher {
             Ok(Ok(Confirmation::Ack(Some(_)))) => Err(Error::NoQueue(self.log.to_string())),
             Ok(Ok(_)) => Err(Error::Refused { queue: self.log.to_string() }),
             Ok(Err(error)) => Err(control_log_error(self.log.as_str(), &error)),
-            Err(_) => {
-                Err(failure(format!("the broker did not confirm in time a control message to `{}`", self.log)))
-            }
+            Err(_) => Err(failure(format!(
+                "the broker did not confirm in time a control message to `{}`",
+                self.log
+            ))),
         }
     }
 }

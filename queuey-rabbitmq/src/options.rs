@@ -301,7 +301,8 @@ impl RabbitMqOptions {
         let suffixes = [&self.dead_suffix, &self.deferred_suffix];
         if suffixes.iter().any(|suffix| suffix.is_empty()) || self.dead_suffix == self.deferred_suffix {
             let name = self.dead_suffix.clone();
-            let why = "the suffixes of dead-letter and hold queues must be non-empty and different".to_owned();
+            let why =
+                "the suffixes of dead-letter and hold queues must be non-empty and different".to_owned();
             return Err(Error::InvalidQueue { name, why });
         }
         std::iter::once(url).chain(self.addresses.iter().map(String::as_str)).map(Address::parse).collect()

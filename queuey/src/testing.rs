@@ -86,8 +86,9 @@ pub async fn run_one<H: Runs<Args>, Args>(handler: &H, job: &H::Job) -> JobResul
 /// Panics if the job fails to serialize or deserialize, or if the handler panics.
 pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: JobContext) -> JobResult {
     let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
-    let job =
-        envelope.decode().unwrap_or_else(|error| panic!("cannot deserialize job `{}` from its own JSON: {error}", H::Job::NAME));
+    let job = envelope.decode().unwrap_or_else(|error| {
+        panic!("cannot deserialize job `{}` from its own JSON: {error}", H::Job::NAME)
+    });
     match handler.timeout().or_else(H::Job::timeout) {
         Some(limit) => run_with_timeout(limit, ctx, |ctx| handler.run(job, ctx)).await,
         None => handler.run(job, ctx).await,
@@ -232,7 +233,11 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
             if now.deferred > deferral_threshold {
                 // The total may come from many jobs. Checking each job is slow, so the threshold doubles.
                 let is_endless = consumed.iter().any(|queue| defers_for_ever(backend, queue));
-                assert!(!is_endless, "a job defers itself for ever; the backend contains {}", BackendDump(backend));
+                assert!(
+                    !is_endless,
+                    "a job defers itself for ever; the backend contains {}",
+                    BackendDump(backend)
+                );
                 deferral_threshold *= 2;
             }
             if now == seen {

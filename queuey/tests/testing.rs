@@ -154,7 +154,9 @@ async fn drain_waits_for_the_maximum_delay() -> queuey::Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-#[should_panic(expected = "defers itself for ever; the backend contains these jobs:\n  held: emails.send (attempt 1)")]
+#[should_panic(
+    expected = "defers itself for ever; the backend contains these jobs:\n  held: emails.send (attempt 1)"
+)]
 async fn a_drain_of_a_job_that_defers_itself_for_ever_fails() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await.unwrap();

@@ -74,9 +74,9 @@ async fn bind_errors_name_the_address_and_stop_frees_the_port() {
     let probes = ops::serve(ANY, &backend).await.unwrap();
     let address = probes.address();
     let error = ops::serve(address, &backend).await.unwrap_err().to_string();
-    assert!(error.starts_with(&format!("probes can't be answered on {address}: ")), "{error}");
+    assert!(error.starts_with(&format!("cannot serve probes on {address}: ")), "{error}");
     let error = ops::serve("127.0.0.1:none", &backend).await.unwrap_err().to_string();
-    assert!(error.starts_with("probes can't be answered on 127.0.0.1:none: "), "{error}");
+    assert!(error.starts_with("cannot serve probes on 127.0.0.1:none: "), "{error}");
     probes.stop().await;
     TcpListener::bind(address).await.unwrap();
 }

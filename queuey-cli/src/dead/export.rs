@@ -87,8 +87,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     if remove {
         if !stdout_is_file()? {
-            let why =
-                "standard output is not a file, so nothing was deleted: append to a file with `>> letters.jsonl`";
+            let why = "standard output is not a file, so nothing was deleted: append to a file with `>> letters.jsonl`";
             return Err(Failure::new(Exit::Refused, why));
         }
         prompt::ensure_confirmable(context, "`--remove`")?;

@@ -128,7 +128,9 @@ fn print_report(
 fn resume_hint(report: &ImportReport, line: u64) -> String {
     let behind = match report.behind {
         0 => String::new(),
-        behind => format!("; {} later lines are already imported and will be duplicated", format_count(behind)),
+        behind => {
+            format!("; {} later lines are already imported and will be duplicated", format_count(behind))
+        }
     };
     match report.last_line + 1 {
         _ if report.is_cut_off => format!("; leave it out with `--from-line {}`", line + 1),

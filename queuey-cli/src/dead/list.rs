@@ -132,7 +132,10 @@ pub(super) async fn run(
     if listed == limit && unseen > 0 {
         output.print_message(&format!("showing the first {}; `--limit` shows more", format_count(limit)));
     } else if unseen > 0 && !letters.progress().is_stopped() {
-        output.print_message(&format!("{} were not scanned: the scan reached its time or size limit", format_count(unseen)));
+        output.print_message(&format!(
+            "{} were not scanned: the scan reached its time or size limit",
+            format_count(unseen)
+        ));
         return Ok(Exit::PartlyDone);
     }
     Ok(interrupted_or(&letters, Exit::Done))

@@ -28,7 +28,10 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let filter = args.ids.add_to(args.filters.filter());
     if filter.is_empty() && args.limit.is_none() && !args.all {
-        return Err(Failure::new(Exit::Usage, "no dead letters selected: pass a filter, `--limit N`, or `--all`"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "no dead letters selected: pass a filter, `--limit N`, or `--all`",
+        ));
     }
     if !args.dry_run {
         prompt::ensure_confirmable(context, "a replay")?;

@@ -91,7 +91,10 @@ async fn pause_or_resume(
     let mut targets = resolve_targets(selection, pause, context, &backend).await?;
     let queues: Vec<String> = targets.iter().flat_map(|(_, queues)| queues.clone()).collect();
     if queues.is_empty() {
-        return Err(Failure::new(Exit::Failed, "no worker answers, so the queues are unknown: name them, or pass `--spec`"));
+        return Err(Failure::new(
+            Exit::Failed,
+            "no worker answers, so the queues are unknown: name them, or pass `--spec`",
+        ));
     }
     let names = queues.join(", ");
     let until = pause.and_then(Pause::until).and_then(format_time);
@@ -125,7 +128,9 @@ async fn pause_or_resume(
     });
     output.report(&sentence, &object)?;
     if workers == 0 {
-        output.print_message("no worker consumes these queues now; the change applies to workers that start later");
+        output.print_message(
+            "no worker consumes these queues now; the change applies to workers that start later",
+        );
     }
     Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
 }

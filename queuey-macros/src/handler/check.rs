@@ -38,10 +38,7 @@ impl Handler {
     fn check_generics(&self, errors: &mut Errors) {
         let params = &self.signature.generics.params;
         if !params.is_empty() {
-            errors.push_spanned(
-                params,
-                "a handler must have no generic parameters: use concrete types",
-            );
+            errors.push_spanned(params, "a handler must have no generic parameters: use concrete types");
         }
     }
 
@@ -80,10 +77,7 @@ impl Handler {
                 );
             }
             if let Some(span) = find_keyword("impl", parameter.ty.to_token_stream()) {
-                errors.push_at(
-                    span,
-                    "`impl` makes a handler generic: use a concrete type",
-                );
+                errors.push_at(span, "`impl` makes a handler generic: use a concrete type");
             }
             for attribute in &parameter.attrs {
                 if ["cfg", "cfg_attr"].iter().any(|name| attribute.path().is_ident(name)) {

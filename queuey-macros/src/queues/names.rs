@@ -100,9 +100,9 @@ impl QueueSet<'_> {
         let last = queue.unprefixed_name();
         match queue.name {
             Key::Given(_) => name_error(&last, !self.prefix.is_absent()),
-            _ if last.is_empty() => Some(
-                "cannot derive a queue name from this variant: add `#[queue(name = \"…\")]`".to_owned(),
-            ),
+            _ if last.is_empty() => {
+                Some("cannot derive a queue name from this variant: add `#[queue(name = \"…\")]`".to_owned())
+            }
             _ => None,
         }
     }

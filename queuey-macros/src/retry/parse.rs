@@ -91,8 +91,7 @@ fn read_delays(list: &Value<'_>) -> syn::Result<Vec<Given<Millis>>> {
 }
 
 fn read_jitter(value: &Value<'_>) -> syn::Result<Jitter> {
-    const EXPECTED: &str =
-        "`true` (full jitter), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
+    const EXPECTED: &str = "`true` (full jitter), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
     match value.literal(EXPECTED)? {
         Lit::Bool(full) => Ok(Jitter::Full(full.value)),
         // Integers are rejected, because `1` could mean `1.0` or `true`.

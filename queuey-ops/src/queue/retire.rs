@@ -107,9 +107,7 @@ pub async fn retire(
     }
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
-            return Ok(Retired::Refused(vec![
-                "a job or a consumer arrived during the check".to_owned(),
-            ]));
+            return Ok(Retired::Refused(vec!["a job or a consumer arrived during the check".to_owned()]));
         }
         deleted => deleted?,
     }

@@ -185,8 +185,7 @@ impl KnownQueues<'_> {
         }
         if let Some(by) = self.replaced_by.get(name) {
             let load = describe_ready(queue);
-            let detail =
-                format!("`{by}` replaces it: {load}; once it is empty, `queue retire` deletes it");
+            let detail = format!("`{by}` replaces it: {load}; once it is empty, `queue retire` deletes it");
             return Some((Standing::Replaced, detail));
         }
         let is_ours = name_prefix(name)

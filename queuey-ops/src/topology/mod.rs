@@ -59,8 +59,7 @@ pub async fn plan(
     let dead_suffix = backend.dead_letter_queue("");
     let listing = fetch_listing(management).await;
     let queues = judge::judge(&inspected, listing.as_ref().ok(), &dead_suffix);
-    let unseen =
-        listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
+    let unseen = listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
     Ok(Plan { queues, unseen })
 }
 

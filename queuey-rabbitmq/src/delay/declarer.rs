@@ -139,7 +139,8 @@ impl Declarer {
         if let Ok(answer) = tokio::time::timeout(SLOW_DECLARE_THRESHOLD, declaring.as_mut()).await {
             return answer;
         }
-        let why = "the broker does not answer the declare of a delay queue; the node of that queue may be down";
+        let why =
+            "the broker does not answer the declare of a delay queue; the node of that queue may be down";
         let _blocked = self.blocked_settlements.enter(queue, why);
         declaring.await
     }

@@ -35,7 +35,8 @@ const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 /// Fails if the connection is lost or the broker refuses a request.
 pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Result<Listing> {
     let live = connection.ready().await?;
-    let failed = |error| failure(format!("cannot list the schedules of queue `{queue}`: {}", describe(&error)));
+    let failed =
+        |error| failure(format!("cannot list the schedules of queue `{queue}`: {}", describe(&error)));
     let channel = live.channel().await.map_err(failed)?;
     let schedules = ShortString::from(schedule_queue_name(queue));
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };

@@ -74,7 +74,9 @@ pub(crate) async fn take_seat(
     config: &QueueConfig,
 ) -> Result<Seated> {
     let live = connection.ready().await?;
-    let failed = |error| failure(format!("cannot subscribe to the schedules of queue `{}`: {}", config.name, describe(&error)));
+    let failed = |error| {
+        failure(format!("cannot subscribe to the schedules of queue `{}`: {}", config.name, describe(&error)))
+    };
     // The schedule queue may have been deleted since startup.
     match context.topology.declare_schedules(&live.channels, config).await {
         Err(DeclareError::Refused { error, .. }) => return Err(error),

@@ -36,7 +36,11 @@ impl Topology {
                 Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
                 // The queue exists, and will be usable when its node is back.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(queue = config.name, error = format_error_chain(&error), "queue is unavailable; continuing without it");
+                    warn!(
+                        queue = config.name,
+                        error = format_error_chain(&error),
+                        "queue is unavailable; continuing without it"
+                    );
                 }
                 other => other?,
             }
@@ -63,7 +67,8 @@ impl Topology {
                     let error = format_error_chain(&error);
                     warn!(
                         queue = config.name,
-                        error, "cannot declare the dead-letter queue; dead letters will wait until it is available"
+                        error,
+                        "cannot declare the dead-letter queue; dead letters will wait until it is available"
                     );
                 }
                 other => other?,

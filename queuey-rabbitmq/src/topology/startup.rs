@@ -133,7 +133,11 @@ impl StartupDeclare<'_> {
             return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
                 // The queue exists, and will be usable when its node is back.
                 Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(queue = config.name, error = format_error_chain(&error), "queue is unavailable; continuing without it");
+                    warn!(
+                        queue = config.name,
+                        error = format_error_chain(&error),
+                        "queue is unavailable; continuing without it"
+                    );
                     Ok(T::default())
                 }
                 declared => declared,

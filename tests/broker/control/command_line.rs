@@ -136,7 +136,7 @@ async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
     let nowhere = format!("http://{}", closed.address());
     let wait = ["queue", "wait", Deaf::Work.name(), "--empty", "--mgmt-url", &nowhere];
     let (code, _, talk) = run(&url, &wait).await;
-    assert!(code == 6 && talk.contains("nothing is ready"), "{talk}");
+    assert!(code == 6 && talk.contains("no job is ready"), "{talk}");
     deaf.stop().await;
     place.clear::<Deaf>().await;
     let (code, left, talk) = run(&url, &["queue", "wait", queue, "--empty", "--timeout", "1s"]).await;
@@ -181,7 +181,7 @@ async fn an_interrupted_pause_command_reports_that_the_pause_is_in_effect() {
     Command::new("kill").args(["-INT", &program.id().to_string()]).status().unwrap();
     let output = spawn_blocking(move || program.wait_with_output().unwrap()).await.unwrap();
     let talk = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.code() == Some(4) && talk.contains("nobody waited for them"), "{talk}");
+    assert!(output.status.code() == Some(4) && talk.contains("before the workers confirmed"), "{talk}");
     assert!(!workers[0].handle.paused().is_empty());
     for worker in workers {
         worker.stop().await;

@@ -216,7 +216,7 @@ async fn a_second_signal_ends_a_replay_and_says_what_may_still_arrive() {
     }
     let ran = Ran::of(spawn_blocking(move || replaying.wait_with_output().unwrap()).await.unwrap());
     assert!(
-        ran.code == 130 && ran.talk.contains("what was sent may still arrive"),
+        ran.code == 130 && ran.talk.contains("already sent may still arrive"),
         "{} {}",
         ran.code,
         ran.talk

@@ -35,7 +35,7 @@ const BROKERS: [Broker; 5] = [NoStatistics, Restarted, Blocking, PrivateAuthorit
 type Outcome = (i32, &'static str);
 
 const DONE: Outcome = (0, "");
-const HELD: Outcome = (5, "jobs are held for it (3)");
+const HELD: Outcome = (5, "delayed jobs are waiting for it (3)");
 const NEW_NODE: Outcome = (5, "in a restart");
 const PRUNED: Outcome = (0, r#""queues":["empty"]"#);
 const IN_DOUBT: Outcome = (4, r#""unconfirmed":3"#);

@@ -162,12 +162,12 @@ async fn schedules_of_a_queue_that_is_gone_are_pruned() {
     let ran = run(&limited, &["topology", "prune", "--yes", "--mgmt-url", &api]).await;
     assert_eq!(
         (ran.code, ran.data.trim()),
-        (4, "what was left of pruned, replicated is deleted"),
+        (4, "the leftover queues of pruned, replicated were deleted"),
         "{}",
         ran.talk
     );
-    assert!(ran.talk.contains("belonged to other stays: it has messages or consumers"), "{}", ran.talk);
-    assert!(ran.talk.contains("belonged to denied stays") && ran.talk.contains("refused"), "{}", ran.talk);
+    assert!(ran.talk.contains("queues of other were kept: it has messages or consumers"), "{}", ran.talk);
+    assert!(ran.talk.contains("queues of denied were kept") && ran.talk.contains("refused"), "{}", ran.talk);
     let mut left = node.queues().await;
     left.sort_unstable();
     assert_eq!(left, ["denied.cron", "other.cron"]);

@@ -41,7 +41,7 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
         let (backend, events) = connect(&limited, RabbitMqOptions::default().topology(mode)).await;
         let error = build(&backend).await.expect_err("built");
         let Error::AccessRefused { what } = &error else { panic!("{mode:?}: {error}") };
-        for word in [Set::Handled.name(), ".deferred.*", "configure", "can't wait", "limited"] {
+        for word in [Set::Handled.name(), ".deferred.*", "configure", "can't be delayed", "limited"] {
             assert!(what.contains(word), "{mode:?}: {what}");
         }
         // A plain enqueue still works, and a delayed enqueue returns an error.

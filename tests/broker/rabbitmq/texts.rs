@@ -150,8 +150,8 @@ async fn the_warning_for_a_blocked_settlement_names_the_job() {
     let worker = Running::start(builder).await;
     let id = Producer::<Set, _>::new_undeclared(backend.clone()).enqueue(&Stuck).await.unwrap();
     let (job, queue) = (format!("job_id={id} job_type=\"{}\"", Stuck::NAME), Set::Stuck.name());
-    let said = ["WARN", &job, &format!("queue=\"{queue}\" attempt=1"), "can't be settled now: trying on"];
-    eventually("it is told", || async { log.lines_with(&["trying on"]) == 1 }).await;
+    let said = ["WARN", &job, &format!("queue=\"{queue}\" attempt=1"), "can't be settled now; retrying"];
+    eventually("it is told", || async { log.lines_with(&["settled now; retrying"]) == 1 }).await;
     assert_eq!(log.lines_with(&said), 1, "{}", log.text());
     node.ctl(&["clear_policy", "full"]).await;
     worker.until_ended(1).await;

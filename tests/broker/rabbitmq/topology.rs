@@ -162,7 +162,7 @@ async fn a_queue_in_use_is_not_retired() {
         let taken =
             channel.basic_get(name.as_str().into(), BasicGetOptions::default()).await.unwrap().unwrap();
         eventually("what is in hand is seen", async || {
-            refusal(&backend, api, name).await.contains("jobs are in the hands")
+            refusal(&backend, api, name).await.contains("jobs are in flight")
         })
         .await;
         taken.ack(Default::default()).await.unwrap();
@@ -180,7 +180,7 @@ async fn a_queue_in_use_is_not_retired() {
         drop(consumer);
         backend.publish(&job(), Some(600 * SECOND)).await.unwrap();
         eventually("what is held is seen", async || {
-            refusal(&backend, api, name).await.contains("jobs are held")
+            refusal(&backend, api, name).await.contains("delayed jobs are waiting")
         })
         .await;
 

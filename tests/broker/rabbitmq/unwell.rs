@@ -335,7 +335,7 @@ mod told {
         backend.close().await.unwrap();
         assert!(!backend.health().await.connected);
         for said in
-            ["connection to the broker lost", "the broker takes no messages", "can't be declared again"]
+            ["connection to the broker lost", "the broker blocks publishers", "can't be declared again"]
         {
             assert!(log.lines_with(&[said]) > 0, "{said}: {}", log.text());
         }

@@ -128,7 +128,7 @@ pub(crate) async fn replay_skips_and_reports_malformed_messages(world: World) {
     queuey_tests::eventually("both are there", async || letters.count().await.unwrap() == 2).await;
     let report = letters.replay(Replay::default()).await.unwrap();
     assert_eq!((report.replayed, report.skipped, report.remaining), (1, 1, 1));
-    assert_eq!(report.stayed[0].1, "it is no job");
+    assert_eq!(report.stayed[0].1, "it is not a job");
     let elsewhere = letters.replay(Replay::default().to("nowhere")).await.unwrap();
     assert_eq!((elsewhere.replayed, elsewhere.failed), (0, 0));
     let malformed = Filter::new().cause("malformed");
@@ -211,12 +211,12 @@ pub(crate) async fn export_and_import_preserve_every_byte(world: World) {
     // Importing as jobs stops at the first malformed message and reports its line.
     let report = import(&*world.operable, &*file, Import::as_jobs().from_line(2)).await;
     assert_eq!((report.imported, report.last_line), (2, 3));
-    assert!(report.stopped.is_some_and(|(line, why)| line == 4 && why.contains("no job")));
+    assert!(report.stopped.is_some_and(|(line, why)| line == 4 && why.contains("not a job")));
     // Lines after the bad line are not imported, so resuming creates no duplicates.
     let lines: Vec<&[u8]> = file.split_inclusive(|byte| *byte == b'\n').collect();
     let elsewhere = String::from_utf8(lines[0].to_vec()).unwrap().replace(&config.name, "nowhere");
     for (wrong, why) in [
-        (lines[3], "no job"),
+        (lines[3], "not a job"),
         (elsewhere.as_bytes(), "there is no queue"),
         (b"\xff\n", "it can't be read"),
         (b"{}\n", ""),

@@ -135,7 +135,7 @@ fn every_so_often_is_counted_from_the_epoch() {
 #[test]
 fn what_can_t_be_read_says_why() {
     for (expression, zone, why) in [
-        ("61 * * * *", "UTC", "`61 * * * *`: `61` is no minute"),
+        ("61 * * * *", "UTC", "`61 * * * *`: `61` is not a valid minute"),
         ("* * * * *", "Europe/Berlln", "there is no time zone `Europe/Berlln`"),
     ] {
         let said = Recurrence::cron(expression, zone).unwrap_err();

@@ -32,7 +32,12 @@ impl EventReporter {
         if self.may_log() {
             log(label, &event, reason);
         } else {
-            debug!(who = label, ?event, reason, "too many connection events; logging this event at DEBUG only");
+            debug!(
+                who = label,
+                ?event,
+                reason,
+                "too many connection events; logging this event at DEBUG only"
+            );
         }
         if let Some(callback) = &self.options.on_event
             && std::panic::catch_unwind(AssertUnwindSafe(|| callback(event))).is_err()

@@ -42,7 +42,10 @@ impl RabbitMqBackend {
         browser.end().await;
         match renewed {
             Ok(count) => {
-                info!(queue, count, "republished dead letters, because each read counts towards the delivery limit");
+                info!(
+                    queue,
+                    count, "republished dead letters, because each read counts towards the delivery limit"
+                );
             }
             Err(error) if returns < MAX_DELIVERY_COUNT => {
                 warn!(queue, returns, %error, "cannot republish dead letters; the broker may drop them after 20 redeliveries");
@@ -77,7 +80,8 @@ impl RabbitMqBackend {
                 return Ok(count);
             }
             let putting = self.publish_encoded(batch.iter().map(|read| put(queue, &read.message)));
-            let late = |_| failure(format!("the broker did not confirm the messages within {REPUBLISH_TIMEOUT:?}"));
+            let late =
+                |_| failure(format!("the broker did not confirm the messages within {REPUBLISH_TIMEOUT:?}"));
             let results = timeout(REPUBLISH_TIMEOUT, putting).await.map_err(late)?;
             let confirmed =
                 batch.iter().zip(&results).filter(|(_, put)| put.is_ok()).map(|(read, _)| read.number);

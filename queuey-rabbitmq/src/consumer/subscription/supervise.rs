@@ -254,10 +254,7 @@ impl Subscription {
         }
         let why = "a message in the queue can't be read and breaks the connection; remove the message, then restart the worker"
             .to_owned();
-        error!(
-            queue = self.target.config.name,
-            why, "stopped consuming this queue; other queues continue"
-        );
+        error!(queue = self.target.config.name, why, "stopped consuming this queue; other queues continue");
         Err(ResubscribeError::Permanent(why))
     }
 
