@@ -26,7 +26,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn batches_are_limited_to_the_rate() {
-        let mut pace = Pace::new(Some("50/s".parse().unwrap()));
+        let mut throttle = Throttle::new(Some("50/s".parse().unwrap()));
         let start = Instant::now();
         for _ in 0..20 {
             throttle.wait(5).await;
