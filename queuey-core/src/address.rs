@@ -1,10 +1,12 @@
-//! The text of an address without the invisible characters around it. Pure.
+//! Trimming of broker addresses.
 
-/// Removes white space and control characters around an address: `echo` and many editors add a line feed to a secret.
+/// Removes white space and control characters around an address: `echo` and many editors add a line feed to a
+/// secret.
 ///
 /// # Errors
 ///
-/// Returns the reason if the address is in quotes. Tools such as `docker --env-file` keep the quotes of a value.
+/// Returns the reason if the address is in quotes. Tools such as `docker --env-file` keep the quotes of a
+/// value.
 pub fn trim_address(text: &str) -> Result<&str, &'static str> {
     /// A byte-order mark and a zero-width space.
     const INVISIBLE: [char; 2] = ['\u{feff}', '\u{200b}'];

@@ -1,4 +1,4 @@
-//! What happens once, is waited for, and is asked for several times a job.
+//! A one-time cancellation signal that is cheap to check several times per job.
 
 use std::{
     future::Future,
@@ -7,7 +7,7 @@ use std::{
 
 use tokio_util::sync::CancellationToken;
 
-/// A [`CancellationToken`] that takes no lock to be asked.
+/// A [`CancellationToken`] whose `is_cancelled` takes no lock.
 #[derive(Debug, Default)]
 pub(crate) struct Cancellation {
     token: CancellationToken,

@@ -1,23 +1,24 @@
-//! The wall clock, as everything in this crate reads it.
+//! The wall clock of this crate. It follows tokio's paused clock in tests.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Returns the current time in milliseconds since the Unix epoch, rounded up.
 ///
-/// If tokio's clock is paused, the result includes the skipped time. The age of a job then matches its delays in tests.
+/// If tokio's clock is paused, the result includes the skipped time. The age of a job then matches its delays
+/// in tests.
 pub fn now_ms() -> u64 {
     millis_since_epoch(now())
 }
 
-/// The same, but only those that are over: what is due at such a time is due by now.
+/// Returns the time of [`now_ms`], but rounded down, so that a comparison with a due time is never early.
 pub(crate) fn now_ms_floor() -> u64 {
     millis(now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// The wall clock as a [`SystemTime`]; see [`now_ms`].
+/// Returns the current time, including any time that tokio's paused clock has skipped.
 pub(crate) fn now() -> SystemTime {
-    // The wall clock is read first. Otherwise a thread that is preempted between the other two clocks counts that time
-    // twice, and the result is in the future.
+    // The wall clock is read first. Otherwise a thread that is preempted between the other two clocks counts
+    // that time twice, and the result is in the future.
     let wall = SystemTime::now();
     let (std_now, tokio_now) = (Instant::now(), tokio::time::Instant::now().into_std());
     match tokio_now.checked_duration_since(std_now) {
@@ -26,27 +27,27 @@ pub(crate) fn now() -> SystemTime {
     }
 }
 
-/// Milliseconds since the Unix epoch, rounded up; zero before it.
+/// Returns the milliseconds since the Unix epoch, rounded up. Returns 0 for an earlier time.
 pub(crate) fn millis_since_epoch(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     u64::try_from(since.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-/// A duration in whole milliseconds; the most that fits, where it is longer.
+/// Converts a duration to whole milliseconds, saturating at `u64::MAX`.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Longer than anybody waits, and short enough to reckon with: thirty years.
+/// Maximum distance of a deadline: 30 years, which is safe to add to an `Instant`.
 const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-/// This much from now. What a user means by `Duration::MAX` is far off, and no later sum of it overflows.
+/// Returns now plus `duration`, capped at [`FAR_FUTURE`] so that `Duration::MAX` causes no overflow.
 pub(crate) fn deadline_after(duration: Duration) -> tokio::time::Instant {
     tokio::time::Instant::now() + duration.min(FAR_FUTURE)
 }
 
-/// Returns `interval`, or a longer one if tokio's clock is paused and has run ahead. Weeks pass there in a moment while
-/// a job waits, so a check after each thousandth of the lead is exact enough.
+/// Returns a polling interval: the larger of `interval` and 1/1000 of the time that tokio's paused clock has
+/// skipped. This keeps the number of polls small in tests that skip weeks.
 pub(crate) fn scale_for_paused_clock(interval: Duration) -> Duration {
     let ahead = tokio::time::Instant::now().into_std().saturating_duration_since(Instant::now());
     interval.max(ahead / 1_000)

@@ -1,12 +1,12 @@
-//! Reads the keys of a configuration. What is wrong with a value is told with its key, and with the queue where that is known:
-//! a parser says where in a file it is, but not whose.
+//! Deserialization of configuration keys. Errors name the key and, if known, the queue, because a parser
+//! reports only the position in the file.
 
 use serde::{
     Deserialize,
     de::{Error, MapAccess},
 };
 
-/// Reads the value of a key into its place.
+/// Reads the next value of `map` into `field`. Fails if `field` is already set. Errors start with `path`.
 pub(crate) fn read_value<'de, T, A>(map: &mut A, field: &mut Option<T>, path: &str) -> Result<(), A::Error>
 where
     T: Deserialize<'de>,
@@ -19,7 +19,8 @@ where
     Ok(())
 }
 
-/// Implements `Deserialize` for a struct of options, whose `error_prefix()` says where they belong as far as they are read.
+/// Implements `Deserialize` for a struct of `Option` fields, rejecting unknown and duplicate keys. The struct
+/// needs an `error_prefix()` method, which builds the start of an error from the keys read so far.
 macro_rules! impl_deserialize_keys {
     ($keys:ident { $($key:ident),+ $(,)? } $expecting:literal) => {
         impl<'de> serde::Deserialize<'de> for $keys {

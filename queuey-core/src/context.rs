@@ -1,4 +1,7 @@
-//! What a handler is told of the job it runs.
+//! The context that a handler receives with its job.
+//!
+//! Cancellation is lazy: [`JobContext::cancelled`] combines its causes only on demand. Most handlers never
+//! call it, so most jobs need no timer and no watch on their delivery.
 
 use std::{
     collections::BTreeMap,
@@ -13,9 +16,9 @@ use uuid::Uuid;
 
 use crate::{BoxFuture, envelope::Envelope, job::Job, observe::Subject, queue::QueueSet};
 
-/// What a handler is told of the job it runs. Cheap to clone.
+/// Id, counters, metadata and cancellation signal of a running job. Cheap to clone.
 ///
-/// For a unit test it can be made by hand:
+/// The worker creates the context. To call a handler in a unit test, create one with [`new`](Self::new):
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -43,66 +46,67 @@ use crate::{BoxFuture, envelope::Envelope, job::Job, observe::Subject, queue::Qu
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct JobContext {
-    /// Unique per job, the same through all its attempts.
+    /// Id of the job. It stays the same across attempts.
     pub job_id: Uuid,
-    /// The job's name.
+    /// Name of the job type: [`Job::NAME`].
     pub job_type: &'static str,
-    /// The queue it was consumed from.
+    /// Name of the queue that the job was consumed from.
     pub queue: &'static str,
-    /// This run; the first is 1.
+    /// Number of this attempt, starting at 1.
     pub attempt: u32,
-    /// How many runs the policy allows in all.
+    /// Maximum number of attempts under the retry policy, including the first.
     pub max_attempts: u32,
-    /// How often the job has deferred itself.
+    /// Number of times that the job has deferred itself.
     pub deferrals: u32,
-    /// How often the job was handed out and never settled.
+    /// Number of redeliveries since the last retry or deferral, for example after worker crashes.
     pub redeliveries: u32,
-    /// How often the job was replayed as a dead letter.
+    /// Number of times that the job was replayed from the dead-letter queue.
     pub replays: u32,
-    /// The priority it came with.
+    /// Priority of this delivery.
     pub priority: u8,
-    /// How long ago it was to run first.
+    /// Time since the job was first due, or since its last replay. See [`Envelope::age`].
     pub age: Duration,
-    /// What ties it to other work.
+    /// Id that relates the job to other work. `None` if the producer set none.
     pub correlation_id: Option<Arc<str>>,
-    /// What travels beside the payload.
+    /// Key-value pairs that were sent with the payload.
     pub metadata: Arc<BTreeMap<String, String>>,
     signals: CancelSignals,
 }
 
-/// Why [`cancelled()`](JobContext::cancelled) has resolved.
+/// The reason that [`cancelled()`](JobContext::cancelled) resolved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Cancelled {
-    /// The worker shuts down. A job that stops here and answers [`JobError::requeue()`](crate::JobError::requeue) goes on
-    /// elsewhere, with no attempt spent.
+    /// The worker is shutting down. Return [`JobError::requeue()`](crate::JobError::requeue) to let another
+    /// worker run the job without using up an attempt.
     Shutdown,
-    /// The run is about to be cut off at its time limit. An attempt is spent, whatever the job answers but success, a
-    /// deferral or an error: a requeue is taken for a timeout.
+    /// The run is about to time out. A requeue now counts as a timeout and uses up an attempt. All other
+    /// results have their usual effect.
     TimeLimit,
-    /// The delivery is lost: the broker hands the job out again, and nothing that this run answers counts.
+    /// The delivery was lost, for example with its connection. The broker redelivers the job, whatever this
+    /// run returns.
     Lost,
-    /// The job is over. Only what it has left behind, such as a task that it spawned, sees this.
+    /// The run has ended. Only code that outlives the handler, such as a spawned task, sees this reason.
     Ended,
 }
 
-/// What tells a running job to come to an end.
+/// The signals behind [`JobContext::cancelled`].
 #[derive(Clone, Default)]
 pub(crate) struct CancelSignals {
-    /// When the run is about to be cut off.
+    /// Time at which [`Cancelled::TimeLimit`] fires. `None` if the run has no timeout.
     pub(crate) soft_deadline: Option<Instant>,
-    /// Asked for what may end it, by those who listen.
+    /// Source of the other cancellation reasons. `None` outside a worker.
     pub(crate) source: Option<Arc<dyn CancelSource>>,
-    /// Fired already, in a test.
+    /// Reason that `cancelled()` returns immediately. Set by unit tests of handlers.
     preset_reason: Option<Cancelled>,
 }
 
-/// A run of a job, and its delivery.
+/// The worker's events that cancel one run of a job.
 pub(crate) trait CancelSource: Send + Sync {
     /// Resolves when the worker shuts down.
     fn stopped(&self) -> BoxFuture<'static, ()>;
 
-    /// Resolves when the broker will hand the job out again, whatever is done with it.
+    /// Resolves when the delivery is lost, which means that the broker will redeliver the job.
     fn lost(&self) -> BoxFuture<'static, ()>;
 
     /// Resolves when the run has ended.
@@ -146,7 +150,7 @@ fn never() -> BoxFuture<'static, ()> {
 static NO_METADATA: LazyLock<Arc<BTreeMap<String, String>>> = LazyLock::new(Arc::default);
 
 impl JobContext {
-    /// A context for a unit test: of a job that was just enqueued, in its `attempt`-th run of `max_attempts`.
+    /// Creates a context for a unit test, with a new job id. Age, priority and all other counters are zero.
     pub fn new<J: Job>(attempt: u32, max_attempts: u32) -> Self {
         JobContext {
             job_id: Uuid::now_v7(),
@@ -193,7 +197,7 @@ impl JobContext {
         }
     }
 
-    /// Which job it is, for the log.
+    /// Returns the fields that identify the job in logs.
     pub(crate) fn subject(&self) -> Subject<'static> {
         let JobContext { job_id, job_type, queue, attempt, .. } = *self;
         Subject { job_id, job_type, queue, attempt }
@@ -205,76 +209,82 @@ impl JobContext {
         Self { job_id, ..self }
     }
 
-    /// Sets how often the job has deferred itself.
+    /// Sets the number of deferrals. Default: 0.
     #[must_use]
     pub fn with_deferrals(self, deferrals: u32) -> Self {
         Self { deferrals, ..self }
     }
 
-    /// Sets how often the job was handed out and never settled.
+    /// Sets the number of redeliveries. Default: 0.
     #[must_use]
     pub fn with_redeliveries(self, redeliveries: u32) -> Self {
         Self { redeliveries, ..self }
     }
 
-    /// Sets how often the job was replayed as a dead letter.
+    /// Sets the number of replays from the dead-letter queue. Default: 0.
     #[must_use]
     pub fn with_replays(self, replays: u32) -> Self {
         Self { replays, ..self }
     }
 
-    /// Sets the priority the job came with.
+    /// Sets the priority of the delivery. Default: 0.
     #[must_use]
     pub fn with_priority(self, priority: u8) -> Self {
         Self { priority, ..self }
     }
 
-    /// Sets how long ago the job was to run first.
+    /// Sets the time since the job was first due. Default: zero.
     #[must_use]
     pub fn with_age(self, age: Duration) -> Self {
         Self { age, ..self }
     }
 
-    /// Sets what ties the job to other work.
+    /// Sets the correlation id. Default: none.
     #[must_use]
     pub fn with_correlation_id(self, id: &str) -> Self {
         Self { correlation_id: Some(id.into()), ..self }
     }
 
-    /// Adds a pair to what travels beside the payload.
+    /// Adds a metadata entry, replacing any previous value of the key.
     #[must_use]
     pub fn with_metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         Arc::make_mut(&mut self.metadata).insert(key.into(), value.into());
         self
     }
 
-    /// Makes [`cancelled`](Self::cancelled) of this context resolve at once, as in a shutdown.
+    /// Makes [`cancelled`](Self::cancelled) resolve immediately with [`Cancelled::Shutdown`].
     #[must_use]
     pub fn with_cancelled(self) -> Self {
         self.with_cancelled_for(Cancelled::Shutdown)
     }
 
-    /// Makes [`cancelled`](Self::cancelled) of this context resolve at once, for this reason.
+    /// Makes [`cancelled`](Self::cancelled) resolve immediately with the given reason.
     #[must_use]
     pub fn with_cancelled_for(mut self, why: Cancelled) -> Self {
         self.signals.preset_reason = Some(why);
         self
     }
 
-    /// Sets when `cancelled()` tells that the run is about to be cut off.
+    /// Sets the time at which [`Cancelled::TimeLimit`] fires. `None` means never.
     pub(crate) fn with_soft_deadline(mut self, time: Option<Instant>) -> Self {
         self.signals.soft_deadline = time;
         self
     }
 
-    /// Whether a failure of this run is final, as far as the number of attempts goes.
+    /// Returns `true` if `max_attempts` allows no further attempt. An earlier attempt can also be the last,
+    /// because of a fatal error or `give_up_after`.
     pub fn is_last_attempt(&self) -> bool {
         self.attempt >= self.max_attempts
     }
 
-    /// Resolves when the job should come to an end, and says why: when the worker shuts down, shortly before the run is
-    /// cut off at its time limit (in its last tenth, at most a second before), and when the delivery is lost, for the
-    /// broker will then hand the job out again. Once the job is over it resolves for what it has left behind.
+    /// Waits until the job should stop, and returns the reason.
+    ///
+    /// The future resolves when:
+    ///
+    /// - the worker shuts down
+    /// - a tenth of the timeout remains, or one second if that is less
+    /// - the delivery is lost, so that the broker will redeliver the job
+    /// - the run has ended, which lets tasks that the handler spawned stop too
     pub fn cancelled(&self) -> impl Future<Output = Cancelled> + Send + 'static + use<> {
         self.signals.clone().cancelled()
     }

@@ -1,54 +1,55 @@
-//! Jobs that were given up on, messages that are no jobs, and the hook that hears of both.
+//! Dead letters, malformed messages, and the hook that is called for both.
 
 use std::{fmt, future::Future};
 
 use crate::{BoxFuture, envelope::Envelope};
 
-/// A job that was given up on. It is kept, with its reason, in the dead-letter queue of its queue.
+/// A job that failed permanently. It is stored with its reason in the dead-letter queue of its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadLetter {
-    /// The job, as its last attempt saw it.
+    /// Envelope of the job's last attempt.
     pub envelope: Envelope,
-    /// Why it was given up on, for programs.
+    /// Machine-readable cause of the failure.
     pub cause: DeadLetterCause,
-    /// Why it was given up on, for people.
+    /// Human-readable description of the failure.
     pub reason: String,
-    /// How many attempts its policy gave it.
+    /// Maximum number of attempts under the job's retry policy.
     pub max_attempts: u32,
 }
 
 impl DeadLetter {
-    /// The attempt that the job had come to: the number of its runs, unless it was given up on before the last of them.
+    /// Returns the number of the job's last attempt, even if the job was dead-lettered before that attempt
+    /// ran.
     pub fn attempts(&self) -> u32 {
         self.envelope.attempt
     }
 }
 
-/// Why a job was given up on.
+/// The reason that a job became a dead letter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum DeadLetterCause {
-    /// The worker that got it has no handler for it.
+    /// The worker that received the job has no handler for it.
     NoHandler,
-    /// Its payload does not have the job's shape.
+    /// The payload can't be deserialized into the job type.
     Decode,
-    /// Its handler said that trying again is of no use.
+    /// The handler returned a fatal error.
     Fatal,
-    /// Its last attempt failed.
+    /// The last attempt that the retry policy allows failed.
     Exhausted,
-    /// It failed when it was older than its policy's `give_up_after`.
+    /// The job failed after it had reached the age in the policy's `give_up_after`.
     Expired,
-    /// It was handed out more often than `redelivery_limit` allows, and never settled.
+    /// The job was redelivered more often than `redelivery_limit` allows. It may be crashing its workers.
     Redelivered,
-    /// It deferred itself more often than `max_deferrals` allows.
+    /// The job deferred itself more often than `max_deferrals` allows.
     Deferred,
-    /// What was to follow can never be published.
+    /// Publishing the job's follow-up message, such as a retry or a deferral, failed permanently.
     Undeliverable,
 }
 
 impl DeadLetterCause {
-    /// Every cause, in the order of their declaration.
+    /// All causes, in declaration order.
     pub const ALL: [DeadLetterCause; 8] = [
         Self::NoHandler,
         Self::Decode,
@@ -60,7 +61,7 @@ impl DeadLetterCause {
         Self::Undeliverable,
     ];
 
-    /// The cause as messages carry it: `no-handler`, `decode`, `fatal`…
+    /// Returns the name that is stored in messages, such as `no-handler`, `decode` or `fatal`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NoHandler => "no-handler",
@@ -81,15 +82,15 @@ impl fmt::Display for DeadLetterCause {
     }
 }
 
-/// A message that is no envelope. It was put aside byte for byte.
+/// A message that is not a valid envelope. Its body was moved to the dead-letter queue unchanged.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Malformed {
-    /// The queue it was on.
+    /// Queue that the message was consumed from.
     pub queue: String,
-    /// What is wrong with it.
+    /// Description of the parse error.
     pub reason: String,
-    /// The message as it came, at most 64 KiB of it.
+    /// Message body, truncated to 64 KiB.
     pub body: Vec<u8>,
 }
 
@@ -109,27 +110,41 @@ impl fmt::Debug for Malformed {
     }
 }
 
-/// Hears of every job that is given up on, for an alert or a row in a database.
+/// A callback for each job that the worker dead-letters, for example to send an alert.
 ///
-/// It is awaited before the dead letter is published, for at most 30 s, and may be called again for the same job
-/// when the worker dies in between. A panic or a timeout in it is logged; the dead letter is published all the same.
+/// The worker awaits the hook for up to 30 s, then publishes the dead letter. If the worker crashes in
+/// between, the hook may be called again for the same job. If the hook panics or times out, the worker logs
+/// that and still publishes the dead letter.
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use queuey::{DeadLetter, DeadLetterHook};
+///
+/// struct Alert;
+///
+/// impl DeadLetterHook for Alert {
+///     async fn on_dead_letter(&self, dead: DeadLetter) {
+///         eprintln!("job {} failed: {}", dead.envelope.job_id, dead.reason);
+///     }
+/// }
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is no dead-letter hook",
     label = "expected a hook",
     note = "wrap a function or closure of a `DeadLetter` in `FnDeadLetterHook::new(...)`"
 )]
 pub trait DeadLetterHook: Send + Sync + 'static {
-    /// A job is about to become a dead letter.
+    /// Runs before the job is published to the dead-letter queue.
     fn on_dead_letter(&self, dead: DeadLetter) -> impl Future<Output = ()> + Send;
 
-    /// A message that is no job was put aside. Does nothing by default.
+    /// Runs after a malformed message was dead-lettered. Does nothing by default.
     fn on_malformed(&self, malformed: Malformed) -> impl Future<Output = ()> + Send {
         let _ = malformed;
         async {}
     }
 }
 
-/// A [`DeadLetterHook`] made of a function of a [`DeadLetter`].
+/// A [`DeadLetterHook`] that calls an async function or closure.
 pub struct FnDeadLetterHook<F>(F);
 
 impl<F, Fut> FnDeadLetterHook<F>
@@ -137,7 +152,7 @@ where
     F: Fn(DeadLetter) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = ()> + Send,
 {
-    /// Calls `f` for every dead letter.
+    /// Creates a hook that calls `f` for each dead letter and ignores malformed messages.
     pub fn new(f: F) -> Self {
         FnDeadLetterHook(f)
     }
@@ -159,7 +174,7 @@ where
     }
 }
 
-/// A [`DeadLetterHook`] behind a pointer.
+/// Dyn-compatible version of [`DeadLetterHook`].
 pub(crate) trait ErasedHook: Send + Sync {
     fn dead_letter(&self, dead: DeadLetter) -> BoxFuture<'_, ()>;
     fn malformed(&self, malformed: Malformed) -> BoxFuture<'_, ()>;

@@ -1,14 +1,14 @@
-//! Durations as people write them: `"1h 30m"`. One grammar for configuration and for what is printed.
+//! Parsing and formatting of durations such as `"1h 30m"`, for configuration and messages.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serializer, de};
 
-/// Unit and milliseconds, longest first.
+/// Units with their lengths in milliseconds, longest first.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// Reads `"500ms"`, `"2 m"`, `"1h 30m"`: integers, each with a unit of `ms s m h d`, or one alone, of seconds. Zero is
-/// refused.
+/// Parses integers with the units `ms`, `s`, `m`, `h` or `d`, such as `"500ms"`, `"2 m"` or `"1h 30m"`. A
+/// bare integer means seconds. Zero is an error.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let invalid = |why: &str| {
         format!(
@@ -41,12 +41,12 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     if total == 0 { Err(invalid("it is zero")) } else { Ok(Duration::from_millis(total)) }
 }
 
-/// Writes every unit, so that [`parse`] reads the same value back unless it is zero; parts of a millisecond are rounded up.
+/// Formats a duration, rounded up to whole milliseconds. [`parse`] accepts the result unless it is zero.
 pub(crate) fn format_exact(duration: Duration) -> String {
     format_units(duration, UNITS.len())
 }
 
-/// Writes the three largest units, for messages: `24d 20h 31m`.
+/// Formats the three largest non-zero units, for messages: `24d 20h 31m`.
 pub(crate) fn format_short(duration: Duration) -> String {
     format_units(duration, 3)
 }
@@ -64,7 +64,7 @@ fn format_units(duration: Duration, max_units: usize) -> String {
     if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
 }
 
-/// What stands in a configuration: a string as [`parse`] reads it, or a whole number of seconds.
+/// A duration in a configuration: a string that [`parse`] accepts, or a positive whole number of seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConfigDuration(pub(crate) Duration);
 

@@ -1,4 +1,4 @@
-//! The wire form of a job with its counters, and the rules by which it changes from attempt to attempt.
+//! The message format of a job, and the changes to its counters on retry, deferral, redelivery and replay.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -18,13 +18,13 @@ mod round_trip;
 
 use round_trip::RoundTripError;
 
-/// The most bytes a correlation id may have: it travels as an AMQP 0-9-1 short string.
+/// Maximum size of a correlation id, which is sent as an AMQP 0-9-1 short string.
 const MAX_CORRELATION_ID_BYTES: usize = 255;
 
-/// A job as it travels: its payload, untouched, and the counters around it.
+/// The message that carries a job: its JSON payload, id, counters and metadata.
 ///
-/// The payload is raw JSON text and is never re-parsed into a tree, so that every digit and the order of keys come
-/// back as they were sent. Fields this version does not know are carried along.
+/// The payload stays raw JSON text, which preserves all digits and the order of keys. Envelope fields that
+/// this version doesn't know are preserved too.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -40,47 +40,48 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Envelope {
-    /// Unique per job, the same through all its attempts. UUIDv7 unless the producer gave another.
+    /// Id of the job. It stays the same across attempts. Default: a new UUIDv7.
     pub job_id: Uuid,
     /// The job's name: [`Job::NAME`].
     pub job_type: String,
     /// The queue the job was enqueued to.
     pub queue: String,
-    /// The run that comes next, or is under way; the first is 1.
+    /// Number of the current or upcoming attempt, starting at 1.
     pub attempt: u32,
-    /// When the job was enqueued, in milliseconds since the Unix epoch.
+    /// Time of the enqueue, in milliseconds since the Unix epoch.
     pub enqueued_at_ms: u64,
-    /// How often the job has deferred itself.
+    /// Number of times that the job has deferred itself.
     pub deferrals: u32,
-    /// The priority in its queue.
+    /// Priority of the message. Higher priorities are delivered first.
     pub priority: u8,
-    /// What ties the job to other work, at most 255 bytes.
+    /// Optional id that relates the job to other work. At most 255 bytes.
     pub correlation_id: Option<String>,
-    /// How often the job was handed out and never settled, since its last attempt or deferral.
+    /// Number of redeliveries since the last retry or deferral, for example after worker crashes.
     pub redeliveries: u32,
-    /// When a job that was enqueued with a delay was to run first, in milliseconds since the Unix epoch.
+    /// Time at which the job was first due or last replayed, in milliseconds since the Unix epoch. `None` if
+    /// the job was due when it was enqueued.
     pub due_at_ms: Option<u64>,
-    /// How often the job was replayed as a dead letter.
+    /// Number of times that the job was replayed from the dead-letter queue.
     pub replays: u32,
-    /// Time since which the job waits for a worker with a handler, in milliseconds since the Unix epoch. `None` if it
-    /// has not waited for one.
+    /// Time since which the job waits for a worker with a handler, in milliseconds since the Unix epoch.
+    /// `None` if it has not waited for one.
     pub unhandled_since_ms: Option<u64>,
-    /// Whatever the application wants to travel beside the payload.
+    /// Key-value pairs that the application sends with the payload.
     pub metadata: BTreeMap<String, String>,
-    /// Where in a trace the job was enqueued, the same through all its attempts.
+    /// Trace context of the enqueue. It stays the same across attempts. `None` if the job has no trace.
     pub trace: Option<TraceContext>,
     /// The job itself, as JSON.
     pub payload: Box<RawValue>,
-    /// Fields of later versions, in the order they came.
+    /// Fields that this version doesn't know, in their original order.
     unknown: Vec<(String, Box<RawValue>)>,
 }
 
-/// Why a message body is no envelope.
+/// The error returned for a message body that is not a valid envelope.
 #[derive(thiserror::Error)]
 #[error("malformed envelope")]
 pub struct EnvelopeError(#[from] serde_json::Error);
 
-/// Envelopes are equal when their messages are, byte for byte.
+/// Two envelopes are equal if they serialize to the same bytes.
 impl PartialEq for Envelope {
     fn eq(&self, other: &Self) -> bool {
         self.job_id == other.job_id && self.to_bytes() == other.to_bytes()
@@ -96,12 +97,12 @@ impl fmt::Debug for EnvelopeError {
 }
 
 impl Envelope {
-    /// Wraps a job for its first attempt.
+    /// Serializes a job into the envelope of its first attempt.
     ///
     /// # Errors
     ///
-    /// [`Error::Serde`] when the job can't be written as JSON, or is known not to come back from it as it went: the first
-    /// of each type, and each that shows something new, is read by its own type and written again.
+    /// [`Error::Serde`] if the job can't be serialized or fails the
+    /// [JSON round-trip check](Job#json-round-trip-check).
     pub fn new<J: Job>(job: &J) -> Result<Self> {
         let refused =
             |RoundTripError { why, source }| Error::Serde { job_type: J::NAME.to_owned(), why, source };
@@ -112,7 +113,7 @@ impl Envelope {
         Ok(Self::raw(J::NAME, J::QUEUE.name(), payload))
     }
 
-    /// Wraps a payload that is JSON already, for its first attempt.
+    /// Creates the envelope of a first attempt from a JSON payload. The payload is not checked.
     pub fn raw(job_type: impl Into<String>, queue: impl Into<String>, payload: Box<RawValue>) -> Self {
         Envelope {
             job_id: Uuid::now_v7(),
@@ -134,16 +135,16 @@ impl Envelope {
         }
     }
 
-    /// The payload as a job.
+    /// Deserializes the payload into `J`, without checking `job_type`.
     ///
     /// # Errors
     ///
-    /// When the payload does not have the job's shape.
+    /// Fails if the payload doesn't match `J`.
     pub fn decode<J: Job>(&self) -> Result<J, serde_json::Error> {
         serde_json::from_str(self.payload.get())
     }
 
-    /// The envelope of the attempt after this one: at the back of the queue, with no redeliveries.
+    /// Returns the envelope for a retry: increments `attempt`, and resets priority and redeliveries to 0.
     #[must_use]
     pub fn next_attempt(&self) -> Self {
         Envelope {
@@ -155,7 +156,8 @@ impl Envelope {
         }
     }
 
-    /// The envelope of the same attempt, deferred, with the priority it comes back with.
+    /// Returns the envelope for a deferral with the given priority: increments `deferrals`, resets
+    /// `redeliveries` and keeps `attempt`.
     #[must_use]
     pub fn deferred(&self, priority: u8) -> Self {
         Envelope {
@@ -167,22 +169,22 @@ impl Envelope {
         }
     }
 
-    /// Returns the envelope of a job that has waited for a worker with a handler since `since_ms`. The numbers of
-    /// attempts and deferrals stay the same.
+    /// Returns the envelope of a job that has waited for a worker with a handler since `since_ms`. The
+    /// numbers of attempts and deferrals stay the same.
     pub(crate) fn unhandled(&self, since_ms: u64, priority: u8) -> Self {
         Envelope { unhandled_since_ms: Some(since_ms), priority, redeliveries: 0, ..self.clone() }
     }
 
-    /// The envelope of the same delivery, counted once more as handed out and never settled.
+    /// Returns a copy with `redeliveries` incremented.
     #[must_use]
     pub fn redelivered(&self) -> Self {
         Envelope { redeliveries: self.redeliveries.saturating_add(1), ..self.clone() }
     }
 
-    /// The envelope of a dead letter that is replayed: for its first attempt, with all counters but `replays` at 0.
+    /// Returns the envelope for replaying a dead letter: increments `replays` and resets all other counters.
     ///
-    /// Its age counts from now, or a job that is replayed after a week would die of it. A priority that came with a deferral is
-    /// left behind.
+    /// The age restarts at zero, because otherwise `give_up_after` would prevent retries of an old job. If
+    /// the job was ever deferred, its priority is reset to 0.
     #[must_use]
     pub fn replayed(&self) -> Self {
         Envelope {
@@ -194,7 +196,7 @@ impl Envelope {
         }
     }
 
-    /// The same, with its attempt, its deferrals and its priority kept.
+    /// Returns the envelope of [`replayed`](Self::replayed), but keeps attempt, deferrals and priority.
     #[must_use]
     pub fn replayed_as_it_is(&self) -> Self {
         Envelope {
@@ -206,19 +208,20 @@ impl Envelope {
         }
     }
 
-    /// Sets what ties the job to other work, at most 255 bytes.
+    /// Sets the id that relates the job to other work. Backends reject an id of more than 255 bytes.
     #[must_use]
     pub fn with_correlation_id(self, id: impl Into<String>) -> Self {
         Envelope { correlation_id: Some(id.into()), ..self }
     }
 
-    /// How long ago the job was to run first: since `due_at_ms` where set, else since it was enqueued.
+    /// Returns the time since `due_at_ms` if that is set, otherwise since `enqueued_at_ms`. Returns zero if
+    /// the job is not due yet.
     pub fn age(&self) -> Duration {
         let since = self.due_at_ms.unwrap_or(self.enqueued_at_ms);
         Duration::from_millis(clock::now_ms().saturating_sub(since))
     }
 
-    /// The message body: JSON with the keys in their fixed order.
+    /// Serializes the envelope to a JSON message body. The keys have a fixed order.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut body = Vec::with_capacity(256 + self.payload.get().len());
         serde_json::to_writer(&mut body, self)
@@ -226,16 +229,16 @@ impl Envelope {
         body
     }
 
-    /// Reads a message body.
+    /// Parses a message body.
     ///
     /// # Errors
     ///
-    /// When a field is missing, has the wrong type or is there twice, or when anything else is not an envelope.
+    /// Fails if the body is not a JSON object, or if a field is missing, invalid or duplicated.
     pub fn from_bytes(body: &[u8]) -> Result<Self, EnvelopeError> {
         Ok(serde_json::from_slice(body)?)
     }
 
-    /// About how many bytes it has as a message, without writing it out.
+    /// Estimates the message size in bytes from the payload, metadata, trace and unknown fields.
     pub(crate) fn estimated_size(&self) -> usize {
         let metadata: usize = self.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
         let unknown: usize = self.unknown.iter().map(|(key, value)| key.len() + value.get().len()).sum();
@@ -246,12 +249,14 @@ impl Envelope {
         self.payload.get().len() + metadata + trace + unknown
     }
 
-    /// Checks what no job can do without, and what a message has no room for. Every backend does, before it takes an
-    /// envelope in; what is there already is settled as it is.
+    /// Validates required fields and size limits.
+    ///
+    /// Backends call this before they enqueue a job. Jobs that are already on a queue are settled without it.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidOption`] for an attempt of 0, an empty job name or queue, and a correlation id of more than 255 bytes.
+    /// [`Error::InvalidOption`] for an attempt of 0, an empty job name or queue, and a correlation id of more
+    /// than 255 bytes.
     pub fn check(&self) -> Result<()> {
         let id_bytes = self.correlation_id.as_ref().map_or(0, String::len);
         let why = if self.attempt == 0 {

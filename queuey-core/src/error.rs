@@ -1,4 +1,4 @@
-//! What can go wrong between an application and its broker, and what to do about it.
+//! Errors of producers, workers and backends.
 
 use std::{fmt, io, path::PathBuf, time::Duration};
 
@@ -18,71 +18,77 @@ pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::format_error_chain;
 pub(crate) use sources::{chain, fmt_with_sources, redact_values, truncate_for_log};
 
-/// An error of any source, as handlers and backends hand it over.
+/// A boxed error of any type, as returned by handlers and backends.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync + 'static>;
 
-/// The result of everything that can fail with an [`enum@Error`].
+/// A `Result` whose error type defaults to [`enum@Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why a call to a producer, a worker or a backend failed.
+/// An error of a producer, a worker or a backend.
 ///
-/// After [`Unconfirmed`](Error::Unconfirmed) a job may have been enqueued, and after [`Refused`](Error::Refused) where the node of a classic
-/// queue was lost in that moment. All others that an enqueue gives mean that it certainly
-/// was not: [`NotConnected`](Error::NotConnected), [`GaveUp`](Error::GaveUp), [`Blocked`](Error::Blocked),
-/// [`Unavailable`](Error::Unavailable), [`Unroutable`](Error::Unroutable),
-/// [`AccessRefused`](Error::AccessRefused), [`DelayTooLong`](Error::DelayTooLong) and [`TooLarge`](Error::TooLarge).
+/// `Debug` prints the `Display` text and then one source per line, so that `unwrap()` and
+/// `main() -> queuey::Result<()>` print a readable message. It omits passwords and payloads.
 ///
-/// `Debug` reads like `Display` with the sources below, one a line, so that `main() -> queuey::Result<()>` and `unwrap()`
-/// print what to do. Neither ever shows a password or a payload.
+/// # After a failed enqueue
+///
+/// - [`Unconfirmed`](Error::Unconfirmed): the job may be enqueued.
+/// - [`Refused`](Error::Refused): the job is not enqueued, unless the node of its classic queue failed at
+///   that moment.
+/// - All other errors mean that the job is not enqueued. They include `NotConnected`, `GaveUp`, `Blocked`,
+///   `Unroutable`, `Unavailable`, `TooLarge`, `AccessRefused`, `UnknownQueue` and `DelayTooLong`.
+///
+/// In the first two cases, enqueue again with the same job id, so that a handler can detect a duplicate. Only
+/// `Unconfirmed` contains the id. To know it in both cases, set it before the first enqueue with
+/// [`EnqueueOptions::job_id`](crate::EnqueueOptions::job_id).
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A job could not be written as JSON, or does not come back from it as it went.
+    /// A job can't be serialized, or fails the [JSON round-trip check](crate::Job#json-round-trip-check).
     #[error("job `{job_type}` does not survive JSON: {why}")]
     Serde {
         /// The job's name.
         job_type: String,
-        /// Where in the job, and what to change.
+        /// Description of the problem, with the affected field and the fix if they are known.
         why: String,
-        /// What serde said, if it failed.
+        /// The error from serde. `None` if a value changed or the job type panicked.
         source: Option<serde_json::Error>,
     },
-    /// The backend failed in a way there is no other variant for; the text is that of the error.
+    /// A backend error that fits no other variant. Displays as the wrapped error.
     #[error(transparent)]
     Backend(BoxError),
-    /// The address of a backend can't be used.
+    /// The address of a backend is invalid.
     #[error("the backend's address can't be used: {why}")]
     InvalidAddress {
-        /// What is wrong with it; never the address itself, for it may hold a password.
+        /// Description of the problem. It omits the address, which may contain a password.
         why: String,
     },
-    /// An option of an enqueue can't be kept, or an envelope lacks what every job has.
+    /// An enqueue option or an envelope field is invalid.
     #[error("job `{job_type}` was not enqueued: {why}")]
     InvalidOption {
         /// The job's name.
         job_type: String,
-        /// Which option, and what is allowed.
+        /// The invalid option and its allowed values.
         why: String,
     },
-    /// A wait or a subscription on a queue that was never declared here.
+    /// A delayed job or a consumer needs a queue that was not declared on this backend.
     #[error(
         "queue `{0}` was not declared by this backend: declare it first (`Producer::new` and `WorkerBuilder::build` do)"
     )]
     UnknownQueue(String),
-    /// A worker was built with no handler at all.
+    /// The worker has no handlers.
     #[error(
         "the worker has no handler, so every job would become a dead letter: add `.handler(...)`, or `.discover_handlers()` for functions with `#[handler]`"
     )]
     NoHandler,
-    /// A worker could not be built; every mistake is listed.
+    /// The worker's configuration is invalid. Contains all problems that were found.
     #[error("the worker can't be built:{}", bullet_list(.0))]
     Build(Vec<BuildError>),
-    /// The broker refused a message, and does not say why: the queue is full, or its node is down.
+    /// The broker nacked a publish without giving a reason. The queue is full, or its node is down.
     #[error(
         "the broker refused a message for queue `{queue}`: it is full, or its node is down; look at its limits, its policies and its node, then enqueue again under the same id"
     )]
     Refused {
-        /// The queue that would not take it.
+        /// The target queue.
         queue: String,
     },
     /// The queue does not exist, so the broker returned the job.
@@ -90,88 +96,89 @@ pub enum Error {
         "job {job_id} was returned: there is no queue `{queue}`; declare it (`Producer::new`) and enqueue again"
     )]
     Unroutable {
-        /// The job that came back.
+        /// Id of the returned job.
         job_id: Uuid,
         /// The queue that is missing.
         queue: String,
     },
-    /// The broker has neither confirmed nor refused the job; it may be there.
+    /// The job was sent, but the broker neither confirmed nor rejected it. The job may be enqueued.
     #[error("job {job_id} was sent and never confirmed: enqueue it again under the same job id")]
     Unconfirmed {
-        /// The job whose fate is unknown.
+        /// Id to use when enqueuing the job again.
         job_id: Uuid,
     },
     /// There is no connection; nothing was sent.
     #[error("not connected to the broker: nothing was sent, try again; `health()` says what is in the way")]
     NotConnected,
-    /// A queue was to be paused or resumed in a worker that does not consume it.
+    /// A call tried to pause or resume a queue that this worker doesn't consume.
     #[error("this worker does not consume queue `{queue}`, only {consumed}")]
     NotConsumed {
-        /// What was asked for.
+        /// The requested queue.
         queue: String,
-        /// The queues that it consumes.
+        /// The queues that the worker consumes.
         consumed: String,
     },
-    /// Somebody else has changed what holds for all workers at the same time; nothing of this change holds.
+    /// A change to the control state of all workers conflicted with a concurrent change, and was not applied.
     #[error("{} was quicker: look at what holds now, and try again", if .by.is_empty() { "somebody" } else { .by })]
     Overtaken {
-        /// Who that was.
+        /// Author of the concurrent change. Empty if unknown.
         by: String,
     },
-    /// A connection or a consumer was lost, and nobody tries to get it back; nothing was sent.
+    /// A connection or a consumer was lost, and the backend no longer tries to restore it. Nothing was sent.
     #[error("{what} was given up: {why}; connect anew")]
     GaveUp {
-        /// What was given up, and where it led.
+        /// The connection with its address, or the consumer with its queue.
         what: String,
-        /// Why nobody tries, and how it was lost.
+        /// The reason for giving up, and the cause of the loss.
         why: String,
     },
-    /// The broker takes no messages at present; nothing was sent.
+    /// The broker blocks publishers because of a memory or disk alarm. Nothing was sent.
     #[error(
         "the broker takes no messages at present ({reason}): nothing was sent, try again once it has recovered"
     )]
     Blocked {
-        /// What the broker gave as the reason.
+        /// The reason that the broker reported.
         reason: String,
     },
-    /// A message is larger than the broker takes.
+    /// A message exceeds the broker's size limit.
     #[error(
         "a message of {size} bytes is larger than the limit of {limit} bytes: store the data elsewhere and enqueue a reference to it; a `Vec<u8>` is written as numbers and takes 3.6 times its size, as text in base64 it takes 1.3 times"
     )]
     TooLarge {
-        /// Its size in bytes.
+        /// Size of the message in bytes.
         size: usize,
         /// The limit in bytes.
         limit: usize,
     },
-    /// A delay that no hold queue can keep.
+    /// A delay exceeds the maximum that the queue supports. See [`MAX_DELAY`](crate::MAX_DELAY).
     #[error(
         "delay of {} is longer than a hold queue can wait ({}); it was refused rather than released early",
         format_distinct_from(*.delay, *.max), format_distinct_from(*.max, *.delay)
     )]
     DelayTooLong {
-        /// The delay that was asked for.
+        /// The requested delay.
         delay: Duration,
-        /// The longest one that can be kept.
+        /// The longest supported delay.
         max: Duration,
     },
-    /// A schedule can't be read.
+    /// The schedule of a recurring job is invalid.
     #[error("schedule `{schedule}` can't be kept: {why}")]
     InvalidSchedule {
         /// The schedule as it was written.
         schedule: String,
-        /// What is wrong, and what is allowed.
+        /// The problem and the allowed values.
         why: String,
     },
-    /// A queue's configuration is not acceptable.
+    /// A queue's name or configuration is invalid.
     #[error("queue `{name}` can't be declared: {why}", name = .name.escape_debug())]
     InvalidQueue {
         /// The queue's name.
         name: String,
-        /// What is wrong, and what is allowed.
+        /// The problem and the allowed values.
         why: String,
     },
-    /// The queue exists with other arguments.
+    /// The queue exists with different arguments, and the broker can't change them. Restore the declaration,
+    /// or rename the queue and set [`drains`](crate::QueueConfig::drains()) to the old name.
     #[error(
         "queue `{queue}` exists with {}; change the declaration back, or give the queue a new name and set `drains` to the old one, so that workers run the jobs of both",
         describe_differences(.argument, .found.as_deref().unwrap_or("another value"), .wanted)
@@ -179,43 +186,43 @@ pub enum Error {
     QueueMismatch {
         /// The queue.
         queue: String,
-        /// The argument that differs; several are separated by commas, and so are their values.
+        /// Names of the arguments that differ, separated by commas.
         argument: String,
-        /// What the existing queue has, as far as the broker tells.
+        /// Values of the existing queue, in the order of `argument`. `None` if the broker reported none.
         found: Option<String>,
-        /// What this declaration asks for.
+        /// Declared values, in the order of `argument`.
         wanted: String,
     },
-    /// The broker's user may not do this.
+    /// The broker denied access to the user.
     #[error("access refused: {what}")]
     AccessRefused {
-        /// What was refused, and what to do about it.
+        /// The denied operation and the fix.
         what: String,
     },
-    /// A message that is no job; it was put aside.
+    /// A consumed message is not a valid envelope, and was dead-lettered.
     #[error("a message on queue `{queue}` is no job: {reason}")]
     Malformed {
-        /// The queue it was on.
+        /// Queue that the message was consumed from.
         queue: String,
-        /// What is wrong with it.
+        /// Description of the parse error.
         reason: String,
-        /// The message as it came, at most 64 KiB of it.
+        /// Message body, truncated to 64 KiB.
         body: Body,
     },
-    /// A queue is there, but can't be had now: the node of the broker that keeps it is down.
+    /// The queue exists, but the broker node that hosts it is down.
     #[error("queue `{queue}` can't be had now: {why}; it is back with the node that keeps it")]
     Unavailable {
-        /// Its name.
+        /// The queue's name.
         queue: String,
-        /// What the broker says.
+        /// The broker's error message.
         why: String,
     },
-    /// There is no queue of this name, where somebody wants to look at it.
+    /// The queue to inspect or manage doesn't exist.
     #[error(
         "there is no queue `{0}`: check its name and the virtual host; a dead-letter queue is made with its queue"
     )]
     NoQueue(String),
-    /// Somebody else reads the messages of a queue to the exclusion of others.
+    /// Another scan has exclusive access to the queue's messages.
     #[error("another scan of {queue} is running: try again when it is over")]
     InUse {
         /// The queue.
@@ -224,7 +231,7 @@ pub enum Error {
     /// The backend or the worker has been shut down.
     #[error("the backend has been closed: connect anew")]
     ShutDown,
-    /// A consumer ended and will not come back.
+    /// The consumer of the named queue has stopped permanently.
     #[error(
         "the consumer of queue `{0}` has stopped for good, as it does when its backend is closed: connect anew, and start the worker again"
     )]
@@ -232,7 +239,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Wraps an error of a backend. Its own text is all that many will see, so it says what was tried, and with what.
+    /// Wraps an error in [`Error::Backend`]. No context is added, so the message of `source` should name the
+    /// failed operation and its target.
     pub fn backend(source: impl Into<BoxError>) -> Self {
         Error::Backend(source.into())
     }
@@ -250,21 +258,21 @@ impl fmt::Debug for Error {
     }
 }
 
-/// One mistake that keeps a worker from being built.
+/// A problem in a worker's configuration. [`Error::Build`] contains all of them.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
-    /// Two handlers for one job name.
+    /// Two handlers are registered for the same job name.
     #[error("job `{job}` has two handlers, {first} and {second}: keep one")]
     DuplicateHandler {
         /// The job's name.
         job: &'static str,
-        /// The first of them.
+        /// Origin of the first handler.
         first: Origin,
-        /// The second of them.
+        /// Origin of the second handler.
         second: Origin,
     },
-    /// Two types of job with one name: a payload of the one would be read as the other.
+    /// Two job types have the same name, so a payload could be deserialized into the wrong type.
     #[error(
         "job name `{job}` stands for two types, `{}` ({}) and `{}` ({}): give one of them another `name`",
         .first.0, .first.1, .second.0, .second.1
@@ -272,9 +280,9 @@ pub enum BuildError {
     DuplicateJob {
         /// The job name.
         job: &'static str,
-        /// A type of this name, and where it is declared or given its handler.
+        /// Path of the first type, and the location of its declaration or of its handler's registration.
         first: (&'static str, Place),
-        /// Another type of this name.
+        /// Path and location of the second type.
         second: (&'static str, Place),
     },
     /// A handler takes a state that the worker was not given.
@@ -286,7 +294,7 @@ pub enum BuildError {
         job: &'static str,
         /// The handler.
         handler: Origin,
-        /// States of other types that were given and may have been meant.
+        /// Type names and locations of registered states with a similar type, such as `Arc<T>` for `T`.
         similar: Vec<(&'static str, Place)>,
     },
     /// The worker was given two states of one type.
@@ -296,9 +304,9 @@ pub enum BuildError {
     DuplicateState {
         /// The type of the states.
         state: &'static str,
-        /// Where the first was given.
+        /// Location of the first `.state(...)` call.
         first: Place,
-        /// Where the second was given.
+        /// Location of the second `.state(...)` call.
         second: Place,
     },
     /// A job whose queue this worker consumes has no handler.
@@ -306,38 +314,38 @@ pub enum BuildError {
     MissingHandler {
         /// The job's name.
         job: &'static str,
-        /// Its queue.
+        /// The job's queue.
         queue: &'static str,
-        /// Where the job is declared.
+        /// Location of the job's declaration.
         place: Place,
-        /// A function with `#[handler]` for it, which this worker was not told to discover.
+        /// The `#[handler]` function that `discover_handlers()` would find for the job, if there is one.
         undiscovered: Option<Origin>,
     },
     /// The worker was given no queue to consume.
     #[error("the worker consumes no queue: give `.queues(...)` at least one, or leave it out for all")]
     NoQueues,
-    /// A retry policy asks for a wait that can't be kept.
+    /// A retry policy can produce a delay that is longer than the queue supports.
     #[error("the retry policy of {what} can't be kept")]
     RetryTooLong {
-        /// Whose policy: a queue, a job or a handler.
+        /// The queue, job or handler that has the policy.
         what: String,
-        /// The delay and the longest possible one.
+        /// The error with the requested delay and the maximum.
         source: Box<Error>,
     },
-    /// A bound on runs or on their number that would let nothing run.
+    /// A timeout or a concurrency limit is zero, so no job could run.
     #[error("{what} is zero, so nothing could run: leave it out, or make it larger")]
     NoRoom {
-        /// Which bound, and whose.
+        /// The setting and its owner.
         what: String,
     },
-    /// A schedule that this worker can't keep.
+    /// The schedule of a recurring job is invalid, or this worker can't run it.
     #[error("the schedule of job `{job}` ({place}) can't be kept: {why}")]
     Schedule {
         /// The job's name.
         job: &'static str,
-        /// Where the schedule is written, or given to the worker.
+        /// Location at which the schedule is declared or added to the worker.
         place: Place,
-        /// What is wrong with it.
+        /// Description of the problem.
         why: String,
     },
     /// The heartbeat file can't be written, so the platform would restart the worker.
@@ -348,7 +356,7 @@ pub enum BuildError {
         /// The error of the file system.
         source: io::Error,
     },
-    /// An override names a job no handler was given for.
+    /// `job_retry_override` names a job that has no handler in this worker.
     #[error("`job_retry_override` names job `{job}`, which has no handler in this worker")]
     UnusedOverride {
         /// The job's name.
@@ -380,7 +388,6 @@ mod tests {
 
     #[test]
     fn a_delay_just_past_the_ceiling_reads_longer_than_it() {
-        // B17
         for above in [1, 1_000_000] {
             let delay = crate::MAX_DELAY + Duration::from_nanos(above);
             let text = Error::DelayTooLong { delay, max: crate::MAX_DELAY }.to_string();
@@ -392,7 +399,6 @@ mod tests {
 
     #[test]
     fn a_mismatch_tells_all_that_differ() {
-        // N09
         let difference = |argument: &str, found: Option<&str>, wanted: &str| Difference {
             argument: argument.into(),
             found: found.map(Into::into),
@@ -436,7 +442,6 @@ mod tests {
 
     #[test]
     fn debug_reads_like_display_with_the_sources() {
-        // N02
         let source = Box::new(Error::UnknownQueue("q".into()));
         let nested = BuildError::RetryTooLong { what: "job `b`".into(), source };
         let shown = format!("{nested:?}");

@@ -1,4 +1,4 @@
-//! What a function with `#[handler]` takes beside its job, and what it answers.
+//! Argument and return types of `#[handler]` functions.
 
 use std::{
     any::{Any, TypeId, type_name},
@@ -12,10 +12,10 @@ use crate::{
     job_error::{JobError, JobResult},
 };
 
-/// A value that handlers share: [`WorkerBuilder::state`](crate::WorkerBuilder::state) is given it, a function with
-/// `#[handler]` takes it.
+/// An argument of a `#[handler]` function that provides shared state.
 ///
-/// It is found by its type, and every run gets a clone: a pool, a client or an `Arc` is made for that.
+/// Register the value with [`WorkerBuilder::state`](crate::WorkerBuilder::state). The worker looks it up by
+/// type and clones it for each run. Use a type that is cheap to clone, such as a pool, a client or an `Arc`.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -33,27 +33,27 @@ use crate::{
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct State<T>(pub T);
 
-/// What a handler can take beside its job.
+/// A type that a `#[handler]` function can take as an argument after the job.
 #[diagnostic::on_unimplemented(
     message = "a handler can't take `{Self}`",
     label = "expected `JobContext` or `State<...>`",
     note = "the job comes first; a value that handlers share is taken as `State<{Self}>` and given to `WorkerBuilder::state`"
 )]
 pub trait HandlerArg: Sized {
-    /// Finds, once for all runs, where the argument comes from; without it, the type of the state that is missing.
+    /// Resolves the argument once, when the worker is built. `Err` contains the type name of a missing state.
     fn source(states: &States) -> Result<Source<Self>, &'static str>;
 }
 
-/// Where an argument comes from, run after run.
+/// A factory that creates a handler argument for each run.
 pub struct Source<A>(Box<dyn Fn(&JobContext) -> A + Send + Sync>);
 
 impl<A> Source<A> {
-    /// The argument for one run.
+    /// Creates the argument for one run.
     pub fn get(&self, ctx: &JobContext) -> A {
         (self.0)(ctx)
     }
 
-    /// For a handler that no worker gets to run.
+    /// Returns a placeholder for a missing state. It is never called, because building the worker fails.
     pub(crate) fn missing() -> Self {
         Source(Box::new(|_| unreachable!("a worker is not built while a state is missing")))
     }
@@ -72,7 +72,7 @@ impl<T: Clone + Send + Sync + 'static> HandlerArg for State<T> {
     }
 }
 
-/// The values that handlers share, by their types.
+/// The shared states of a worker, by type.
 #[derive(Default)]
 pub struct States(HashMap<TypeId, StateEntry>);
 
@@ -83,7 +83,8 @@ struct StateEntry {
 }
 
 impl States {
-    /// Keeps `value`, which was given at `place`. A second value of a type would be taken for the first: a mistake.
+    /// Stores `value`, which was registered at `place`. Returns an error if it replaced a value of the same
+    /// type.
     pub(crate) fn insert<T: Send + Sync + 'static>(
         &mut self,
         value: T,
@@ -102,7 +103,7 @@ impl States {
         self.0.get(&TypeId::of::<T>())?.value.downcast_ref()
     }
 
-    /// The states that somebody may have meant by `wanted`, which is not there.
+    /// Returns the states whose type resembles the missing type `wanted`, ordered by source location.
     pub(crate) fn similar(&self, wanted: &str) -> Vec<(&'static str, Place)> {
         let given = self.0.values().filter(|given| is_similar(given.type_name, wanted));
         let mut similar: Vec<_> = given.map(|given| (given.type_name, given.place)).collect();
@@ -111,7 +112,8 @@ impl States {
     }
 }
 
-/// Whether the one type is the other within a pointer, or a value where a trait object in the same pointer is wanted.
+/// Returns `true` if one type wraps the other (`Arc<T>` and `T`), or if `wanted` has a trait object in place
+/// of a concrete type (`Arc<dyn Trait>` and `Arc<T>`).
 fn is_similar(given: &str, wanted: &str) -> bool {
     let wraps = |outer: &str, inner: &str| {
         outer
@@ -126,13 +128,13 @@ fn is_similar(given: &str, wanted: &str) -> bool {
     wraps(given, wanted) || wraps(wanted, given) || in_the_same_pointer().unwrap_or(false)
 }
 
-/// What a handler can answer.
+/// A type that a `#[handler]` function can return.
 #[diagnostic::on_unimplemented(
     message = "a handler can't answer with `{Self}`",
     label = "expected `()`, `Result<(), JobError>` or `Result<(), E>`, where `E` is an error or can be boxed as one"
 )]
 pub trait IntoJobResult {
-    /// The answer as a worker judges it.
+    /// Converts the handler's return value.
     fn into_job_result(self) -> JobResult;
 }
 
@@ -148,7 +150,7 @@ impl IntoJobResult for JobResult {
     }
 }
 
-/// A retryable failure, or a fatal one where a [`Fatal`](crate::Fatal) is in its chain.
+/// An `Err` is retryable, unless its source chain contains a [`Fatal`](crate::Fatal).
 impl<E: Into<BoxError>> IntoJobResult for Result<(), E> {
     fn into_job_result(self) -> JobResult {
         self.map_err(JobError::retryable)
@@ -198,7 +200,6 @@ mod tests {
 
     #[test]
     fn what_may_have_been_meant_by_a_missing_state_is_known() {
-        // F07
         let table = [
             ("alloc::sync::Arc<app::Smtp>", "alloc::sync::Arc<dyn app::Mailer>", true),
             ("alloc::sync::Arc<dyn app::Other>", "alloc::sync::Arc<dyn app::Mailer>", false),

@@ -1,4 +1,4 @@
-//! What runs a job.
+//! The handler trait, and its adapter for closures.
 
 use std::{fmt, future::Future, marker::PhantomData, sync::Arc, time::Duration};
 
@@ -9,9 +9,9 @@ use crate::{
     retry::RetryPolicy,
 };
 
-/// Runs the jobs of one type. Written as a plain `async fn handle`.
+/// A handler for the jobs of one type. Implement `handle` as an `async fn`.
 ///
-/// A handler may run more than once for the same job: its work should be safe to repeat.
+/// A job can run more than once, so handlers must be idempotent.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -51,30 +51,37 @@ use crate::{
     note = "a function with `#[handler]` is found by `discover_handlers()`, and a test calls it or gives it to `run_one`"
 )]
 pub trait JobHandler: Send + Sync + 'static {
-    /// The job it runs.
+    /// The job type that this handler runs.
     type Job: Job;
 
-    /// Runs one attempt.
+    /// Runs one attempt. `Ok` acknowledges the job.
+    ///
+    /// # Errors
+    ///
+    /// The returned [`JobError`] determines whether the job is retried, deferred, requeued, discarded or
+    /// dead-lettered.
     fn handle(&self, job: Self::Job, ctx: JobContext) -> impl Future<Output = Result<(), JobError>> + Send;
 
-    /// The retry policy of this very job, above all others. Asked before the run.
+    /// Returns a retry policy for `job` that overrides all other policies. The worker calls this before each
+    /// run. Default: `None`, which overrides nothing.
     fn retry_policy(&self, job: &Self::Job) -> Option<RetryPolicy> {
         let _ = job;
         None
     }
 
-    /// The longest a single run may take, above the job's own and the worker's.
+    /// Returns the timeout of one run. Default: `None`, which uses the job's timeout, or else the worker's.
     fn timeout(&self) -> Option<Duration> {
         None
     }
 
-    /// How many of its jobs run at once in this process, within the worker's concurrency.
+    /// Returns the maximum number of concurrent runs of this handler in a worker. The worker's concurrency
+    /// limit always applies too. Default: `None`, no separate limit.
     fn concurrency(&self) -> Option<usize> {
         None
     }
 }
 
-/// A handler that is shared, with a test that looks at its state for instance.
+/// Allows sharing a handler, for example with a test that inspects its state.
 impl<H: JobHandler> JobHandler for Arc<H> {
     type Job = H::Job;
 
@@ -95,7 +102,7 @@ impl<H: JobHandler> JobHandler for Arc<H> {
     }
 }
 
-/// A [`JobHandler`] made of a function of a job and its context.
+/// A [`JobHandler`] that calls an async function or closure with the job and its context.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -141,14 +148,14 @@ where
     F: Fn(J, JobContext) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = JobResult> + Send,
 {
-    /// Runs every job of type `J` with `f`.
+    /// Creates a handler that calls `f` for each job of type `J`.
     pub fn new(f: F) -> Self {
         FnHandler { run: f, timeout: None, concurrency: None, job: PhantomData }
     }
 }
 
 impl<J: Job> FnHandler<J, ()> {
-    /// Runs every job of type `J` with `f`, which is given a clone of `state`.
+    /// Creates a handler that calls `f` with a clone of `state` for each job of type `J`.
     pub fn with<S, F, Fut>(
         state: S,
         f: F,
@@ -163,13 +170,13 @@ impl<J: Job> FnHandler<J, ()> {
 }
 
 impl<J, F> FnHandler<J, F> {
-    /// Bounds one run.
+    /// Sets the timeout of one run. Default: the job's timeout, or else the worker's.
     #[must_use]
     pub fn timeout(self, limit: Duration) -> Self {
         Self { timeout: Some(limit), ..self }
     }
 
-    /// Bounds how many of these jobs run at once in this process.
+    /// Sets the maximum number of concurrent runs in a worker. Default: only the worker's limit applies.
     #[must_use]
     pub fn concurrency(self, limit: usize) -> Self {
         Self { concurrency: Some(limit), ..self }

@@ -9,7 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{error::Place, queue::QueueSet, retry::RetryPolicy};
 
-/// A value to be worked on, usually a struct with `#[derive(Job)]`.
+/// A serializable unit of work with a name and a queue. Usually implemented with `#[derive(Job)]`.
 ///
 /// It can be implemented by hand:
 ///
@@ -33,6 +33,41 @@ use crate::{error::Place, queue::QueueSet, retry::RetryPolicy};
 ///     const QUEUE: AppQueues = AppQueues::Emails;
 /// }
 /// ```
+///
+/// # JSON round-trip check
+///
+/// Some types serialize certain values to JSON that they can't deserialize, or that they deserialize to a
+/// different value. To detect this before a worker does, the producer deserializes the payload, serializes it
+/// again and compares both texts. If that fails or they differ, the enqueue returns
+/// [`Error::Serde`](crate::Error::Serde) with the affected field.
+///
+/// | cause | fix |
+/// |---|---|
+/// | a field omitted by `skip_serializing_if` or `skip_serializing` | add `#[serde(default)]` |
+/// | `rename(serialize = "…")` or `rename_all(serialize = "…")` | use one name in both directions |
+/// | a NaN or infinite float, which becomes `null` | use finite floats |
+/// | a 128-bit number or numeric map key in a tagged, untagged or flattened type | use a string |
+/// | `deny_unknown_fields` with `flatten` or `skip_deserializing` | remove one of the attributes |
+/// | a variant of an untagged enum that also matches an earlier variant | put the larger variant first |
+/// | `Some(None)` | use a type whose JSON distinguishes it from `None` |
+///
+/// The comparison ignores the order of keys and array elements, duplicate array elements and the last digits
+/// of floats. In strings it ignores case, white space and punctuation.
+///
+/// The check runs for the first job of each type in a process, and for each job with a new shape: for example
+/// an empty list, a `null`, another variant or another set of fields. So `Deserialize` also runs in the
+/// producer, which drops the result. The cost for other jobs is small.
+///
+/// A type with dynamic field names, such as a flattened map, has unlimited shapes. After 4,096 distinct shape
+/// features or 64 MiB of checked payloads per type, only non-finite floats and nesting depth are still
+/// checked.
+///
+/// The check can't detect:
+///
+/// - an untagged variant or a `Some(None)` that has the same JSON as the value it turns into
+/// - data that a `serialize_with` function omits, such as a password
+/// - an invalid value after a job of the same shape has passed, for example if `Deserialize` checks a range
+/// - a misnamed variant of an enum with `tag`, after a variant with the same fields has passed
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is no job",
     label = "expected a job",
@@ -42,29 +77,30 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The queue set the job belongs to.
     type Queue: QueueSet;
 
-    /// The name that travels in the envelope. Jobs in flight keep it, so it must not change with the code.
+    /// The name by which workers find the job's handler. Keep it stable, because enqueued jobs contain it.
     const NAME: &'static str;
 
     /// The queue the job is enqueued to.
     const QUEUE: Self::Queue;
 
-    /// The job's own retry policy; `None` leaves it to the queue.
+    /// Returns the retry policy of this job type. Default: `None`, which uses the queue's policy.
     fn retry_policy() -> Option<RetryPolicy> {
         None
     }
 
-    /// The longest a single run may take; `None` leaves it to the worker.
+    /// Returns the timeout of one run. Default: `None`, which uses the worker's timeout.
     fn timeout() -> Option<Duration> {
         None
     }
 
-    /// How often the job may defer itself; `None` leaves it to the queue.
+    /// Returns the maximum number of deferrals of a job. Default: `None`, which uses the queue's limit.
     fn max_deferrals() -> Option<u32> {
         None
     }
 }
 
-/// Holds for a queue set and itself. As a bound it makes a job of a foreign set a type error that names both.
+/// A bound that requires `Self` to be the queue set `Q`. A job of another set causes a compile error that
+/// names both sets.
 #[diagnostic::on_unimplemented(
     message = "this job belongs to the queue set `{Self}`, not to `{Q}`",
     label = "a job of `{Self}`, where one of `{Q}` is expected"
@@ -73,7 +109,7 @@ pub trait SameSet<Q>: QueueSet {}
 
 impl<Q: QueueSet> SameSet<Q> for Q {}
 
-/// What `#[derive(Job)]` leaves behind for workers to find: that the job exists, and where.
+/// The record of a job type that `#[derive(Job)]` registers, so that workers can list all job types.
 #[derive(Debug)]
 pub struct JobRegistration {
     set: fn() -> TypeId,
@@ -83,7 +119,7 @@ pub struct JobRegistration {
     pub(crate) place: Place,
 }
 
-/// What a payload is read as.
+/// Id and name of a job's Rust type.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct JobType {
     id: fn() -> TypeId,
@@ -95,7 +131,7 @@ impl JobType {
         JobType { id: TypeId::of::<J>, name: type_name::<J> }
     }
 
-    /// The path of the type, for people.
+    /// Returns the path of the type, for messages.
     pub(crate) fn path(self) -> &'static str {
         (self.name)()
     }
@@ -108,7 +144,7 @@ impl PartialEq for JobType {
 }
 
 impl JobRegistration {
-    /// Describes the job `J`, declared at this place.
+    /// Creates the registration of `J`, which is declared at `file` and `line`.
     pub const fn of<J: Job>(file: &'static str, line: u32) -> Self {
         JobRegistration {
             set: TypeId::of::<J::Queue>,
@@ -123,12 +159,12 @@ impl JobRegistration {
         (self.queue)()
     }
 
-    /// Every derived job of a queue set that is linked into this program.
+    /// Returns the derived jobs in this program that belong to the queue set `set`.
     pub(crate) fn all(set: TypeId) -> impl Iterator<Item = &'static JobRegistration> {
         inventory::iter::<JobRegistration>().filter(move |job| (job.set)() == set)
     }
 
-    /// Every derived job of other queue sets.
+    /// Returns the derived jobs in this program that belong to any queue set except `set`.
     pub(crate) fn all_others(set: TypeId) -> impl Iterator<Item = &'static JobRegistration> {
         inventory::iter::<JobRegistration>().filter(move |job| (job.set)() != set)
     }

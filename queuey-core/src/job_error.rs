@@ -1,4 +1,4 @@
-//! What a handler answers when a job did not succeed.
+//! The errors that handlers return.
 
 use std::{error::Error as StdError, fmt, time::Duration};
 
@@ -7,14 +7,16 @@ use crate::{
     error::{BoxError, chain, fmt_with_sources, format_error_chain},
 };
 
-/// What a handler answers.
+/// The result of a handler. `Ok` acknowledges the job.
 pub type JobResult = Result<(), JobError>;
 
-/// Why a job did not succeed, and so what becomes of it.
+/// The error of a handler. Its [kind](JobErrorKind) determines what the worker does with the job.
 ///
-/// It is not a [`std::error::Error`] itself, which is what lets `?` take every error that is one, as a retryable
-/// failure. `anyhow::Error` and boxed errors are none: use `.map_err(JobError::retryable)?`, or let a function with
-/// `#[handler]` return them as they are.
+/// `?` converts any [`std::error::Error`] into a retryable `JobError`. To allow that conversion, `JobError`
+/// doesn't implement the trait itself.
+///
+/// `?` can't convert `anyhow::Error` or boxed errors. Use `.map_err(JobError::retryable)?`, or return them
+/// directly from a `#[handler]` function.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -38,68 +40,71 @@ pub struct JobError {
     source: Option<BoxError>,
 }
 
-/// What becomes of a job that did not succeed.
+/// The action that a [`JobError`] requests from the worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobErrorKind {
-    /// Failed: the retry policy decides.
+    /// Retry the job if its retry policy allows it, otherwise dead-letter it.
     Retryable,
-    /// Failed: an attempt is spent, with this delay instead of the policy's.
+    /// Retry as for `Retryable`, but with this delay instead of the policy's backoff.
     RetryAfter(Duration),
-    /// Failed for good: a dead letter at once.
+    /// Dead-letter the job without a retry.
     Fatal,
-    /// Not yet: no attempt is spent, and the job comes back ahead of the backlog.
+    /// Run the job again after this delay, ahead of the backlog, without using up an attempt.
     Deferred(Duration),
-    /// Not yet, nor any other job of its queue: deferred, and the queue is paused for as long.
+    /// Defer the job by this delay and pause its queue. See [`JobError::rate_limited`].
     RateLimited(Duration),
-    /// Not worth keeping.
+    /// Acknowledge the job without a retry or a dead letter.
     Discard,
-    /// Handed back at once, to any worker.
+    /// Requeue the job immediately, without using up an attempt.
     Requeue,
 }
 
 impl JobError {
-    /// Failed; the retry policy decides.
+    /// Fails the attempt. The job is retried if its retry policy allows it, otherwise dead-lettered.
     pub fn retryable(error: impl Into<BoxError>) -> Self {
         Self::with_source(JobErrorKind::Retryable, error)
     }
 
-    /// Failed; the retry policy decides.
+    /// Creates a [`retryable`](Self::retryable) error from a message.
     pub fn retryable_msg(message: impl Into<String>) -> Self {
         Self::retryable(message.into())
     }
 
-    /// Failed; an attempt is spent, but the next one comes after `delay` instead of the policy's wait.
+    /// Fails the attempt like [`retryable`](Self::retryable), but `delay` replaces the policy's backoff.
     pub fn retry_after(delay: Duration, error: impl Into<BoxError>) -> Self {
         Self::with_source(JobErrorKind::RetryAfter(delay), error)
     }
 
-    /// Failed for good: a dead letter at once.
+    /// Fails the job permanently. The job is dead-lettered without a retry.
     pub fn fatal(error: impl Into<BoxError>) -> Self {
         Self::with_source(JobErrorKind::Fatal, error)
     }
 
-    /// Failed for good: a dead letter at once.
+    /// Creates a [`fatal`](Self::fatal) error from a message.
     pub fn fatal_msg(message: impl Into<String>) -> Self {
         Self::fatal(message.into())
     }
 
-    /// Not yet: no attempt is spent and the policy is not asked. After `delay` the job comes back ahead of the
-    /// backlog. A zero delay is the shortest the backend has (1 s in memory).
+    /// Runs the job again after `delay`, ahead of the backlog, without using up an attempt.
+    ///
+    /// The retry policy doesn't apply, but `max_deferrals` does. A zero delay becomes the backend's shortest
+    /// delay: 1 s in memory, `deferred_granularity` on RabbitMQ.
     pub fn deferred(delay: Duration) -> Self {
         JobError { kind: JobErrorKind::Deferred(delay), source: None }
     }
 
-    /// [`deferred`](Self::deferred), with a message for the log.
+    /// Defers the job like [`deferred`](Self::deferred), with a message for the log.
     pub fn deferred_msg(delay: Duration, message: impl Into<String>) -> Self {
         Self::with_source(JobErrorKind::Deferred(delay), message.into())
     }
 
-    /// Not yet, and neither the others: whom the job asks has had enough, and says so, as with HTTP 429.
+    /// Defers the job and pauses its queue. Use it when a service reports a rate limit, such as HTTP 429.
     ///
-    /// The job is [`deferred`](Self::deferred), and its queue is paused in this process for `delay`, 15 min at most, and up to a tenth
-    /// longer, so that workers don't come back all at once. The backlog stays where it is. With
-    /// [`WorkerBuilder::control`](crate::WorkerBuilder::control) all workers pause the queue.
+    /// The job is [`deferred`](Self::deferred) by `delay`. This process pauses the queue for `delay`, capped
+    /// at 15 min. Up to 10 % is added to the pause, so that workers resume at different times. The backlog
+    /// stays on the queue. With [`WorkerBuilder::control`](crate::WorkerBuilder::control), all workers pause
+    /// the queue.
     ///
     /// ```
     /// # extern crate queuey_core as queuey;
@@ -108,7 +113,7 @@ impl JobError {
     ///
     /// fn check(status: u16, retry_after: u64) -> Result<(), JobError> {
     ///     match status {
-    ///         429 => Err(JobError::rate_limited(Duration::from_secs(retry_after), "the mail provider answers 429")),
+    ///         429 => Err(JobError::rate_limited(Duration::from_secs(retry_after), "HTTP 429")),
     ///         _ => Ok(()),
     ///     }
     /// }
@@ -118,16 +123,17 @@ impl JobError {
         Self::with_source(JobErrorKind::RateLimited(delay), why.into())
     }
 
-    /// Not worth keeping: acknowledged, logged and counted, without a dead letter.
+    /// Discards the job. The worker acknowledges, logs and counts it, and creates no dead letter.
     pub fn discard_msg(message: impl Into<String>) -> Self {
         Self::with_source(JobErrorKind::Discard, message.into())
     }
 
-    /// Handed back at once, to any worker: no attempt is spent, and no counter changes. The job waits its turn behind what
-    /// is ready on its queue, at priority 0; in a shutdown it keeps its place.
+    /// Requeues the job immediately for any worker, without using up an attempt or changing a counter.
     ///
-    /// When the run's time limit is what made it stop ([`Cancelled::TimeLimit`](crate::Cancelled::TimeLimit)), this is taken
-    /// for a timeout, and an attempt is spent: a job that is always too slow would go round for ever.
+    /// The job goes to the back of its queue with priority 0. During a shutdown it keeps its position.
+    ///
+    /// After [`Cancelled::TimeLimit`](crate::Cancelled::TimeLimit), a requeue counts as a timeout and uses up
+    /// an attempt. Otherwise a job that is always too slow would be requeued forever.
     pub fn requeue() -> Self {
         JobError { kind: JobErrorKind::Requeue, source: None }
     }
@@ -140,7 +146,7 @@ impl JobError {
         Self::retryable(TimedOut { limit, gave_up: false })
     }
 
-    /// The job handed itself back when its time was up.
+    /// Creates the timeout error for a handler that returned a requeue after `Cancelled::TimeLimit`.
     pub(crate) fn requeued_at_timeout(limit: Duration) -> Self {
         Self::retryable(TimedOut { limit, gave_up: true })
     }
@@ -149,7 +155,8 @@ impl JobError {
         JobError { kind, source: Some(error.into()) }
     }
 
-    /// What becomes of the job. A retryable failure with a [`Fatal`] in its chain is [`JobErrorKind::Fatal`].
+    /// Returns the requested action. A retryable error with a [`Fatal`] in its source chain is
+    /// [`JobErrorKind::Fatal`].
     ///
     /// ```
     /// # extern crate queuey_core as queuey;
@@ -171,32 +178,32 @@ impl JobError {
         }
     }
 
-    /// Whether the job becomes a dead letter at once.
+    /// Returns `true` if the [`kind`](Self::kind) is [`JobErrorKind::Fatal`].
     pub fn is_fatal(&self) -> bool {
         self.kind() == JobErrorKind::Fatal
     }
 
-    /// Whether the handler panicked.
+    /// Returns `true` if the handler panicked.
     pub fn is_panic(&self) -> bool {
         self.chain().any(|error| error.is::<Panicked>())
     }
 
-    /// Whether the run was cut off at its time limit, or handed itself back when that was near.
+    /// Returns `true` if the run timed out, or requested a requeue when it was about to time out.
     pub fn is_timeout(&self) -> bool {
         self.chain().any(|error| error.is::<TimedOut>())
     }
 
-    /// The error behind it, where there is one.
+    /// Returns the underlying error. `None` for [`deferred`](Self::deferred) and [`requeue`](Self::requeue).
     pub fn source(&self) -> Option<&(dyn StdError + 'static)> {
         self.source.as_deref().map(|error| error as &(dyn StdError + 'static))
     }
 
-    /// The texts of the whole source chain joined by `: `, each once; empty where there is no error behind it.
+    /// Returns the distinct messages of the source chain, joined by `: `. Empty if there is no source.
     pub fn reason(&self) -> String {
         self.source().map(format_error_chain).unwrap_or_default()
     }
 
-    /// What becomes of the job, in words, where that is not for the policy to say.
+    /// Writes the kind as a prefix of the message. Writes nothing for `Retryable`.
     fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind() {
             JobErrorKind::Retryable => return Ok(()),
@@ -217,7 +224,8 @@ impl JobError {
 
 /// An error that `?` converts to a [`JobError`]: every type that implements [`std::error::Error`].
 ///
-/// The trait exists for its error message: `anyhow::Error` and boxed errors do not implement `std::error::Error`.
+/// The trait exists for its error message: `anyhow::Error` and boxed errors do not implement
+/// `std::error::Error`.
 #[diagnostic::on_unimplemented(
     label = "this error does not implement `std::error::Error`: let a function with `#[handler]` return `anyhow::Result<()>` or `Result<(), queuey::BoxError>`, or write `.map_err(JobError::retryable)?`"
 )]
@@ -241,17 +249,17 @@ impl fmt::Display for JobError {
 }
 
 impl fmt::Debug for JobError {
-    /// Reads like `Display`, with the sources one a line: it is what `unwrap()` prints in a test.
+    /// Formats like `Display`, but with one source per line, so that `unwrap()` prints a readable message.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.fmt_kind(f)?;
         self.source().map_or(Ok(()), |source| fmt_with_sources(source, f))
     }
 }
 
-/// Marks an error as fatal, from as deep in a source chain as it may be: a retryable failure with a `Fatal` in its
-/// chain becomes a dead letter at once.
+/// A wrapper that marks an error as fatal.
 ///
-/// It shows the text and the sources of the error it holds.
+/// If a retryable error has a `Fatal` anywhere in its source chain, the job is dead-lettered without a retry.
+/// `Fatal` displays the message and the sources of the wrapped error.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -264,7 +272,8 @@ impl fmt::Debug for JobError {
 /// ```
 pub struct Fatal(FatalMark);
 
-/// The second layer: an error that wraps the outermost `Fatal` may show only its source to a downcast.
+/// The source of every [`Fatal`]. A transparent wrapper hides the `Fatal` from downcasts, but exposes this
+/// source.
 #[derive(Debug)]
 struct FatalMark(BoxError);
 
@@ -314,7 +323,7 @@ impl StdError for FatalMark {
 #[error("panicked: {0}")]
 struct Panicked(String);
 
-/// A run took longer than it may.
+/// A run reached its timeout. `gave_up` is true if the handler requested a requeue shortly before.
 #[derive(Debug, thiserror::Error)]
 #[error("{} {limit:?}", if *gave_up { "handed back unfinished at its time limit of" } else { "timed out after" })]
 struct TimedOut {
@@ -384,7 +393,6 @@ mod tests {
 
     #[test]
     fn what_unwrap_prints_reads_like_a_sentence() {
-        // N02
         for (error, shown) in [
             (JobError::from(Wrapped(fatal())), "fatal: wrapped\ncaused by: bad"),
             (JobError::retryable_msg("busy"), "busy"),

@@ -1,12 +1,16 @@
-//! Middleware: what runs around every job.
+//! Middleware that runs around handlers.
+//!
+//! [`Next`] is an owned value without a lifetime. This lets a plain async closure be a layer, and ensures
+//! that a layer runs the handler at most once.
 
 use std::{fmt, future::Future, sync::Arc};
 
 use crate::{BoxFuture, context::JobContext, job_error::JobResult};
 
-/// Middleware around every job of a worker, the first one added outermost.
+/// Middleware around every job of a worker. The layer that is added first is the outermost.
 ///
-/// It sees the result, panics and timeouts included, and may replace it. A panic in it is a failed attempt.
+/// A layer receives the handler's result, including panics and timeouts, and may replace it. A panic in a
+/// layer fails the attempt.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -24,7 +28,7 @@ use crate::{BoxFuture, context::JobContext, job_error::JobResult};
 /// }
 /// ```
 pub trait Layer: Send + Sync + 'static {
-    /// Runs around one job: `next.run(ctx)` goes on to the next layer or the handler.
+    /// Wraps one run of a job. Call `next.run(ctx)` to run the inner layers and the handler.
     fn call(&self, ctx: JobContext, next: Next) -> impl Future<Output = JobResult> + Send;
 }
 
@@ -42,14 +46,14 @@ where
 /// The layers of a worker, the outermost first.
 pub(crate) type Layers = Arc<[Arc<dyn ErasedLayer>]>;
 
-/// What stands at the end of the way: the handler.
+/// The call of the handler, which the innermost layer runs.
 pub(crate) type HandlerCall = Box<dyn FnOnce(JobContext) -> BoxFuture<'static, JobResult> + Send>;
 
-/// The rest of the way: the layers further in, and the handler.
+/// The remaining layers and the handler of one run.
 #[must_use = "the job does not run unless `run` is called"]
 pub struct Next {
     layers: Layers,
-    /// The layer that comes next.
+    /// Index of the next layer to run.
     index: usize,
     handler: HandlerCall,
 }
@@ -59,7 +63,8 @@ impl Next {
         Next { layers, index: 0, handler }
     }
 
-    /// Runs what is further in. What a layer changed in the context, they see.
+    /// Runs the remaining layers and the handler with `ctx`, including any changes that the caller made to
+    /// it.
     pub fn run(self, ctx: JobContext) -> BoxFuture<'static, JobResult> {
         match self.layers.get(self.index) {
             Some(layer) => layer.clone().call_boxed(ctx, Next { index: self.index + 1, ..self }),
@@ -74,7 +79,7 @@ impl fmt::Debug for Next {
     }
 }
 
-/// A [`Layer`] behind a pointer.
+/// Dyn-compatible version of [`Layer`].
 pub(crate) trait ErasedLayer: Send + Sync {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult>;
 }

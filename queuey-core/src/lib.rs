@@ -1,10 +1,11 @@
-//! The runtime of queuey, a type-safe job framework: jobs and queues, envelopes and retries, producers and workers,
-//! and a backend within the process. It opens no socket; a broker is reached through a [`Backend`].
+//! The runtime of queuey, a type-safe job framework: jobs, queues, retries, producers, workers and an
+//! in-memory backend. This crate opens no sockets. It reaches a broker through a [`Backend`].
 //!
-//! Applications depend on the crate `queuey`, which brings all of this, the derives and the RabbitMQ backend.
+//! Applications should depend on `queuey`, which re-exports this API with the macros and the RabbitMQ
+//! backend.
 //!
-//! The way of a job: [`Job`] → [`Producer`] → [`Envelope`] → [`Backend`] → [`Delivery`] → [`Worker`] → [`JobHandler`] →
-//! [`Settlement`].
+//! A job passes through these types: [`Job`] → [`Producer`] → [`Envelope`] → [`Backend`] → [`Delivery`] →
+//! [`Worker`] → [`JobHandler`] → [`Settlement`].
 
 use std::{future::Future, pin::Pin};
 
@@ -43,7 +44,7 @@ mod memory;
 #[path = "private.rs"]
 pub mod __private;
 
-/// A boxed future, as traits behind a pointer return it.
+/// A boxed `Send` future, as returned by dyn-compatible traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub use backend::{Backend, Delivery, DeliveryStream, Health, Reconnecting, SettleError, Settlement};

@@ -1,4 +1,5 @@
-//! Items for the expansions of queuey-macros and for the other crates of this project. They may change in any release.
+//! Items for the expansions of queuey-macros and for the other crates of this project. They may change in any
+//! release.
 
 pub use core::{
     column, concat, file, line, module_path,
@@ -24,38 +25,39 @@ pub use crate::{
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 
-/// Milliseconds as a duration.
+/// Converts milliseconds to a duration.
 pub const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// The schedules of a job.
+/// Collects the schedules of a job into a `Vec`.
 pub fn schedules<const COUNT: usize>(schedules: [Schedule; COUNT]) -> Vec<Schedule> {
     schedules.into()
 }
 
-/// So many a second, a minute or an hour: the macro has read them.
+/// Creates a rate. Panics unless `count` is positive and `unit` is `s`, `m` or `h`, which the macro has
+/// checked.
 pub fn rate(count: u32, unit: char) -> Rate {
     format!("{count}/{unit}").parse().unwrap_or_else(|error| unreachable!("{error}"))
 }
 
-/// The queue of a set with this name.
+/// Returns the queue of `Q` with this name, or `None` if there is none.
 pub fn by_name<Q: QueueSet>(name: &str) -> Option<Q> {
     Q::all().iter().copied().find(|queue| queue.name() == name)
 }
 
-/// A run of a handler. Boxed in a call of its own, which is where rustc tells that it can't go between threads.
+/// Boxes a handler's future. If the future is not `Send`, rustc reports the error at this call.
 pub fn run(run: impl Future<Output = JobResult> + Send + 'static) -> BoxFuture<'static, JobResult> {
     Box::pin(run)
 }
 
-/// What a handler answered, as a worker judges it.
+/// Converts a handler's return value to a [`JobResult`].
 pub fn answer<R: IntoJobResult>(result: R) -> JobResult {
     result.into_job_result()
 }
 
-/// The queue set of a job if `#[job]` can't parse its queue. `ERROR` contains the compile error, so that the compiler
-/// reports no other errors about the set.
+/// The queue set of a job if `#[job]` can't parse its queue. `ERROR` contains the compile error, so that the
+/// compiler reports no other errors about the set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct UnknownSet<const ERROR: bool>;
 

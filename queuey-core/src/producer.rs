@@ -1,4 +1,4 @@
-//! From a job value to an envelope to the backend.
+//! The producer, which wraps jobs in envelopes and publishes them to a backend.
 
 use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 
@@ -64,14 +64,17 @@ use publisher::Publisher;
 ///
 /// Enqueuing returns:
 ///
-/// - [`Error::Serde`](crate::Error::Serde) if the job can't be written as JSON and read again
-/// - [`Error::InvalidOption`](crate::Error::InvalidOption) if an option can't be applied
+/// - [`Error::Serde`](crate::Error::Serde) if the job fails the
+///   [JSON round-trip check](Job#json-round-trip-check)
+/// - [`Error::InvalidOption`](crate::Error::InvalidOption) if an option is invalid
 /// - the errors of [`Backend::publish`]
+///
+/// After some errors the job [may still be enqueued](crate::Error#after-a-failed-enqueue).
 ///
 /// # Cancel safety
 ///
-/// A call does nothing until it is polled; one that is dropped after that may or may not have enqueued its job. Jobs are
-/// read when the call is made, so the future borrows nothing and can be spawned.
+/// Nothing is published until the future is polled. If the future is dropped after that, the job may or may
+/// not be enqueued. The call itself serializes the job, so the future borrows nothing and can be spawned.
 pub struct Producer<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<B>,
     publisher: Publisher,
@@ -79,12 +82,12 @@ pub struct Producer<Q, B: Backend + ?Sized = dyn Backend> {
 }
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
-    /// Declares every queue of the set, then is ready.
+    /// Creates a producer and declares all queues of the set.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidQueue`](crate::Error::InvalidQueue) if an implementation of [`QueueSet`] is inconsistent, and
-    /// the errors of [`Backend::declare`].
+    /// [`Error::InvalidQueue`](crate::Error::InvalidQueue) if an implementation of [`QueueSet`] is
+    /// inconsistent, and the errors of [`Backend::declare`].
     pub async fn new(backend: Arc<B>) -> Result<Self> {
         let configs: Vec<QueueConfig> = Q::all().iter().map(QueueSet::config).collect();
         Q::all()
@@ -97,22 +100,23 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
 
     /// Creates a producer without declaring its queues.
     ///
-    /// A job for a missing queue fails with [`Error::Unroutable`](crate::Error::Unroutable). A delayed job fails with
-    /// [`Error::UnknownQueue`](crate::Error::UnknownQueue) if its queue was never declared on this backend.
+    /// A job for a missing queue fails with [`Error::Unroutable`](crate::Error::Unroutable). A delayed job
+    /// fails with [`Error::UnknownQueue`](crate::Error::UnknownQueue) if its queue was never declared on this
+    /// backend.
     pub fn new_undeclared(backend: Arc<B>) -> Self {
         let publisher = Publisher::new(erase(backend.clone()));
         Producer { backend, publisher, set: PhantomData }
     }
 
-    /// Adds an observer of all that this producer enqueues, and its clones from now on. Default: none.
+    /// Adds an observer for the enqueues of this producer and of its future clones. Default: none.
     #[must_use]
     pub fn with_observer(mut self, observer: impl Observer) -> Self {
         self.publisher.add_observer(Q::all().iter().map(QueueSet::name), observer);
         self
     }
 
-    /// Ties the jobs that this producer enqueues to traces, and its clones from now on. It is told of them as an
-    /// [observer](Self::with_observer) too. Default: none.
+    /// Sets the propagator that adds a trace context to the jobs of this producer and of its future clones.
+    /// The propagator is also added as an [observer](Self::with_observer). Default: none.
     #[must_use]
     pub fn with_propagator(self, propagator: impl Propagator) -> Self {
         let propagator = Arc::new(propagator);
@@ -121,7 +125,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         observed
     }
 
-    /// Enqueues a job now, and resolves when the broker has confirmed it.
+    /// Enqueues a job, and returns its id after the broker has confirmed it.
     ///
     /// # Errors
     ///
@@ -134,12 +138,13 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.publisher.publish(Envelope::new(job), PublishMode::Now)
     }
 
-    /// Holds a job for `delay`; it then joins the back of its queue. Zero is now.
+    /// Enqueues a job that joins the back of its queue after `delay`, and returns its id. A zero delay
+    /// enqueues the job immediately.
     ///
     /// # Errors
     ///
-    /// See [`Producer`], and [`Error::DelayTooLong`](crate::Error::DelayTooLong) if the delay is too long for the
-    /// queue. Every queue supports up to [`MAX_DELAY`](crate::MAX_DELAY).
+    /// See [`Producer`], and [`Error::DelayTooLong`](crate::Error::DelayTooLong) if the delay is too long for
+    /// the queue. Every queue supports up to [`MAX_DELAY`](crate::MAX_DELAY).
     pub fn enqueue_after<J>(&self, job: &J, delay: Duration) -> BoxFuture<'static, Result<Uuid>>
     where
         J: Job,
@@ -148,12 +153,13 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.enqueue_with(job, EnqueueOptions::after(delay))
     }
 
-    /// Holds a job for `delay`; it then comes back at the top priority of its queue, ahead of the backlog.
+    /// Enqueues a job that joins its queue after `delay` with the top priority, ahead of the backlog. Returns
+    /// the job's id.
     ///
     /// # Errors
     ///
-    /// See [`Producer`], and [`Error::DelayTooLong`](crate::Error::DelayTooLong) if the delay is too long for the
-    /// queue. Every queue supports up to [`MAX_DELAY`](crate::MAX_DELAY).
+    /// See [`Producer`], and [`Error::DelayTooLong`](crate::Error::DelayTooLong) if the delay is too long for
+    /// the queue. Every queue supports up to [`MAX_DELAY`](crate::MAX_DELAY).
     pub fn defer<J>(&self, job: &J, delay: Duration) -> BoxFuture<'static, Result<Uuid>>
     where
         J: Job,
@@ -162,12 +168,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.enqueue_with(job, EnqueueOptions::deferred(delay))
     }
 
-    /// Enqueues a job as the options say.
+    /// Enqueues a job with options, and returns its id after the broker has confirmed it.
     ///
     /// # Errors
     ///
-    /// See [`Producer`], and [`Error::DelayTooLong`](crate::Error::DelayTooLong) if the delay is too long for the
-    /// queue. Every queue supports up to [`MAX_DELAY`](crate::MAX_DELAY).
+    /// See [`Producer`], and [`Error::DelayTooLong`](crate::Error::DelayTooLong) if the delay is too long for
+    /// the queue. Every queue supports up to [`MAX_DELAY`](crate::MAX_DELAY).
     pub fn enqueue_with<J>(&self, job: &J, options: EnqueueOptions) -> BoxFuture<'static, Result<Uuid>>
     where
         J: Job,
@@ -177,8 +183,11 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.publisher.publish(envelope, when)
     }
 
-    /// Enqueues several jobs with one wait for their confirmation. Each has its own result, in their order; one that
-    /// fails does not hold up the others.
+    /// Enqueues several jobs and awaits their confirms together. Returns one result per job, in order.
+    ///
+    /// # Errors
+    ///
+    /// See [`Producer`]. The call is not atomic: some jobs may be enqueued while others fail.
     pub fn enqueue_many<J>(&self, jobs: &[J]) -> BoxFuture<'static, Vec<Result<Uuid>>>
     where
         J: Job,
@@ -233,14 +242,14 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         Batch::new(self.publisher.clone())
     }
 
-    /// The backend it enqueues to.
+    /// Returns the producer's backend.
     pub fn backend(&self) -> &Arc<B> {
         &self.backend
     }
 }
 
 impl<Q: QueueSet, B: Backend> Producer<Q, B> {
-    /// Forgets the type of the backend.
+    /// Erases the backend's type, converting it to `dyn Backend`.
     pub fn into_dyn(self) -> Producer<Q> {
         let Producer { backend, publisher, set } = self;
         Producer { backend, publisher, set }

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{rate::Rate, retry::RetryPolicy};
 
-/// The priorities of a queue that names no other number of them.
+/// Default `max_priority` of a classic queue.
 pub const DEFAULT_MAX_PRIORITY: u8 = 10;
 
-/// The longest delay that a job can be held for on every backend: half of what 32 bits of milliseconds hold (24d 20h 31m 23.647s).
-/// RabbitMQ holds those of a quorum queue for up to 388 days.
+/// The longest delay that every backend and queue supports: 2^31 - 1 ms (24d 20h 31m 23.647s). Quorum queues
+/// on RabbitMQ support up to 388 days.
 pub const MAX_DELAY: Duration = Duration::from_millis((u32::MAX / 2) as u64);
 
 mod keys;
@@ -24,39 +24,39 @@ pub use validate::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, va
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
 ///
-/// It can be implemented by hand; then `name()` must be what `config().name` is, and different for each queue.
+/// In a manual implementation, `name()` must equal `config().name` and be unique within the set.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is no queue set",
     label = "expected an enum of queues",
     note = "put `#[derive(Queues)]` on a fieldless enum"
 )]
 pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
-    /// Every queue of the set, in the order of their declaration.
+    /// Returns all queues of the set, in declaration order.
     fn all() -> &'static [Self];
 
-    /// The queue's name on the broker.
+    /// Returns the queue's name on the broker.
     fn name(&self) -> &'static str;
 
-    /// How the queue is declared, and the defaults of its jobs.
+    /// Returns the queue's settings and the defaults for its jobs.
     fn config(&self) -> QueueConfig;
 
-    /// The queue with this name on the broker.
+    /// Returns the queue with this name on the broker, or `None` if the set has no such queue.
     fn from_name(name: &str) -> Option<Self>;
 }
 
-/// How the broker keeps a queue.
+/// The type of a queue on the broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum QueueKind {
-    /// On one node, with as many priorities as asked for.
+    /// A queue on a single node, with a configurable number of priorities.
     #[default]
     Classic,
-    /// Replicated, always durable, with the priorities the broker gives it.
+    /// A replicated queue. It is always durable, and the broker determines its priority levels.
     Quorum,
 }
 
-/// How a queue is declared, and the defaults of its jobs.
+/// The settings of a queue and the defaults for its jobs.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -69,41 +69,44 @@ pub enum QueueKind {
 /// assert_eq!(emails.max_priority, Some(10));
 /// ```
 ///
-/// In serde form durations are strings (`"30s"`), missing keys have their defaults, and unknown keys are refused.
+/// With serde, durations are strings such as `"30s"`. Only `name` is required, and unknown keys are an error.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct QueueConfig {
     /// The name on the broker.
     pub name: String,
-    /// Unsettled deliveries per consumer, 1 to 65535. Default: 16.
+    /// Maximum number of unacknowledged deliveries per consumer, 1 to 65535. Default: 16.
     pub prefetch: u16,
-    /// Whether queue and messages outlive the broker's restart. Default: true.
+    /// If true, the queue and its messages survive a broker restart. Default: true.
     pub durable: bool,
-    /// How long a job may wait before the broker drops it, at most 2^32 - 1 ms. Default: none.
+    /// Time that a job may wait on the queue before the broker drops it, at most 2^32 - 1 ms. Default:
+    /// `None`, no limit.
     pub message_ttl: Option<Duration>,
-    /// The highest priority; `None` is a queue without priorities. Default: 10, and none on a quorum queue.
+    /// The highest priority. `None` disables priorities. Default: 10. Must be `None` on a quorum queue.
     pub max_priority: Option<u8>,
-    /// How the broker keeps the queue. Default: classic.
+    /// The queue type. Default: classic.
     pub kind: QueueKind,
-    /// How often a delivery may come back unsettled before its job is dead-lettered; `None` is no limit.
-    /// Default: 20.
+    /// Maximum number of redeliveries before a job is dead-lettered. `None` means no limit. Default: 20.
     pub redelivery_limit: Option<u32>,
-    /// Whether what the broker drops (TTL, rejects) is kept as a dead letter. Default: false.
+    /// If true, the broker dead-letters expired and rejected messages instead of dropping them. Default:
+    /// false.
     pub dead_letter_expired: bool,
-    /// How long a delivery may stay unsettled, on a quorum queue. Default: the broker's own, 30 min.
+    /// Time that a delivery may stay unacknowledged. Quorum queues only. Default: `None`, which uses the
+    /// broker's timeout (30 min unless configured).
     pub ack_timeout: Option<Duration>,
-    /// How often a job may defer itself before it is dead-lettered. Default: no limit.
+    /// Maximum number of deferrals before a job is dead-lettered. Default: `None`, no limit.
     pub max_deferrals: Option<u32>,
-    /// How many of its jobs a process starts in a time, at most. Default: no limit.
+    /// Maximum rate at which each process starts jobs of this queue. Default: `None`, no limit.
     pub rate: Option<Rate>,
-    /// The retry policy of jobs that name none. Default: no retry.
+    /// Retry policy for jobs without their own. Default: no retries.
     pub retry: RetryPolicy,
-    /// The queue that this one takes the place of: workers work it off as well, while it is there. Default: none.
+    /// Name of an old queue that this queue replaces. Workers consume both while the old queue exists.
+    /// Default: `None`.
     pub drains: Option<String>,
 }
 
 impl QueueConfig {
-    /// A durable classic queue with all defaults.
+    /// Creates the configuration of a durable classic queue with default settings.
     pub fn new(name: impl Into<String>) -> Self {
         QueueConfig {
             name: name.into(),
@@ -122,82 +125,87 @@ impl QueueConfig {
         }
     }
 
-    /// Sets how many unsettled deliveries a consumer may hold, 1 to 65535.
+    /// Sets the maximum number of unacknowledged deliveries per consumer, 1 to 65535. Default: 16.
     #[must_use]
     pub fn prefetch(self, prefetch: u16) -> Self {
         Self { prefetch, ..self }
     }
 
-    /// Sets whether queue and messages outlive the broker's restart.
+    /// Sets whether the queue and its messages survive a broker restart. Default: true.
     #[must_use]
     pub fn durable(self, durable: bool) -> Self {
         Self { durable, ..self }
     }
 
-    /// Sets how long a job may wait before the broker drops it.
+    /// Sets the time that a job may wait on the queue before the broker drops it. Default: no limit.
     #[must_use]
     pub fn message_ttl(self, ttl: Duration) -> Self {
         Self { message_ttl: Some(ttl), ..self }
     }
 
-    /// Sets the highest priority; 0 makes a queue without priorities.
+    /// Sets the highest priority of a classic queue. 0 disables priorities. Default: 10.
     #[must_use]
     pub fn max_priority(self, max: u8) -> Self {
         Self { max_priority: (max > 0).then_some(max), ..self }
     }
 
-    /// Sets how the broker keeps the queue; [`QueueKind::Quorum`] clears the priority.
+    /// Sets the queue type. [`QueueKind::Quorum`] also clears `max_priority`. Default: classic.
     #[must_use]
     pub fn kind(self, kind: QueueKind) -> Self {
         let max_priority = if kind == QueueKind::Quorum { None } else { self.max_priority };
         Self { kind, max_priority, ..self }
     }
 
-    /// Sets how often a delivery may come back unsettled; 0 is no limit, for classic queues only.
+    /// Sets the maximum number of redeliveries before a job is dead-lettered. 0 means no limit, which only
+    /// classic queues allow. Default: 20.
     #[must_use]
     pub fn redelivery_limit(self, limit: u32) -> Self {
         Self { redelivery_limit: (limit > 0).then_some(limit), ..self }
     }
 
-    /// Sets whether what the broker drops is kept as a dead letter.
+    /// Sets whether the broker dead-letters expired and rejected messages. Default: false, which drops them.
     #[must_use]
     pub fn dead_letter_expired(self, keep: bool) -> Self {
         Self { dead_letter_expired: keep, ..self }
     }
 
-    /// Sets how long a delivery may stay unsettled, on a quorum queue.
+    /// Sets the time that a delivery may stay unacknowledged. Quorum queues only. Default: the broker's
+    /// timeout.
     #[must_use]
     pub fn ack_timeout(self, timeout: Duration) -> Self {
         Self { ack_timeout: Some(timeout), ..self }
     }
 
-    /// Sets how often a job may defer itself.
+    /// Sets the maximum number of deferrals before a job is dead-lettered. Default: no limit.
     #[must_use]
     pub fn max_deferrals(self, max: u32) -> Self {
         Self { max_deferrals: Some(max), ..self }
     }
 
-    /// Sets how many jobs each process starts in a time, at most. Those of a tenth of a second may start at once.
+    /// Sets the maximum rate at which each process starts jobs. The quota of 100 ms may start in one burst.
+    /// Default: no limit.
     #[must_use]
     pub fn rate(self, rate: Rate) -> Self {
         Self { rate: Some(rate), ..self }
     }
 
-    /// Sets the retry policy of jobs that name none.
+    /// Sets the retry policy for jobs without their own. Default: no retries.
     #[must_use]
     pub fn retry(self, policy: RetryPolicy) -> Self {
         Self { retry: policy, ..self }
     }
 
-    /// Sets the queue that this one takes the place of. Workers consume it beside this one, as it was declared, and never make it;
-    /// whatever becomes of its jobs goes to this queue.
+    /// Names an old queue that this queue replaces. Default: none.
+    ///
+    /// Workers consume both queues, but never create or change the old queue. Retries, deferrals and dead
+    /// letters of the old queue's jobs belong to the new queue.
     #[must_use]
     pub fn drains(self, queue: impl Into<String>) -> Self {
         Self { drains: Some(queue.into()), ..self }
     }
 
-    /// The priority a deferral comes back with: the highest there is, 10 on a quorum queue, 0 on a queue
-    /// without priorities.
+    /// Returns the priority of deferred jobs: `max_priority` on a classic queue, 0 if priorities are
+    /// disabled, and 10 on a quorum queue.
     pub fn deferral_priority(&self) -> u8 {
         match self.kind {
             QueueKind::Quorum => DEFAULT_MAX_PRIORITY,
@@ -250,7 +258,6 @@ mod tests {
 
     #[test]
     fn a_mistake_in_a_configuration_says_where_it_belongs() {
-        // N09
         let read = |text: &str| serde_json::from_str::<QueueConfig>(text).unwrap_err().to_string();
         for (text, said) in [
             (

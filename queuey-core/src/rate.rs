@@ -1,14 +1,17 @@
-//! How many in a time, and who may go now. Pure: the time is an argument.
+//! Rates, and the rate limiter of workers and replays.
+//!
+//! The limiter takes the current time as an argument. Existing rate-limiting crates have their own clocks,
+//! which don't follow tokio's paused clock in tests.
 
 use std::{fmt, num::NonZeroU32, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tokio::time::Instant;
 
-/// The units of a rate, and their seconds.
+/// Units of a rate, with their lengths in seconds.
 const UNITS: [(&str, u64); 3] = [("s", 1), ("m", 60), ("h", 3_600)];
 
-/// How many in a time: `50/s`, `100/m`, `10/h`.
+/// A number of jobs per second, minute or hour: `50/s`, `100/m` or `10/h`.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -23,12 +26,16 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// So many a second.
+    /// Creates a rate of `count` jobs per second.
     pub const fn per_second(count: NonZeroU32) -> Self {
         Rate { count, seconds: 1 }
     }
 
-    /// How many go at once: those of a tenth of a second.
+    /// Returns the burst size: the number of jobs allowed in 100 ms, clamped to `1..=max`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `max` is 0.
     pub fn batch(self, max: usize) -> usize {
         let tenth = f64::from(self.count.get()) / self.seconds as f64 / 10.0;
         (tenth as usize).clamp(1, max)
@@ -70,33 +77,35 @@ impl<'de> Deserialize<'de> for Rate {
     }
 }
 
-/// Holds whoever is faster than a rate. What was not used earlier is not made up for.
+/// A limiter that spaces operations according to a [`Rate`]. Unused quota doesn't accumulate beyond one
+/// burst.
 #[derive(Debug, Clone)]
 pub struct RateLimiter {
     rate: Rate,
-    /// How much earlier than its time one may go, so that timers need not be exact.
+    /// Time by which an operation may start early. It compensates for imprecise timers.
     burst_tolerance: Duration,
-    /// When all that went has had its time.
+    /// Time until which the recorded operations have used up the quota.
     busy_until: Instant,
 }
 
 impl RateLimiter {
-    /// Each at its time.
+    /// Creates a limiter that never lets an operation start early.
     pub fn without_burst(rate: Rate, now: Instant) -> Self {
         RateLimiter { rate, burst_tolerance: Duration::ZERO, busy_until: now }
     }
 
-    /// Those of a tenth of a second together, for whoever counts each by itself.
+    /// Creates a limiter that allows the quota of 100 ms in one burst, for callers that record single
+    /// operations.
     pub fn with_burst(rate: Rate, now: Instant) -> Self {
         RateLimiter { rate, burst_tolerance: rate.duration_of(rate.batch(usize::MAX) - 1), busy_until: now }
     }
 
-    /// When the next may go; it may be over.
+    /// Returns the earliest start time of the next operation, which may be in the past.
     pub fn next_allowed(&self) -> Instant {
         self.busy_until.checked_sub(self.burst_tolerance).unwrap_or(self.busy_until)
     }
 
-    /// So many go now.
+    /// Records that `count` operations start at `now`.
     pub fn record(&mut self, count: usize, now: Instant) {
         self.busy_until = self.busy_until.max(now) + self.rate.duration_of(count);
     }

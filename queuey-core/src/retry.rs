@@ -1,4 +1,7 @@
-//! Whether a failed attempt is tried again, and when. Pure: time and chance come in as arguments.
+//! Retry policies: attempt limits, backoff and jitter.
+//!
+//! This file has the only implementation of the backoff formula. [`RetryPolicy::decide_with`] takes the job's
+//! age and the random number as arguments, so it is deterministic.
 
 use std::time::Duration;
 
@@ -11,13 +14,16 @@ const DEFAULT_BASE_DELAY: Duration = Duration::from_secs(1);
 const DEFAULT_FACTOR: f64 = 2.0;
 const DEFAULT_MAX_DELAY: Duration = Duration::from_secs(5 * 60);
 
-/// No wait is zero before jitter (but for [`Backoff::None`]), or a failing job would spin.
+/// Minimum delay before jitter, so that a failing job doesn't spin. [`Backoff::None`] is exempt.
 const MIN_DELAY: Duration = Duration::from_nanos(1);
 
-/// The most waits that [`RetryPolicy::schedule`] lists.
+/// Maximum number of delays that [`RetryPolicy::schedule`] returns.
 const MAX_LISTED_DELAYS: u32 = 1_000;
 
-/// How often a job is run, and how long it waits after a failed attempt.
+/// The maximum number of attempts of a job, and the delays between them. Default: one attempt, no retries.
+///
+/// On RabbitMQ, each delay is rounded up to `retry_granularity` (1 s by default) after jitter and `max` are
+/// applied.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -28,50 +34,51 @@ const MAX_LISTED_DELAYS: u32 = 1_000;
 /// assert_eq!(policy.schedule(), [1, 2, 4].map(Duration::from_secs));
 /// ```
 ///
-/// In serde form the keys are those of the `retry(...)` attribute, and durations are strings:
-/// `{"max_attempts":5,"backoff":"exponential","base":"1s","max":"5m","jitter":true}`.
-/// What the attribute refuses is refused there too, but for waits that nothing can hold: those are when a worker is built.
+/// With serde, the keys are those of the `retry(...)` attribute, and durations are strings:
+/// `{"max_attempts":5,"backoff":"exponential","base":"1s","max":"5m","jitter":true}`. Deserialization
+/// validates the keys like the attribute does. Delays that are too long for the queue are rejected later,
+/// when the worker is built.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct RetryPolicy {
-    /// How many runs there are in all, the first included; zero counts as one.
+    /// Maximum number of attempts, including the first. 0 is treated as 1.
     pub max_attempts: u32,
-    /// The waits between them.
+    /// Delays between attempts.
     pub backoff: Backoff,
-    /// By how much a wait is spread.
+    /// Random variation of each delay.
     pub jitter: Jitter,
-    /// The age of the job from which on a failure is final.
+    /// Age from which a failed job is no longer retried. `None` means no limit.
     pub give_up_after: Option<Duration>,
 }
 
-/// The waits between attempts.
+/// The delays between attempts, before jitter.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Backoff {
-    /// No wait at all.
+    /// No delay.
     None,
-    /// Always the same wait.
+    /// The same delay before each retry.
     Fixed(Duration),
-    /// The k-th wait is `min(max, base · factor^(k-1))`.
+    /// A delay of `min(max, base · factor^(k-1))` before the k-th retry.
     Exponential {
-        /// The first wait.
+        /// Delay before the first retry.
         base: Duration,
-        /// What each wait is multiplied by; one that is not above zero, or no number, counts as 1.
+        /// Multiplier from one delay to the next. Zero, negative values and NaN are treated as 1.
         factor: f64,
-        /// The longest wait.
+        /// Maximum delay, including jitter.
         max: Duration,
     },
-    /// The k-th wait is the k-th step; the last one repeats. No steps at all are one step of a second.
+    /// One delay per retry. The last delay repeats, and an empty list means 1 s.
     Steps(Vec<Duration>),
 }
 
 impl Backoff {
-    /// Exponential with its defaults: 1 s, doubled each time, up to 5 min.
+    /// Returns the default exponential backoff: 1 s, doubling up to 5 min.
     pub fn exponential() -> Self {
         Backoff::Exponential { base: DEFAULT_BASE_DELAY, factor: DEFAULT_FACTOR, max: DEFAULT_MAX_DELAY }
     }
 
-    /// The wait after the `k`-th failure, counted from 1, before jitter.
+    /// Returns the delay after the `k`-th failure, before jitter. `k` starts at 1.
     fn delay_after(&self, k: u32) -> Duration {
         match self {
             Backoff::None => Duration::ZERO,
@@ -87,7 +94,7 @@ impl Backoff {
         }
     }
 
-    /// What a wait is cut to once it is jittered.
+    /// Returns the cap that applies to a delay after jitter.
     fn max_delay(&self) -> Duration {
         match self {
             Backoff::Exponential { max, .. } => (*max).max(MIN_DELAY),
@@ -96,23 +103,24 @@ impl Backoff {
     }
 }
 
-/// By how much a wait is spread, so that jobs which failed together don't come back together.
+/// Random variation of retry delays, so that jobs that failed together retry at different times.
 ///
-/// Source of the full form: "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.
+/// Full jitter is described in "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 #[non_exhaustive]
 pub enum Jitter {
-    /// The wait as computed.
+    /// No variation.
     #[default]
     None,
-    /// Uniform between zero and the computed wait.
+    /// A uniformly random delay between zero and the backoff delay.
     Full,
-    /// Up to this fraction more or less; cut to 0..=1, and no number counts as 0.
+    /// The backoff delay, plus or minus up to this fraction. The fraction is clamped to `0..=1`, and NaN is
+    /// treated as 0.
     Proportional(f64),
 }
 
 impl Jitter {
-    /// Spreads `wait`; `random` is uniform in `[0, 1)`.
+    /// Applies the jitter to `wait`. `random` is uniform in `[0, 1)`.
     fn apply(self, wait: Duration, random: f64) -> Duration {
         match self {
             Jitter::None => wait,
@@ -137,40 +145,43 @@ impl From<f64> for Jitter {
     }
 }
 
-/// What a policy says of a failed attempt.
+/// The decision of a [`RetryPolicy`] after a failed attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetryDecision {
-    /// Try again, no earlier than this from now.
+    /// Retry the job after a delay.
     Retry {
-        /// The wait.
+        /// Minimum time until the next attempt, including jitter.
         delay: Duration,
     },
-    /// The failure is final.
+    /// Dead-letter the job, because it has no attempts left or is too old.
     GiveUp,
 }
 
 impl RetryPolicy {
-    /// One attempt, no retry.
+    /// Creates a policy with one attempt and no retries.
     pub fn none() -> Self {
         Self::new(1, Backoff::None)
     }
 
-    /// `max_attempts` runs in all, with the same wait after each failure; no jitter.
+    /// Creates a policy with a fixed delay and no jitter. `max_attempts` includes the first attempt.
     pub fn fixed(max_attempts: u32, delay: Duration) -> Self {
         Self::new(max_attempts, Backoff::Fixed(delay))
     }
 
-    /// `max_attempts` runs in all, waiting 1 s, 2 s, 4 s… up to 5 min, with full jitter.
+    /// Creates a policy whose delays double from 1 s up to 5 min, with full jitter. `max_attempts` includes
+    /// the first attempt.
     pub fn exponential(max_attempts: u32) -> Self {
         Self::new(max_attempts, Backoff::exponential())
     }
 
-    /// `max_attempts` runs in all, waiting as listed; the last wait repeats. No jitter.
+    /// Creates a policy with the listed delays and no jitter. The last delay repeats. `max_attempts` includes
+    /// the first attempt.
     pub fn steps(max_attempts: u32, delays: impl Into<Vec<Duration>>) -> Self {
         Self::new(max_attempts, Backoff::Steps(delays.into()))
     }
 
-    /// `max_attempts` runs in all with any backoff: full jitter where it is exponential, else none.
+    /// Creates a policy with the given backoff. Exponential backoff gets full jitter, and any other gets
+    /// none. `max_attempts` includes the first attempt.
     pub fn new(max_attempts: u32, backoff: Backoff) -> Self {
         let jitter = Jitter::from(matches!(backoff, Backoff::Exponential { .. }));
         RetryPolicy { max_attempts: max_attempts.max(1), backoff, jitter, give_up_after: None }
@@ -183,19 +194,19 @@ impl RetryPolicy {
         self
     }
 
-    /// Makes a failure final once the job is this old.
+    /// Stops retrying a job that fails at this [age](crate::Envelope::age) or later. Default: no limit.
     #[must_use]
     pub fn give_up_after(mut self, age: Duration) -> Self {
         self.give_up_after = Some(age);
         self
     }
 
-    /// Decides on a failed attempt (the first is 1) of a job of this age. Random only in the jitter.
+    /// Decides whether to retry a job of this age, and picks the delay. `failed_attempt` starts at 1.
     pub fn decide(&self, failed_attempt: u32, age: Duration) -> RetryDecision {
         self.decide_with(failed_attempt, age, fastrand::f64())
     }
 
-    /// [`decide`](Self::decide) with the random number, uniform in `[0, 1)`, given.
+    /// Decides like [`decide`](Self::decide), but uses `random`, a number in `[0, 1)`, for the jitter.
     pub fn decide_with(&self, failed_attempt: u32, age: Duration, random: f64) -> RetryDecision {
         if failed_attempt >= self.max_attempts || self.is_too_old(age) {
             return RetryDecision::GiveUp;
@@ -204,7 +215,7 @@ impl RetryPolicy {
         RetryDecision::Retry { delay: self.jitter.apply(wait, random).min(self.backoff.max_delay()) }
     }
 
-    /// The waits without jitter, one less than there are attempts; at most the first 1,000.
+    /// Returns the delay before each retry, without jitter. Lists at most the first 1,000.
     pub fn schedule(&self) -> Vec<Duration> {
         let waits = self.max_attempts.saturating_sub(1).min(MAX_LISTED_DELAYS);
         (1..=waits).map(|k| self.backoff.delay_after(k)).collect()
@@ -214,8 +225,8 @@ impl RetryPolicy {
         self.give_up_after.is_some_and(|limit| age >= limit)
     }
 
-    /// The longest wait this policy can ask for, jitter included. Waits only ever rise or only ever fall,
-    /// except in steps, so the first and the last of the others are enough.
+    /// Returns the longest delay that this policy can produce, including jitter. Every backoff except `Steps`
+    /// is monotonic, so its first and last delay are enough.
     pub(crate) fn longest_wait(&self) -> Duration {
         let retries = self.max_attempts.saturating_sub(1);
         let longest = match &self.backoff {
@@ -242,12 +253,12 @@ impl Default for RetryPolicy {
     }
 }
 
-/// Multiplies without ever overflowing; rounded up, for a delay is a promise.
+/// Multiplies a duration, saturating at `Duration::MAX`. Rounds up, so that a retry is never early.
 fn scale(duration: Duration, by: f64) -> Duration {
     if by == 1.0 {
         return duration;
     }
-    // 0 · ∞ is no number: a base of zero stays zero.
+    // 0 · ∞ is NaN. A zero duration must stay zero.
     let nanos = (duration.as_nanos() as f64 * by).ceil();
     if nanos.is_nan() {
         return Duration::ZERO;

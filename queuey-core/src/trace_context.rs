@@ -1,20 +1,21 @@
-//! Which trace a job belongs to, as W3C Trace Context writes it.
+//! The W3C Trace Context of a job.
 
 use std::{borrow::Cow, sync::Arc};
 
-/// The bytes of a `traceparent` of version 00, and of the part that every later version has.
+/// Size of a version 00 `traceparent`, and of the fixed part of later versions.
 const TRACEPARENT_BYTES: usize = 55;
 
-/// What a later version, or a `tracestate`, may have at most: both become headers of a message.
+/// Maximum size of a `traceparent` or a `tracestate`. Both become message headers.
 const MAX_HEADER_BYTES: usize = 512;
 
 /// Minimum size of an entry that is removed first from a `tracestate` that is too long, in bytes.
 const LONG_ENTRY_BYTES: usize = 129;
 
-/// The place in a trace that a job was enqueued at: `traceparent` and `tracestate` of [W3C Trace Context][w3c].
+/// The trace and span in which a job was enqueued: `traceparent` and `tracestate` of
+/// [W3C Trace Context][w3c].
 ///
-/// It is set by a [`Propagator`](crate::propagator::Propagator), and travels with the job through retries, deferrals and
-/// dead letters, whether or not a worker on its way has one.
+/// A [`Propagator`](crate::propagator::Propagator) sets the context. Retries, deferrals and dead letters keep
+/// it, even in workers without a propagator.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -35,11 +36,11 @@ pub struct TraceContext {
 }
 
 impl TraceContext {
-    /// Parses both header values. Returns `None` if `traceparent` is not well-formed. Version 00 has 55 characters. A
-    /// later version may continue after a dash, up to 512 characters.
+    /// Parses both header values. Returns `None` if `traceparent` is not well-formed. Version 00 has 55
+    /// characters. A later version may continue after a dash, up to 512 characters.
     ///
-    /// A `tracestate` that is empty or not printable is ignored. One that is longer than 512 bytes loses whole entries
-    /// from its end: first those over 128 bytes, then others.
+    /// A `tracestate` that is empty or not printable is ignored. One that is longer than 512 bytes loses
+    /// whole entries from its end: first those over 128 bytes, then others.
     pub fn new(traceparent: &str, tracestate: Option<&str>) -> Option<Self> {
         let state =
             tracestate.map(truncate_tracestate).filter(|state| !state.is_empty() && is_valid_header(state));
@@ -47,33 +48,34 @@ impl TraceContext {
             .then(|| TraceContext { parent: traceparent.into(), state: state.map(Arc::from) })
     }
 
-    /// The whole `traceparent`.
+    /// Returns the `traceparent` header value.
     pub fn traceparent(&self) -> &str {
         &self.parent
     }
 
-    /// What the systems on the way have added for themselves.
+    /// Returns the vendor-specific `tracestate` header value, or `None` if it was missing or invalid.
     pub fn tracestate(&self) -> Option<&str> {
         self.state.as_deref()
     }
 
-    /// The trace: 32 hexadecimal digits.
+    /// Returns the trace id: 32 hexadecimal digits.
     pub fn trace_id(&self) -> &str {
         &self.parent[3..35]
     }
 
-    /// The span within it: 16 hexadecimal digits.
+    /// Returns the id of the parent span: 16 hexadecimal digits.
     pub fn parent_id(&self) -> &str {
         &self.parent[36..52]
     }
 
-    /// Its flags; the lowest bit says that the trace is sampled.
+    /// Returns the trace flags. The lowest bit is set if the trace is sampled.
     pub fn flags(&self) -> u8 {
         u8::from_str_radix(&self.parent[53..TRACEPARENT_BYTES], 16).unwrap_or(0)
     }
 }
 
-/// Removes whole entries from `state` until it fits into a header, in the order that W3C Trace Context recommends.
+/// Removes whole entries from `state` until it fits into a header, in the order that W3C Trace Context
+/// recommends.
 fn truncate_tracestate(state: &str) -> Cow<'_, str> {
     if state.len() <= MAX_HEADER_BYTES {
         return state.into();
@@ -89,7 +91,8 @@ fn truncate_tracestate(state: &str) -> Cow<'_, str> {
     entries.join(",").into()
 }
 
-/// `00-<trace, 32 digits>-<span, 16 digits>-<flags, 2 digits>`, with neither id zero; a later version may go on after a dash.
+/// Returns `true` for `00-<trace, 32 digits>-<span, 16 digits>-<flags, 2 digits>` with non-zero ids. A later
+/// version may continue after a dash.
 fn is_valid_traceparent(text: &str) -> bool {
     let Some((parent, rest)) = text.split_at_checked(TRACEPARENT_BYTES) else { return false };
     let mut parts = parent.split('-');
@@ -113,7 +116,7 @@ fn is_lower_hex(byte: u8) -> bool {
     matches!(byte, b'0'..=b'9' | b'a'..=b'f')
 }
 
-/// Whether a text can be a header as it is.
+/// Returns `true` if `text` is printable ASCII and fits into a header.
 fn is_valid_header(text: &str) -> bool {
     text.len() <= MAX_HEADER_BYTES && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
 }

@@ -1,6 +1,7 @@
-//! Paths without the `r#` of raw identifiers, at compile time: a module's name may end up on the broker.
+//! Compile-time removal of `r#` from paths. Default job names contain module paths and are sent to the
+//! broker.
 
-/// A path of at most `N` bytes.
+/// A path of at most `N` bytes, without the `r#` of raw identifiers.
 #[derive(Debug)]
 pub struct Unraw<const N: usize> {
     bytes: [u8; N],
@@ -8,7 +9,7 @@ pub struct Unraw<const N: usize> {
 }
 
 impl<const N: usize> Unraw<N> {
-    /// `path` without any `r#`. Nothing else in a path has a `#`.
+    /// Copies `path` and removes each `r#`. In a path, only raw identifiers contain `#`.
     pub const fn of(path: &str) -> Self {
         let from = path.as_bytes();
         let (mut bytes, mut len, mut at) = ([0; N], 0, 0);
@@ -23,7 +24,7 @@ impl<const N: usize> Unraw<N> {
         Unraw { bytes, len }
     }
 
-    /// The path.
+    /// Returns the path without `r#`.
     pub const fn as_str(&self) -> &str {
         match str::from_utf8(self.bytes.split_at(self.len).0) {
             Ok(path) => path,
@@ -32,7 +33,7 @@ impl<const N: usize> Unraw<N> {
     }
 }
 
-/// The path of the item `$ident` in the module of the call. It names a job that was given no name.
+/// Expands to the path of `$ident` in the calling module, which is the default name of a job.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __path {

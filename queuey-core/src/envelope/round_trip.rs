@@ -1,7 +1,7 @@
-//! Whether a job comes back as it went: read by its own type, written again, and the texts compared.
+//! The JSON round-trip check: deserializes a payload, serializes it again and compares both texts.
 //!
-//! That takes longer than all the rest of an enqueue, so it is done only where a job shows something that no job of its
-//! type has shown before.
+//! Checking every job would double the cost of an enqueue. So a job is checked only if its [`shape`] has a
+//! fingerprint that is new for its type. [`Job`] documents the check for users.
 
 use std::{
     any::TypeId,
@@ -20,20 +20,22 @@ mod shape;
 use difference::{JsonPath, first_difference};
 use shape::{ShapeError, new_fingerprints};
 
-/// Past so many marks, or bytes that were read back, a type is one whose keys are data: nothing is new about its jobs.
+/// Maximum number of fingerprints per job type. A type that reaches it probably uses data as field names, so
+/// new fingerprints no longer trigger a check.
 const MAX_FINGERPRINTS: usize = 4096;
+/// Maximum total size of the payloads per job type that are checked because of new fingerprints.
 const MAX_VERIFIED_BYTES: usize = 64 * 1024 * 1024;
 
-/// What is known of each type of job. No code of a user runs while it is locked.
+/// Verified shapes by job type. User code must never run while the lock is held.
 static VERIFIED_SHAPES: LazyLock<RwLock<HashMap<TypeId, Arc<VerifiedShapes>>>> =
     LazyLock::new(RwLock::default);
 
-/// What jobs of a type have shown that came back as they went.
+/// The fingerprints of all jobs of one type that passed the check.
 #[derive(Clone, Default)]
 struct VerifiedShapes {
-    /// Sorted.
+    /// Sorted for binary search.
     fingerprints: Vec<u64>,
-    /// How many bytes were read back to learn them.
+    /// Total size of the checked payloads.
     verified_bytes: usize,
 }
 
@@ -62,25 +64,25 @@ impl VerifiedShapes {
     }
 }
 
-/// Why a job does not come back as it went.
+/// A failed round trip. The fields become those of `Error::Serde`.
 #[derive(Debug)]
 pub(super) struct RoundTripError {
     pub(super) why: String,
     pub(super) source: Option<serde_json::Error>,
 }
 
-/// Makes sure that the job comes back as it went, unless that is known of one like it.
+/// Checks the round trip of `job`, whose JSON is `text`. `Ok` means that the check passed or was skipped.
 pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripError> {
     let known = VerifiedShapes::of::<J>();
-    // Its own code may take for certain what holds while it writes JSON only.
+    // A custom `Serialize` may unwrap results that never fail with serde_json, but do fail here.
     let scanned = catch_unwind(AssertUnwindSafe(|| new_fingerprints(job, &known.fingerprints)));
     let new = match scanned.unwrap_or(Err(ShapeError::Inconclusive)) {
         Ok(new) if new.is_empty() || known.is_full() => return Ok(()),
         new => new,
     };
-    // Else it would be copied to learn more.
+    // Otherwise `Arc::make_mut` in `record` would clone the fingerprints.
     drop(known);
-    // It panics in every worker as well, and there it costs an attempt each time.
+    // A `Deserialize` that panics here would also panic in the worker on every attempt, so reject the job.
     catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err()))).unwrap_or_else(|_| {
         Err(RoundTripError {
             why: "its own type panics when it reads back what it wrote".to_owned(),
@@ -102,7 +104,8 @@ fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) ->
     }
     let reencoded = to_raw_value(&decoded).ok();
     match reencoded.and_then(|reencoded| first_difference(text.get(), reencoded.get())) {
-        // A text that is another one each time, with the time of writing in it, says nothing about the reading.
+        // A difference counts only if serialization is deterministic. It could write the current time, for
+        // example.
         Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => Err(changed_error(
             &path,
             "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
@@ -126,7 +129,7 @@ fn unreadable_error(text: &str, error: serde_json::Error) -> RoundTripError {
     }
 }
 
-/// What to change, by a part of what serde says.
+/// Fragments of serde's error messages, each with the advice to append.
 const ADVICE: [(&str, &str); 7] = [
     (
         "missing field",

@@ -96,7 +96,6 @@ fn a_replayed_job_has_all_before_it_again() {
 
 #[test]
 fn envelopes_are_equal_when_their_messages_are() {
-    // U06
     let one = read(&MINIMAL.replace("null", r#"{"a":1},"later":[1]"#)).unwrap();
     assert_eq!(one, one.clone());
     assert_eq!(one, Envelope::from_bytes(&one.to_bytes()).unwrap());

@@ -1,4 +1,5 @@
-//! The envelope as JSON. Written by hand: `#[serde(flatten)]` would parse payload and unknown fields into a tree.
+//! JSON serialization of [`Envelope`]. It is implemented by hand because `#[serde(flatten)]` would parse the
+//! payload and the unknown fields into a tree.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -79,7 +80,7 @@ impl<'de> Deserialize<'de> for Envelope {
     }
 }
 
-/// What has been read of an envelope so far.
+/// The envelope fields that have been deserialized so far.
 #[derive(Default)]
 struct PartialEnvelope {
     job_id: Option<uuid::Uuid>,
@@ -157,7 +158,8 @@ impl PartialEnvelope {
     }
 }
 
-/// What others write there must not cost a job: whatever is no trace is left out.
+/// Parses the trace fields. Returns `None` if `traceparent` is missing or invalid, because a bad trace from
+/// another producer must not make the job malformed.
 fn parse_trace(traceparent: Option<&RawValue>, tracestate: Option<&RawValue>) -> Option<TraceContext> {
     let text = |field: &RawValue| serde_json::from_str::<String>(field.get()).ok();
     TraceContext::new(&text(traceparent?)?, tracestate.and_then(text).as_deref())
@@ -231,7 +233,7 @@ impl<'de> Deserialize<'de> for Key {
     }
 }
 
-/// A map of strings in which no key stands twice.
+/// A map of strings whose deserialization rejects duplicate keys.
 #[derive(Default)]
 struct Metadata(BTreeMap<String, String>);
 

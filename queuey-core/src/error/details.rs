@@ -2,12 +2,12 @@
 
 use std::{fmt, panic::Location};
 
-/// A place in the source code: `src/main.rs:12`.
+/// A location in the source code. Displays as `src/main.rs:12`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
-    /// The file, as the compiler was given it.
+    /// Path of the file, as passed to the compiler.
     pub file: &'static str,
-    /// The line, from 1.
+    /// Line number, starting at 1.
     pub line: u32,
 }
 
@@ -23,12 +23,12 @@ impl fmt::Display for Place {
     }
 }
 
-/// Where a handler comes from.
+/// The source location of a handler, for error messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
-    /// The path of the function with `#[handler]`, if that is what it is.
+    /// Path of the `#[handler]` function. `None` for any other handler.
     pub function: Option<&'static str>,
-    /// Where that function is written, or else where the handler was added to the worker.
+    /// Location of the `#[handler]` function, or of the call that added the handler to the worker.
     pub place: Place,
 }
 
@@ -41,8 +41,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// The bytes of a message that is no job. Its `Debug` shows only how many there are, so that no payload gets
-/// into a log.
+/// The body of a malformed message. `Debug` prints only its size, to keep payloads out of logs.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Body(pub Vec<u8>);
 

@@ -8,7 +8,8 @@ use super::{
 };
 use crate::duration::{format_exact, format_short};
 
-/// What differs, each argument with its values where they can be told apart.
+/// Formats each queue argument with its wanted and found value. The inputs are comma-separated lists. If
+/// their lengths differ because a value contains a comma, the lists are printed whole.
 pub(super) fn describe_differences(arguments: &str, found: &str, wanted: &str) -> String {
     let [arguments, found, wanted] =
         [arguments, found, wanted].map(|list| list.split(", ").collect::<Vec<_>>());
@@ -22,7 +23,7 @@ pub(super) fn describe_differences(arguments: &str, found: &str, wanted: &str) -
     format!("other arguments: {}", each.collect::<Vec<_>>().join(", "))
 }
 
-/// A duration as briefly as it can be told from the other.
+/// Formats `duration` in the short form, or exactly if the short form equals that of `other`.
 pub(super) fn format_distinct_from(duration: Duration, other: Duration) -> String {
     if format_short(duration) == format_short(other) {
         format_exact(duration)
@@ -47,7 +48,7 @@ pub(super) fn missing_handler_hint(undiscovered: Option<&Origin>) -> String {
     }
 }
 
-/// All of them, a line each.
+/// Formats each error with its sources as one line of a list.
 pub(super) fn bullet_list(errors: &[impl Error + 'static]) -> String {
     errors.iter().map(|error| format!("\n- {}", format_error_chain(error))).collect()
 }

@@ -1,10 +1,10 @@
-//! Errors by kind, for what counts them.
+//! Error labels for metrics and traces.
 
 use super::Error;
 
 impl Error {
-    /// Which kind of error it is, as metrics and traces name it: `not_connected`, `too_large`… There are few, and none depends
-    /// on data.
+    /// Returns the variant's name in snake case, such as `not_connected`. Metrics and traces use it as a
+    /// low-cardinality label.
     pub const fn kind(&self) -> &'static str {
         match self {
             Error::Serde { .. } => "serde",

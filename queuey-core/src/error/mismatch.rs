@@ -2,20 +2,21 @@
 
 use super::Error;
 
-/// An argument of a queue that is not as declared.
+/// An argument of an existing queue that differs from the declaration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// Its name.
+    /// Name of the argument.
     pub argument: String,
-    /// What the queue has, as far as that is known.
+    /// Value of the existing queue. `None` if unknown.
     pub found: Option<String>,
-    /// What was declared.
+    /// Declared value.
     pub wanted: String,
 }
 
 /// Builds the [`Error::QueueMismatch`] for a queue that exists with other arguments.
 ///
-/// If `x-queue-type` differs, the error names only that argument, because the other differences follow from the type.
+/// If `x-queue-type` differs, the error names only that argument, because the other differences follow from
+/// the type.
 pub fn queue_mismatch_error(queue: &str, differences: &[Difference]) -> Error {
     let kind = differences.iter().position(|difference| difference.argument == "x-queue-type");
     let differences = kind.map_or(differences, |kind| &differences[kind..=kind]);

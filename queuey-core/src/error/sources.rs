@@ -1,22 +1,23 @@
-//! An error and what caused it, as text: on one line for a log, one line each for a person.
+//! Formatting, truncation and redaction of errors and their sources.
 
 use std::{borrow::Cow, error::Error, fmt};
 
-/// The most errors of a chain that are looked at, in case a chain never ends.
+/// Maximum number of errors read from a source chain, which may be cyclic.
 const MAX_CHAIN_LEN: usize = 128;
 
-/// An error and its sources, outermost first.
+/// Iterates over an error and its sources, outermost first.
 pub(crate) fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source()).take(MAX_CHAIN_LEN)
 }
 
-/// Joins the messages of an error and its sources with `: `. Skips a source whose message an outer error already ends with.
+/// Joins the messages of an error and its sources with `: `. Skips a source whose message an outer error
+/// already ends with.
 pub fn format_error_chain(error: &(dyn Error + 'static)) -> String {
     unique_messages(error).join(": ")
 }
 
-/// Maximum size of a text in a log line, in bytes. Container platforms cut lines at 16 KiB, and escaping can double the
-/// size of a text.
+/// Maximum size of a text in a log line, in bytes. Container platforms cut lines at 16 KiB, and escaping can
+/// double the size of a text.
 const MAX_LOGGED_BYTES: usize = 4 * 1024;
 
 /// Cuts a text for the log to [`MAX_LOGGED_BYTES`] bytes, and appends its original size.
@@ -28,7 +29,7 @@ pub(crate) fn truncate_for_log(text: &str) -> Cow<'_, str> {
     Cow::Owned(format!("{}… (cut for the log from {} bytes)", &text[..end], text.len()))
 }
 
-/// What the `Debug` of an error shows: sentences, for that is what `main` and `unwrap()` print.
+/// Writes an error and one `caused by:` line per source. Used for `Debug`, which `main` and `unwrap()` print.
 pub(crate) fn fmt_with_sources(error: &(dyn Error + 'static), f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_str(&unique_messages(error).join("\ncaused by: "))
 }
@@ -37,7 +38,7 @@ fn unique_messages(error: &(dyn Error + 'static)) -> Vec<String> {
     let mut texts: Vec<String> = Vec::new();
     for error in chain(error) {
         let text = error.to_string();
-        // An error may tell of its source in its own text.
+        // Some errors include the message of their source in their own.
         let already_contains = |earlier: &String| {
             *earlier == text
                 || earlier.strip_suffix(text.as_str()).is_some_and(|before| before.ends_with(": "))
@@ -49,7 +50,8 @@ fn unique_messages(error: &(dyn Error + 'static)) -> Vec<String> {
     texts
 }
 
-/// The text of an error of serde without the values that it quotes: they are a job's, and nobody else's business.
+/// Removes the quoted value from serde's `invalid type` and `invalid value` errors, because payloads may be
+/// confidential.
 ///
 /// ```text
 /// invalid type: string "hunter2", expected u32 at line 1 column 9

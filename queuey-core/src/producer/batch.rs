@@ -49,8 +49,8 @@ impl<Q: 'static> Batch<Q> {
         self
     }
 
-    /// Enqueues all jobs, and resolves when the broker has confirmed or rejected each of them. The results have the
-    /// order of the jobs. A job that fails doesn't affect the others.
+    /// Enqueues all jobs, and resolves when the broker has confirmed or rejected each of them. The results
+    /// have the order of the jobs. A job that fails doesn't affect the others.
     pub fn enqueue(self) -> BoxFuture<'static, Vec<Result<Uuid>>> {
         let (mut indices, mut now, mut later) = (Vec::new(), Vec::new(), Vec::new());
         for (index, (envelope, mode)) in self.jobs.into_iter().enumerate() {

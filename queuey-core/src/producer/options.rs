@@ -13,7 +13,15 @@ use crate::{
     queue::QueueSet,
 };
 
-/// Delay, priority, id and metadata of an enqueued job.
+/// Delay, priority, id and metadata of a job, for [`Producer::enqueue_with`](crate::Producer::enqueue_with).
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use std::time::Duration;
+/// use queuey::EnqueueOptions;
+///
+/// let options = EnqueueOptions::after(Duration::from_secs(60)).priority(3).metadata("tenant", "7");
+/// ```
 #[derive(Debug, Clone, Default)]
 #[must_use = "options do nothing until they are given to `enqueue_with`"]
 pub struct EnqueueOptions {
@@ -57,14 +65,15 @@ impl EnqueueOptions {
         EnqueueOptions { when: RequestedTime::Deferred(delay), ..Self::default() }
     }
 
-    /// Delays the job until `time`, then adds it to the back of its queue. A time in the past enqueues the job at once.
+    /// Delays the job until `time`, then adds it to the back of its queue. A time in the past enqueues the
+    /// job at once.
     pub fn at(time: SystemTime) -> Self {
         EnqueueOptions { when: RequestedTime::At(time), ..Self::default() }
     }
 
-    /// Sets the priority of the first run, at most the queue's `max_priority`. Retries have priority 0. A queue without
-    /// priorities ignores this option. A [deferred](Self::deferred) job always has the top priority: enqueuing it with
-    /// this option fails.
+    /// Sets the priority of the first run, at most the queue's `max_priority`. Retries have priority 0. A
+    /// queue without priorities ignores this option. A [deferred](Self::deferred) job always has the top
+    /// priority: enqueuing it with this option fails.
     pub fn priority(self, priority: u8) -> Self {
         Self { priority: Some(priority), ..self }
     }
@@ -74,8 +83,8 @@ impl EnqueueOptions {
         Self { correlation_id: Some(id.into()), ..self }
     }
 
-    /// Adds an entry to the metadata, which is sent beside the payload. A second value for the same key replaces the
-    /// first.
+    /// Adds an entry to the metadata, which is sent beside the payload. A second value for the same key
+    /// replaces the first.
     pub fn metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.metadata.push((key.into(), value.into()));
         self

@@ -1,5 +1,5 @@
-//! Publishes envelopes and reports them to observers. `Publisher` has no type parameters, so it is compiled once and
-//! not for each queue set.
+//! Publishes envelopes and reports them to observers. `Publisher` has no type parameters, so it is compiled
+//! once and not for each queue set.
 
 use std::{slice, sync::Arc};
 
@@ -97,11 +97,11 @@ impl Publisher {
     }
 }
 
-/// Who hears of what a producer enqueues, for each queue of its set.
+/// A producer's observers, by queue name. `None` if the producer has no observers.
 #[derive(Clone, Default)]
 struct PublishObservers(Option<Arc<[(&'static str, Observers)]>>);
 
-/// Publishes that are under way.
+/// Timer for one publish or one batch. It reads the clock only if there are observers.
 struct PublishTimer {
     observers: PublishObservers,
     operation: Operation,
@@ -136,7 +136,7 @@ impl PublishObservers {
 }
 
 impl PublishTimer {
-    /// Tells what came of one of them.
+    /// Reports the result and the duration of one publish to the observers of `queue`.
     fn record(&self, queue: &str, result: &Result<()>) {
         let (Some(started_at), Some(observers)) = (self.started_at, self.observers.for_queue(queue)) else {
             return;

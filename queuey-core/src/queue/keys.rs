@@ -1,4 +1,4 @@
-//! A queue as configuration spells it.
+//! Serialization of [`QueueConfig`] for configuration files.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 

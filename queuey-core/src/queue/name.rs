@@ -1,16 +1,16 @@
-//! What names a queue, for those who look at it or pause it.
+//! The queue argument of methods that inspect or pause a queue.
 
 use std::{borrow::Cow, sync::Arc};
 
 use crate::queue::QueueSet;
 
-/// What names a queue: a variant of a queue set, or the name that the queue has on its broker.
+/// A value that identifies a queue: a variant of a queue set, or the queue's name on the broker.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` names no queue",
     label = "expected a variant of a queue set, or a name"
 )]
 pub trait QueueName: Copy {
-    /// The name on the broker.
+    /// Returns the queue's name on the broker.
     fn queue_name(&self) -> &str;
 }
 

@@ -1,4 +1,4 @@
-//! The queues of a whole program.
+//! Tuples of queue sets.
 
 use crate::queue::{QueueConfig, QueueSet};
 
@@ -8,7 +8,7 @@ use crate::queue::{QueueConfig, QueueSet};
     label = "expected an enum of queues, or a tuple of up to eight"
 )]
 pub trait QueueSets {
-    /// How every queue is declared, in the order of their declaration.
+    /// Returns the configurations of all queues, in declaration order.
     fn configs() -> Vec<QueueConfig>;
 }
 

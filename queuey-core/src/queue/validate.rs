@@ -5,14 +5,15 @@ use std::{collections::HashMap, time::Duration};
 use super::{QueueConfig, QueueKind};
 use crate::error::{Error, Result};
 
-/// What `x-message-ttl` may be, in this project, at most: 32 bits of milliseconds.
+/// Maximum `x-message-ttl` that queuey accepts: 2^32 - 1 ms.
 const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);
 
-/// AMQP 0-9-1 short strings, and so queue names, hold 255 bytes.
+/// Maximum size of a queue name, which is an AMQP 0-9-1 short string.
 const MAX_NAME_BYTES: usize = 255;
 
 impl QueueConfig {
-    /// Refuses a set by hand whose jobs would be sent to another queue than the one that is declared.
+    /// Checks that `queue`, the result of `QueueSet::name`, equals the configured name. Otherwise a manual
+    /// `QueueSet` would declare one queue and publish to another.
     pub(crate) fn check_name_matches(&self, queue: &str) -> Result<()> {
         if self.name == queue {
             return Ok(());
@@ -22,7 +23,7 @@ impl QueueConfig {
         Err(Error::InvalidQueue { name: self.name.clone(), why })
     }
 
-    /// Checks what can be said of this queue alone.
+    /// Validates the name and the settings of this queue, without regard to other queues.
     fn validate(&self, suffixes: QueueSuffixes<'_>) -> Result<(), String> {
         validate_name(&self.name, suffixes)?;
         if let Some(old) = &self.drains {
@@ -99,7 +100,8 @@ impl QueueSuffixes<'static> {
 }
 
 impl QueueSuffixes<'_> {
-    /// Whether `name` is that of a queue that belongs to the queue `owner`: its dead letters, a hold, its schedules, its pause marker.
+    /// Returns `true` if `name` is the dead-letter queue, a hold queue, the schedule queue or the pause
+    /// marker of the queue `owner`.
     fn is_derived_name(self, owner: &str, name: &str) -> bool {
         let Some(rest) = name.strip_prefix(owner) else { return false };
         let digits = rest.strip_prefix(self.hold).and_then(|rest| rest.strip_prefix('.'));
@@ -110,7 +112,8 @@ impl QueueSuffixes<'_> {
     }
 }
 
-/// Validates queues that are declared together: the settings of each queue, and conflicts between their names.
+/// Validates queues that are declared together: the settings of each queue, and conflicts between their
+/// names.
 ///
 /// # Errors
 ///
@@ -149,7 +152,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
     Ok(())
 }
 
-/// Every proper prefix of a name that a suffix could have been appended to.
+/// Returns all non-empty proper prefixes of `name`: the queue names that it could be derived from.
 fn possible_owners(name: &str) -> impl Iterator<Item = &str> {
     name.char_indices().skip(1).map(|(end, _)| &name[..end])
 }

@@ -1,4 +1,8 @@
-//! A policy as an attribute or a configuration spells it: keys, most of them left to their defaults.
+//! The keys of a retry policy, with their defaults.
+//!
+//! The `retry(...)` attribute expands to calls of [`RetryKeys`], and configuration is deserialized into it,
+//! so a key means the same in both. Only validation is duplicated in the macros, because a compile error must
+//! point at its token.
 
 use std::time::Duration;
 
@@ -69,7 +73,7 @@ impl<'de> Deserialize<'de> for JitterKey {
     }
 }
 
-/// One setter per key, for expansions.
+/// Setters for the code that the `retry(...)` attribute generates.
 #[allow(missing_docs, reason = "called by expansions only; the attribute documents the keys")]
 impl RetryKeys {
     pub fn new() -> Self {
@@ -116,7 +120,7 @@ impl RetryKeys {
         Self { give_up_after: Some(ConfigDuration(age)), ..self }
     }
 
-    /// Fills in the defaults.
+    /// Builds the policy with defaults for the missing keys, without validation.
     pub fn policy(self) -> RetryPolicy {
         let base = self.base.map_or(DEFAULT_BASE_DELAY, |key| key.0);
         let backoff = match self.backoff.as_deref() {
@@ -143,17 +147,17 @@ impl RetryKeys {
         }
     }
 
-    /// Whose policy it is, is for those to say who read it.
+    /// Returns an empty prefix, because only the enclosing configuration knows the policy's owner.
     fn error_prefix(&self) -> &'static str {
         ""
     }
 
-    /// The policy, unless the attribute would refuse the keys.
+    /// Validates the keys and builds the policy.
     fn try_into_policy(self) -> Result<RetryPolicy, String> {
         self.validate().map(|()| self.policy())
     }
 
-    /// What the attribute would refuse. Durations are above zero already: that is how they are read.
+    /// Applies the checks of the `retry(...)` attribute. Deserialization has already rejected zero durations.
     fn validate(&self) -> Result<(), String> {
         let kind = self.backoff.as_deref().unwrap_or("exponential");
         let require_backoff = |key: &str, given: bool, of: &str| match given && kind != of {
@@ -195,7 +199,7 @@ impl RetryKeys {
 
 impl From<&RetryPolicy> for RetryKeys {
     fn from(policy: &RetryPolicy) -> Self {
-        // What holds when it runs, for keys have no zero.
+        // Serialize the effective values, because deserialization rejects zero.
         let non_zero = |delay: Duration| delay.max(MIN_DELAY);
         let keys = RetryKeys::new().max_attempts(policy.max_attempts.max(1));
         let keys = match &policy.backoff {

@@ -64,7 +64,6 @@ fn delay(policy: &RetryPolicy, attempt: u32, random: f64) -> Option<Duration> {
 }
 
 proptest! {
-    // R09: whatever numbers come in, the rule holds and nothing panics.
     #[test]
     fn a_wait_is_never_zero_before_jitter_and_never_above_the_maximum(
         backoff in any_backoff(), attempt in any_attempt(), random in 0.0..1.0_f64, jitter in any_jitter(),
@@ -87,7 +86,7 @@ proptest! {
         }
     }
 
-    // R09: non-decreasing up to the cap, constant after.
+    // Delays never decrease, and stay constant after they reach the cap.
     #[test]
     fn a_factor_of_one_or_more_never_makes_a_wait_shorter(
         base in any_duration(), factor in 1.0..1e300_f64, max in any_duration(), attempt in any_attempt(),

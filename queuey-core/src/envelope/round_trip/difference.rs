@@ -1,38 +1,38 @@
-//! Where in a job something is, and where two texts of one job tell different things.
+//! Paths in a JSON payload, and a tolerant comparison of two payloads.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde_json::value::RawValue;
 
-/// More nesting than this and serde_json reads no further.
+/// Maximum nesting depth that serde_json deserializes.
 pub(super) const MAX_DEPTH: usize = 127;
 
-/// How much of a place is shown.
+/// Maximum length of a path in an error message.
 const MAX_PATH_CHARS: usize = 100;
 
-/// Floats this close are one: a type may keep them in another unit, or with fewer digits.
+/// Maximum relative difference of equal floats. A type may store a float in another unit or with fewer
+/// digits.
 const FLOAT_TOLERANCE: f64 = 1e-6;
 
-/// A place in a job, as `items[3].price`; empty for all of it. Put together from the inside.
+/// A path in a payload, such as `items[3].price`. Empty for the root. Built from the last segment to the
+/// first.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct JsonPath(String);
 
 impl JsonPath {
-    /// The same place, seen from the object that has it in this field.
     pub(super) fn prepend_field(self, name: &str) -> Self {
         let dot = if self.0.is_empty() || self.0.starts_with('[') { "" } else { "." };
         JsonPath(format!("{name}{dot}{}", self.0))
     }
 
-    /// The same place, seen from the array that has it at this index.
     pub(super) fn prepend_index(self, index: usize) -> Self {
         let dot = if self.0.is_empty() || self.0.starts_with('[') { "" } else { "." };
         JsonPath(format!("[{index}]{dot}{}", self.0))
     }
 
-    /// The innermost place of a text that has the byte at `offset`.
+    /// Returns the path of the innermost value in `text` that contains the byte at `offset`.
     pub(super) fn at_offset(text: &str, offset: usize) -> Self {
-        // Children are slices of the text, so their addresses tell where they stand.
+        // Children are slices of `text`, so their offsets follow from their addresses.
         let offset_in = |child: &RawValue| {
             let start = child.get().as_ptr().addr() - text.as_ptr().addr();
             offset.checked_sub(start).filter(|inner| *inner < child.get().len())
@@ -61,7 +61,7 @@ impl fmt::Display for JsonPath {
     }
 }
 
-/// One level of a text; what is below stays text.
+/// A JSON value that is parsed one level deep. Its children stay raw text.
 enum JsonNode<'a> {
     Object(BTreeMap<String, &'a RawValue>),
     Array(Vec<&'a RawValue>),
@@ -79,11 +79,14 @@ impl<'a> JsonNode<'a> {
     }
 }
 
-/// The first place where `back` tells something else than `written`.
+/// Returns the path of the first difference between two JSON texts, or `None` if they are equivalent.
 ///
-/// What may change at will does not count: the order of keys and of arrays, for both may come from a hash; how often
-/// something stands in an array; the last digits of a float; case, white space and punctuation of a text, which types like
-/// to tidy.
+/// The comparison ignores:
+///
+/// - the order of keys and array elements, because both may come from a hash table
+/// - duplicate array elements
+/// - the last digits of a float
+/// - case, white space and punctuation in strings, which many types normalize
 pub(super) fn first_difference(written: &str, reencoded: &str) -> Option<JsonPath> {
     difference_at_depth(written, reencoded, 0)
 }
@@ -115,7 +118,8 @@ fn difference_at_depth(written: &str, reencoded: &str, depth: usize) -> Option<J
     }
 }
 
-/// The text with all that has no order in one order.
+/// Returns a form for comparison: sorts keys, sorts and deduplicates arrays, and normalizes floats and
+/// strings.
 fn canonicalize(text: &str, depth: usize) -> String {
     if depth > MAX_DEPTH {
         return text.to_owned();
@@ -146,7 +150,8 @@ fn parse_float(text: &str) -> Option<f64> {
     text.contains(['.', 'e', 'E']).then(|| text.parse().ok()).flatten()
 }
 
-/// The letters and digits of a text; all of it, where it has none.
+/// Returns the lowercase letters and digits of a JSON string. If it has none, removes only its white space.
+/// Returns `None` if `text` is not a string.
 fn normalize_string(text: &str) -> Option<String> {
     let text: String = serde_json::from_str(text).ok()?;
     let words: String = text.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect();

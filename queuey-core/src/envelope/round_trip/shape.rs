@@ -1,7 +1,7 @@
-//! What a job looks like, whatever its values: which fields are there, and what kind of thing stands in each.
+//! The shape of a job: the fields that are present and the kind of value in each.
 //!
-//! The job is serialized into nothing for it. That tells more than the text does, a `NaN` from a `null`, a variant from a
-//! word and a field from the key of a map, and costs less than to read it.
+//! A serializer without output computes the shape. That is faster than scanning the JSON text. It also
+//! distinguishes `NaN` from `null`, a variant from a string and a field from a map key, which the text can't.
 
 use serde::Serialize;
 
@@ -9,10 +9,10 @@ use super::difference::{JsonPath, MAX_DEPTH};
 
 mod serializer;
 
-/// The most new marks that are taken from one job; what is beyond them is new again in the next.
+/// Maximum number of new fingerprints collected from one job. The rest count as new in the next job.
 const MAX_NEW_FINGERPRINTS: usize = 1024;
 
-// The kinds of things. A variant has its number below the bit.
+// Kinds of values. The kind of an enum variant is `VARIANT | index`.
 const NULL: u64 = 1;
 const BOOL: u64 = 2;
 const INTEGER: u64 = 3;
@@ -24,26 +24,26 @@ const NON_EMPTY: u64 = 8;
 const FIELDS: u64 = 9;
 const VARIANT: u64 = 1 << 32;
 
-/// The way from a list or a map to each of its entries.
+/// Path segment shared by all entries of a list or a map.
 const ENTRY_SEGMENT: u64 = 1 << 33;
 
-/// What stands as a key in a map, where that is no text.
+/// Flag on the kind of a map key that is not a string.
 const NON_STRING_KEY: u64 = 1 << 34;
 
-/// Why a job has to be read back, whatever it looks like.
+/// A reason to check a job's round trip regardless of its fingerprints.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ShapeError {
     #[error("JSON has no such float, it is written as `null`")]
     NotFinite(JsonPath),
-    /// It is nested deeper than is read, or is not serialized a second time.
+    /// The job is nested too deeply, or its `Serialize` failed or panicked while the shape was computed.
     #[error("unclear")]
     Inconclusive,
 }
 
-/// The marks of a job that are not among the `known`, which are sorted.
+/// Returns the fingerprints of `job` that are missing from `known`, which must be sorted.
 ///
-/// A mark is one kind of thing at one place, or one set of fields at one place. So a type has only as many as there is to
-/// write in it, however its values are combined; those with fields of any name have more.
+/// A fingerprint hashes one path with its kind of value or its set of fields. So a type has few fingerprints,
+/// however its values are combined. The exception is a type with dynamic field names.
 pub(super) fn new_fingerprints(job: &impl Serialize, known: &[u64]) -> Result<Vec<u64>, ShapeError> {
     let mut fingerprints = Fingerprints { known, new: Vec::new() };
     let serializer =
@@ -67,7 +67,7 @@ impl Fingerprints<'_> {
     }
 }
 
-/// Multiplies to twice the width and folds it, so that every bit counts.
+/// Combines two hashes with a folded 128-bit multiplication, so that every input bit affects the result.
 fn mix(one: u64, other: u64) -> u64 {
     let wide = u128::from(one ^ 0x9e37_79b9_7f4a_7c15) * u128::from(other ^ 0x243f_6a88_85a3_08d3);
     (wide >> 64) as u64 ^ wide as u64
@@ -81,21 +81,22 @@ fn hash(text: &str) -> u64 {
     })
 }
 
-/// A place in a job. Serializing into it gives the kind of what stands there.
+/// Serializer for the value at one path. Returns the value's kind and records the fingerprints of its
+/// children.
 struct ShapeSerializer<'a, 'k> {
     fingerprints: &'a mut Fingerprints<'k>,
     hash: u64,
     depth: usize,
-    /// Whether the name of a field stands here, which is its own kind.
+    /// True if the value is a field name. Its kind is then the hash of the name.
     is_key: bool,
-    /// The variant whose content stands here; empty for anything else.
+    /// Name of the enum variant that directly contains the value, otherwise empty. Used in error paths.
     variant: &'static str,
 }
 
 impl<'a, 'k> ShapeSerializer<'a, 'k> {
-    /// Looks at what is one step further in, and gives the place it is at.
+    /// Records the fingerprints of the child at `segment`, and returns the hash of the child's path.
     fn visit_child<T: Serialize + ?Sized>(&mut self, segment: u64, value: &T) -> Result<u64, ShapeError> {
-        // To go further takes stack, and nobody could read it back.
+        // Going deeper could overflow the stack, and serde_json couldn't deserialize the job anyway.
         if self.depth >= MAX_DEPTH {
             return Err(ShapeError::Inconclusive);
         }
@@ -130,21 +131,21 @@ impl<'a, 'k> ShapeSerializer<'a, 'k> {
     }
 }
 
-/// What stands in a list, a map or a struct.
+/// Serializer for the elements of a list, tuple, map or struct.
 struct CompoundSerializer<'a, 'k> {
     serializer: ShapeSerializer<'a, 'k>,
-    /// Whether these are fields, and not entries that are all alike.
+    /// True if each element has its own path, as in a struct. False if all share [`ENTRY_SEGMENT`].
     has_fields: bool,
-    /// Which fields there are, in any order.
+    /// Order-independent hash of the fields so far.
     field_set_hash: u64,
     count: usize,
-    /// The way to the next value.
+    /// Path segment of the next map value.
     segment: u64,
 }
 
 impl CompoundSerializer<'_, '_> {
     fn field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), ShapeError> {
-        // Where a literal stands tells it from others sooner than its letters do.
+        // Hashing the address of a static name is faster than hashing its bytes.
         self.visit_element(mix(name.as_ptr().addr() as u64, name.len() as u64), value)
             .map_err(|shape_error| self.add_parent_path(shape_error, |path| path.prepend_field(name)))
     }

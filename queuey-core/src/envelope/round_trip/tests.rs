@@ -35,7 +35,7 @@ impl QueueSet for Queue {
     }
 }
 
-/// Declares jobs that are written and read by serde's derives.
+/// Declares job types that derive `Serialize` and `Deserialize`.
 macro_rules! jobs {
     ($($(#[$attribute:meta])* $kind:ident $name:ident $body:tt)+) => {
         $(
@@ -73,7 +73,6 @@ fn refused<J: Job>(job: &J, parts: &[&str]) {
 
 #[test]
 fn a_field_that_is_left_out_only_sometimes_is_found_when_it_is() {
-    // F01: a job that its own type can't read back.
     jobs! {
         struct Parcel { #[serde(skip_serializing_if = "Vec::is_empty")] notes: Vec<u8> }
         struct Order { id: u32, parcels: Vec<Parcel> }
@@ -86,14 +85,13 @@ fn a_field_that_is_left_out_only_sometimes_is_found_when_it_is() {
     accepted(&order(&[&[1], &[2, 3]]));
     let parts = ["job `Order`", "`parcels[1]`", "missing field `notes`", "`#[serde(default)]`"];
     refused(&order(&[&[1], &[]]), &parts);
-    // What was refused is not known as good.
+    // A rejected shape must not be recorded as verified.
     refused(&order(&[&[1], &[]]), &parts);
     accepted(&order(&[]));
 }
 
 #[test]
 fn whatever_serde_writes_in_one_way_and_reads_in_another_is_refused() {
-    // F01
     jobs! {
         struct Skipped { #[serde(skip_serializing)] _a: u8 }
         #[serde(rename_all(serialize = "camelCase"))]
@@ -126,7 +124,6 @@ fn whatever_serde_writes_in_one_way_and_reads_in_another_is_refused() {
 
 #[test]
 fn a_value_that_comes_back_as_another_is_refused_with_its_place() {
-    // N04: values that JSON changes silently.
     jobs! {
         struct Price { list: Vec<Option<f64>>, plain: f64 }
         #[serde(untagged)]
@@ -157,7 +154,6 @@ fn a_value_that_comes_back_as_another_is_refused_with_its_place() {
 
 #[test]
 fn a_good_job_is_never_refused() {
-    // F01, N04
     fn null_is_nan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
         Ok(Option::deserialize(deserializer)?.unwrap_or(f64::NAN))
     }
@@ -200,7 +196,7 @@ fn a_good_job_is_never_refused() {
 
 #[test]
 fn what_a_type_tidies_is_as_good_in_a_set_as_alone() {
-    // F01, N04: sets come in another order each time, and what stands in them may change a little, too.
+    // The order of a set changes on each round trip, and its elements may change slightly too.
     fn as_seconds<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_f64(duration.as_secs_f64())
     }
@@ -224,7 +220,7 @@ fn what_a_type_tidies_is_as_good_in_a_set_as_alone() {
             number: format!("+49 ({n}) 30-{seed}"),
         };
         let job = Calls { calls: (0..20).map(call).collect() };
-        // Whatever is known of the type.
+        // Call `verify` directly, because `check` skips known shapes.
         let found = verify(&job, &to_raw_value(&job).unwrap(), None);
         assert!(found.is_ok(), "{found:?}");
     }
@@ -232,7 +228,7 @@ fn what_a_type_tidies_is_as_good_in_a_set_as_alone() {
 
 #[test]
 fn a_key_that_is_another_variant_or_kind_is_something_new() {
-    // F01: names that differ for writing and reading, as the keys of a map.
+    // The map key is a variant with different names for serializing and deserializing.
     #[derive(PartialEq, Eq, Hash, Serialize, Deserialize)]
     enum Colour {
         Red,
@@ -246,7 +242,6 @@ fn a_key_that_is_another_variant_or_kind_is_something_new() {
 
 #[test]
 fn the_ends_of_all_numbers_and_every_shape_of_an_enum_come_back() {
-    // F01, N04
     jobs! {
         struct Numbers { i: Vec<i64>, u: u64, wide: (i128, u128), f: Vec<f64>, small: Vec<f32>, c: char }
         #[serde(tag = "t", content = "c")]
@@ -305,11 +300,11 @@ fn the_ends_of_all_numbers_and_every_shape_of_an_enum_come_back() {
     accepted(&Wrapped { inner: Some(None) });
     let peano = |levels| (0..levels).fold(Peano::Zero, |inner, _| Peano::After(inner.into()));
     accepted(&peano(100));
-    // What can be written needs no more stack to be looked at.
+    // Computing the shape must not overflow the stack for a job that serde_json can serialize.
     refused(&peano(4_000), &["127 levels"]);
 }
 
-/// Counts how often it is read.
+/// Counts its deserializations in `READS[TYPE]`.
 struct Counted<const TYPE: usize>;
 
 static READS: [AtomicUsize; 3] = [const { AtomicUsize::new(0) }; 3];
@@ -329,7 +324,6 @@ impl<'de, const TYPE: usize> Deserialize<'de> for Counted<TYPE> {
 
 #[test]
 fn a_job_is_read_back_only_where_it_shows_something_new() {
-    // F01: what was seen costs nothing.
     jobs! {
         struct Seen { counted: Counted<0>, a: Option<u8>, list: Vec<Option<u8>>, by_name: HashMap<String, u8> }
     }
@@ -345,7 +339,7 @@ fn a_job_is_read_back_only_where_it_shows_something_new() {
         (job(Some(1), &[], &[]), 2),
         (job(Some(2), &[Some(1)], &["a"]), 3),
         (job(Some(2), &[Some(1), None], &[]), 4),
-        // Nothing new, in another combination, and the keys of a map are data.
+        // Neither a new combination of known fingerprints nor a new map key triggers a check.
         (job(None, &[None, Some(1), None], &["b", "c"]), 4),
     ] {
         accepted(&job);
@@ -355,7 +349,6 @@ fn a_job_is_read_back_only_where_it_shows_something_new() {
 
 #[test]
 fn a_type_whose_fields_have_any_name_is_read_back_so_often_and_no_more() {
-    // F01: bounded in memory and in time.
     jobs! {
         struct Open { counted: Counted<1>, #[serde(flatten)] fields: HashMap<String, u8> }
     }
@@ -364,7 +357,7 @@ fn a_type_whose_fields_have_any_name_is_read_back_so_often_and_no_more() {
     }
     assert!(READS[1].load(SeqCst) <= MAX_FINGERPRINTS);
     assert_eq!(VerifiedShapes::of::<Open>().fingerprints.len(), MAX_FINGERPRINTS);
-    // A large one ends it sooner. A float that is lost is found all the same.
+    // The byte limit also stops the checks. A NaN is still detected.
     jobs! {
         struct Large { counted: Counted<2>, float: Option<f64> }
     }
@@ -377,7 +370,6 @@ fn a_type_whose_fields_have_any_name_is_read_back_so_often_and_no_more() {
 
 #[test]
 fn a_panic_while_reading_back_is_an_error_and_spoils_nothing() {
-    // F01: the code of a user.
     struct Panics;
     impl Serialize for Panics {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -390,7 +382,7 @@ fn a_panic_while_reading_back_is_an_error_and_spoils_nothing() {
         }
     }
     job!(Panics);
-    /// Sure that nothing can fail, as is so for JSON.
+    /// Panics if serializing a float fails, which never happens with serde_json.
     struct Careless(f64);
     impl Serialize for Careless {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -1,4 +1,4 @@
-//! Serializes a job into nothing but its marks.
+//! Implementations of serde's serializer traits that compute fingerprints.
 
 use std::fmt::Display;
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::envelope::round_trip::difference::JsonPath;
 
-/// What is longer is an array, and its entries are all alike.
+/// Maximum length of a tuple. serde also serializes arrays as tuples, so a longer one is treated as a list.
 const MAX_TUPLE_LEN: usize = 16;
 
 impl ser::Error for ShapeError {
@@ -73,7 +73,7 @@ impl<'a, 'k> Serializer for ShapeSerializer<'a, 'k> {
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<u64, ShapeError> {
-        // Only a key is worth writing out.
+        // Only the text of a field name affects the shape, so other values aren't formatted.
         Ok(if self.is_key { hash(&value.to_string()) } else { STRING })
     }
 
@@ -143,7 +143,7 @@ impl<'a, 'k> Serializer for ShapeSerializer<'a, 'k> {
         self.variant(index, variant).compound(true)
     }
 
-    /// Without a length these are the fields of a struct with `flatten`; a map knows how many entries it has.
+    /// Treats a map of unknown length as a struct, because serde serializes a struct with `flatten` that way.
     fn serialize_map(self, length: Option<usize>) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
         self.compound(length.is_none())
     }
