@@ -13,7 +13,7 @@ where
     A: MapAccess<'de>,
 {
     if field.is_some() {
-        return Err(Error::custom(format_args!("{path}: it is there twice")));
+        return Err(Error::custom(format_args!("{path}: duplicate key")));
     }
     *field = map.next_value::<Option<T>>().map_err(|error| Error::custom(format_args!("{path}: {error}")))?;
     Ok(())
@@ -43,7 +43,7 @@ macro_rules! impl_deserialize_keys {
                                 })+
                                 _ => {
                                     let all = [$(stringify!($key)),+].join(", ");
-                                    let why = format_args!("{path}: it is unknown; the keys are {all}");
+                                    let why = format_args!("{path}: unknown key; the keys are {all}");
                                     return Err(serde::de::Error::custom(why));
                                 }
                             }

@@ -129,7 +129,7 @@ impl fmt::Debug for Malformed {
 /// }
 /// ```
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no dead-letter hook",
+    message = "`{Self}` is not a dead-letter hook",
     label = "expected a hook",
     note = "wrap a function or closure of a `DeadLetter` in `FnDeadLetterHook::new(...)`"
 )]

@@ -12,7 +12,7 @@ const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_0
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let invalid = |why: &str| {
         format!(
-            "`{text}` is no duration: {why}; write integers with a unit of ms, s, m, h or d, such as \"1h 30m\""
+            "`{text}` is not a duration: {why}; write integers with a unit of ms, s, m, h or d, such as \"1h 30m\""
         )
     };
     let mut rest = text.trim();

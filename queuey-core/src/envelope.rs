@@ -107,7 +107,7 @@ impl Envelope {
         let refused =
             |RoundTripError { why, source }| Error::Serde { job_type: J::NAME.to_owned(), why, source };
         let payload = serde_json::value::to_raw_value(job).map_err(|error| {
-            refused(RoundTripError { why: "it can't be written".to_owned(), source: Some(error) })
+            refused(RoundTripError { why: "it can't be serialized".to_owned(), source: Some(error) })
         })?;
         round_trip::check(job, &payload).map_err(refused)?;
         Ok(Self::raw(J::NAME, J::QUEUE.name(), payload))
@@ -225,7 +225,7 @@ impl Envelope {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut body = Vec::with_capacity(256 + self.payload.get().len());
         serde_json::to_writer(&mut body, self)
-            .unwrap_or_else(|error| unreachable!("strings, numbers and JSON are always JSON: {error}"));
+            .unwrap_or_else(|error| unreachable!("serializing an envelope can't fail: {error}"));
         body
     }
 
@@ -266,7 +266,7 @@ impl Envelope {
         } else if self.queue.is_empty() {
             "it names no queue".to_owned()
         } else if id_bytes > MAX_CORRELATION_ID_BYTES {
-            format!("the correlation id has {id_bytes} bytes; {MAX_CORRELATION_ID_BYTES} are the most")
+            format!("the correlation id has {id_bytes} bytes; {MAX_CORRELATION_ID_BYTES} is the maximum")
         } else {
             return Ok(());
         };

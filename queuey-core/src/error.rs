@@ -85,7 +85,7 @@ pub enum Error {
     Build(Vec<BuildError>),
     /// The broker nacked a publish without giving a reason. The queue is full, or its node is down.
     #[error(
-        "the broker refused a message for queue `{queue}`: it is full, or its node is down; look at its limits, its policies and its node, then enqueue again under the same id"
+        "the broker refused a message for queue `{queue}`: it is full, or its node is down; check its limits, its policies and its node, then enqueue again"
     )]
     Refused {
         /// The target queue.
@@ -108,7 +108,7 @@ pub enum Error {
         job_id: Uuid,
     },
     /// There is no connection; nothing was sent.
-    #[error("not connected to the broker: nothing was sent, try again; `health()` says what is in the way")]
+    #[error("not connected to the broker: nothing was sent, try again; `health()` reports the cause")]
     NotConnected,
     /// A call tried to pause or resume a queue that this worker doesn't consume.
     #[error("this worker does not consume queue `{queue}`, only {consumed}")]
@@ -119,13 +119,13 @@ pub enum Error {
         consumed: String,
     },
     /// A change to the control state of all workers conflicted with a concurrent change, and was not applied.
-    #[error("{} was quicker: look at what holds now, and try again", if .by.is_empty() { "somebody" } else { .by })]
+    #[error("the change conflicts with a concurrent change by {} and was not applied: check the current state and try again", if .by.is_empty() { "another client" } else { .by })]
     Overtaken {
         /// Author of the concurrent change. Empty if unknown.
         by: String,
     },
     /// A connection or a consumer was lost, and the backend no longer tries to restore it. Nothing was sent.
-    #[error("{what} was given up: {why}; connect anew")]
+    #[error("{what} was given up: {why}; connect again")]
     GaveUp {
         /// The connection with its address, or the consumer with its queue.
         what: String,
@@ -134,7 +134,7 @@ pub enum Error {
     },
     /// The broker blocks publishers because of a memory or disk alarm. Nothing was sent.
     #[error(
-        "the broker takes no messages at present ({reason}): nothing was sent, try again once it has recovered"
+        "the broker blocks publishers ({reason}): nothing was sent, try again once it has recovered"
     )]
     Blocked {
         /// The reason that the broker reported.
@@ -162,7 +162,7 @@ pub enum Error {
         max: Duration,
     },
     /// The schedule of a recurring job is invalid.
-    #[error("schedule `{schedule}` can't be kept: {why}")]
+    #[error("schedule `{schedule}` is invalid: {why}")]
     InvalidSchedule {
         /// The schedule as it was written.
         schedule: String,
@@ -200,7 +200,7 @@ pub enum Error {
         what: String,
     },
     /// A consumed message is not a valid envelope, and was dead-lettered.
-    #[error("a message on queue `{queue}` is no job: {reason}")]
+    #[error("a message on queue `{queue}` is malformed: {reason}")]
     Malformed {
         /// Queue that the message was consumed from.
         queue: String,
@@ -210,7 +210,7 @@ pub enum Error {
         body: Body,
     },
     /// The queue exists, but the broker node that hosts it is down.
-    #[error("queue `{queue}` can't be had now: {why}; it is back with the node that keeps it")]
+    #[error("queue `{queue}` is unavailable: {why}; try again when the node that hosts it is back")]
     Unavailable {
         /// The queue's name.
         queue: String,
@@ -219,7 +219,7 @@ pub enum Error {
     },
     /// The queue to inspect or manage doesn't exist.
     #[error(
-        "there is no queue `{0}`: check its name and the virtual host; a dead-letter queue is made with its queue"
+        "there is no queue `{0}`: check its name and the virtual host; a dead-letter queue is created with its queue"
     )]
     NoQueue(String),
     /// Another scan has exclusive access to the queue's messages.
@@ -229,11 +229,11 @@ pub enum Error {
         queue: String,
     },
     /// The backend or the worker has been shut down.
-    #[error("the backend has been closed: connect anew")]
+    #[error("the backend has been closed: connect again")]
     ShutDown,
     /// The consumer of the named queue has stopped permanently.
     #[error(
-        "the consumer of queue `{0}` has stopped for good, as it does when its backend is closed: connect anew, and start the worker again"
+        "the consumer of queue `{0}` has stopped permanently, for example because its backend was closed: connect again and restart the worker"
     )]
     ConsumerStopped(String),
 }
@@ -274,7 +274,7 @@ pub enum BuildError {
     },
     /// Two job types have the same name, so a payload could be deserialized into the wrong type.
     #[error(
-        "job name `{job}` stands for two types, `{}` ({}) and `{}` ({}): give one of them another `name`",
+        "job name `{job}` is used by two types, `{}` ({}) and `{}` ({}): give one of them another `name`",
         .first.0, .first.1, .second.0, .second.1
     )]
     DuplicateJob {
@@ -325,7 +325,7 @@ pub enum BuildError {
     #[error("the worker consumes no queue: give `.queues(...)` at least one, or leave it out for all")]
     NoQueues,
     /// A retry policy can produce a delay that is longer than the queue supports.
-    #[error("the retry policy of {what} can't be kept")]
+    #[error("the retry policy of {what} has a delay that is too long")]
     RetryTooLong {
         /// The queue, job or handler that has the policy.
         what: String,
@@ -339,7 +339,7 @@ pub enum BuildError {
         what: String,
     },
     /// The schedule of a recurring job is invalid, or this worker can't run it.
-    #[error("the schedule of job `{job}` ({place}) can't be kept: {why}")]
+    #[error("the schedule of job `{job}` ({place}) can't be used: {why}")]
     Schedule {
         /// The job's name.
         job: &'static str,
@@ -437,7 +437,7 @@ mod tests {
         ];
         let text = Error::Build(errors).to_string();
         assert_eq!(text.lines().count(), 3, "{text}");
-        assert!(text.contains("of job `b` can't be kept: delay of 1s"), "{text}");
+        assert!(text.contains("of job `b` has a delay that is too long: delay of 1s"), "{text}");
     }
 
     #[test]
@@ -446,14 +446,14 @@ mod tests {
         let nested = BuildError::RetryTooLong { what: "job `b`".into(), source };
         let shown = format!("{nested:?}");
         assert!(
-            shown.starts_with("the retry policy of job `b` can't be kept\ncaused by: queue `q` was"),
+            shown.starts_with("the retry policy of job `b` has a delay that is too long\ncaused by: queue `q` was"),
             "{shown}"
         );
         let settle = crate::SettleError { error: Error::ShutDown, delivery: None };
         let shown = format!("{settle:?}");
         assert_eq!(
             shown,
-            "a delivery that is lost could not be settled\ncaused by: the backend has been closed: connect anew"
+            "a delivery that is lost could not be settled\ncaused by: the backend has been closed: connect again"
         );
     }
 

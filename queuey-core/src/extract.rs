@@ -130,7 +130,7 @@ fn is_similar(given: &str, wanted: &str) -> bool {
 
 /// A type that a `#[handler]` function can return.
 #[diagnostic::on_unimplemented(
-    message = "a handler can't answer with `{Self}`",
+    message = "a handler can't return `{Self}`",
     label = "expected `()`, `Result<(), JobError>` or `Result<(), E>`, where `E` is an error or can be boxed as one"
 )]
 pub trait IntoJobResult {

@@ -45,7 +45,7 @@ use crate::{
 /// }
 /// ```
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no handler",
+    message = "`{Self}` is not a handler",
     label = "expected a handler",
     note = "wrap a function or closure of a job and its `JobContext` in `FnHandler::new(...)`",
     note = "a function with `#[handler]` is found by `discover_handlers()`, and a test calls it or gives it to `run_one`"

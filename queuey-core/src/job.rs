@@ -69,7 +69,7 @@ use crate::{error::Place, queue::QueueSet, retry::RetryPolicy};
 /// - an invalid value after a job of the same shape has passed, for example if `Deserialize` checks a range
 /// - a misnamed variant of an enum with `tag`, after a variant with the same fields has passed
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no job",
+    message = "`{Self}` is not a job",
     label = "expected a job",
     note = "put `#[derive(Job)]` on it, and name its queue with `#[job(queue = ...)]`"
 )]

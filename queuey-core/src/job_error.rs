@@ -212,7 +212,7 @@ impl JobError {
             JobErrorKind::Deferred(delay) => write!(f, "deferred for {}", format_short(delay))?,
             JobErrorKind::RateLimited(delay) => write!(f, "rate limited for {}", format_short(delay))?,
             JobErrorKind::Discard => f.write_str("discarded")?,
-            JobErrorKind::Requeue => f.write_str("handed back")?,
+            JobErrorKind::Requeue => f.write_str("requeued")?,
         }
         f.write_str(if self.source.is_some() { ": " } else { "" })
     }
@@ -325,7 +325,7 @@ struct Panicked(String);
 
 /// A run reached its timeout. `gave_up` is true if the handler requested a requeue shortly before.
 #[derive(Debug, thiserror::Error)]
-#[error("{} {limit:?}", if *gave_up { "handed back unfinished at its time limit of" } else { "timed out after" })]
+#[error("{} {limit:?}", if *gave_up { "stopped unfinished at its time limit of" } else { "timed out after" })]
 struct TimedOut {
     limit: Duration,
     gave_up: bool,
@@ -400,7 +400,7 @@ mod tests {
             (JobError::deferred(Duration::from_secs(5)), "deferred for 5s"),
             (JobError::rate_limited(Duration::from_secs(5), "429"), "rate limited for 5s: 429"),
             (JobError::discard_msg("spam"), "discarded: spam"),
-            (JobError::requeue(), "handed back"),
+            (JobError::requeue(), "requeued"),
         ] {
             assert_eq!(format!("{error:?}"), shown);
             assert_eq!(error.to_string(), shown.replace("\ncaused by", ""));

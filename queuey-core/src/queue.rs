@@ -26,7 +26,7 @@ pub use validate::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, va
 ///
 /// In a manual implementation, `name()` must equal `config().name` and be unique within the set.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no queue set",
+    message = "`{Self}` is not a queue set",
     label = "expected an enum of queues",
     note = "put `#[derive(Queues)]` on a fieldless enum"
 )]
@@ -262,7 +262,7 @@ mod tests {
         for (text, said) in [
             (
                 r#"{"name":"q","prefech":1}"#,
-                "queue `q`: `prefech`: it is unknown; the keys are name, prefetch,",
+                "queue `q`: `prefech`: unknown key; the keys are name, prefetch,",
             ),
             (
                 r#"{"name":"q","prefetch":"5"}"#,
@@ -270,7 +270,7 @@ mod tests {
             ),
             (
                 r#"{"name":"q","retry":{"delay":"5 sec"}}"#,
-                "queue `q`: `retry`: `delay`: `5 sec` is no duration:",
+                "queue `q`: `retry`: `delay`: `5 sec` is not a duration:",
             ),
             (
                 r#"{"name":"q","retry":{"backoff":"fixed"}}"#,
@@ -280,7 +280,7 @@ mod tests {
                 r#"{"retry":{"max_attempts":0},"name":"q"}"#,
                 "`retry`: `max_attempts` counts the first run too",
             ),
-            (r#"{"name":"q","name":"r"}"#, "queue `q`: `name`: it is there twice"),
+            (r#"{"name":"q","name":"r"}"#, "queue `q`: `name`: duplicate key"),
             ("{}", "a queue needs a `name`"),
             ("5", "invalid type: integer `5`, expected the keys of a queue"),
         ] {

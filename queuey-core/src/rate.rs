@@ -50,7 +50,7 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("`{text}` is no rate; write `50/s`, `100/m` or `10/h`");
+        let invalid = || format!("`{text}` is not a rate; write `50/s`, `100/m` or `10/h`");
         let (count, unit) = text.split_once('/').ok_or_else(invalid)?;
         let unit = if unit.trim() == "min" { "m" } else { unit.trim() };
         let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(invalid)?;

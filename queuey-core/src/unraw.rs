@@ -28,7 +28,7 @@ impl<const N: usize> Unraw<N> {
     pub const fn as_str(&self) -> &str {
         match str::from_utf8(self.bytes.split_at(self.len).0) {
             Ok(path) => path,
-            Err(_) => panic!("what is left of a path is text"),
+            Err(_) => panic!("a path is still UTF-8 after removing ASCII characters"),
         }
     }
 }

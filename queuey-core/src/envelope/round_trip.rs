@@ -85,7 +85,7 @@ pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripErr
     // A `Deserialize` that panics here would also panic in the worker on every attempt, so reject the job.
     catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err()))).unwrap_or_else(|_| {
         Err(RoundTripError {
-            why: "its own type panics when it reads back what it wrote".to_owned(),
+            why: "its type panics when it deserializes its own JSON".to_owned(),
             source: None,
         })
     })?;
@@ -133,17 +133,17 @@ fn unreadable_error(text: &str, error: serde_json::Error) -> RoundTripError {
 const ADVICE: [(&str, &str); 7] = [
     (
         "missing field",
-        "; a field that may be left out needs `#[serde(default)]`, and all of them the same name for writing and reading",
+        "; a field that may be left out needs `#[serde(default)]`, and every field needs the same name for writing and reading",
     ),
     ("unknown variant", "; a variant needs the same name for writing and reading"),
     (
         "unknown field",
-        "; `deny_unknown_fields` goes with neither `flatten` nor `skip_deserializing` nor another name for writing",
+        "; `deny_unknown_fields` can't be combined with `flatten`, `skip_deserializing` or a different name for writing",
     ),
-    ("128 is not supported", "; 128-bit numbers have no place in a tagged, untagged or flattened type"),
-    ("invalid type: string", "; in a tagged, untagged or flattened type a map needs keys of text"),
+    ("128 is not supported", "; 128-bit numbers are not supported in a tagged, untagged or flattened type"),
+    ("invalid type: string", "; in a tagged, untagged or flattened type a map needs string keys"),
     ("invalid type: null", "; a float that is NaN or infinite is written as `null`"),
-    ("recursion limit", "; there may be no more than 127 levels"),
+    ("recursion limit", "; nesting is limited to 127 levels"),
 ];
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ fn a_replayed_job_has_all_before_it_again() {
     assert_eq!(counters(&dead.replayed_as_it_is()), (5, 3, 10, 0, 2));
     assert!(dead.replayed().age().as_secs() < 60 && dead.replayed().enqueued_at_ms == 1);
     dead.deferrals = 0;
-    assert_eq!(dead.replayed().priority, 10, "it was enqueued with that");
+    assert_eq!(dead.replayed().priority, 10, "the priority of the enqueue is kept");
     assert!(written(&dead.replayed()).contains(r#","replays":2,"#));
     assert!(!written(&read(MINIMAL).unwrap()).contains("replays"));
 }

@@ -116,7 +116,7 @@ impl EnqueueOptions {
         match (self.priority, when) {
             (None, PublishMode::Deferred(_)) => Ok(J::QUEUE.config().deferral_priority()),
             (Some(_), PublishMode::Deferred(_)) => {
-                refused("a deferral comes back at the queue's top priority and takes no other".to_owned())
+                refused("a deferral always has the queue's top priority; remove the `priority` option".to_owned())
             }
             (None, _) => Ok(0),
             (Some(priority), _) => match J::QUEUE.config().max_priority {

@@ -6,7 +6,7 @@ use crate::queue::QueueSet;
 
 /// A value that identifies a queue: a variant of a queue set, or the queue's name on the broker.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` names no queue",
+    message = "`{Self}` is not a queue name",
     label = "expected a variant of a queue set, or a name"
 )]
 pub trait QueueName: Copy {

@@ -4,7 +4,7 @@ use crate::queue::{QueueConfig, QueueSet};
 
 /// The queue sets of a program: one, or a tuple of up to eight.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no queue set, nor a tuple of some",
+    message = "`{Self}` is not a queue set or a tuple of queue sets",
     label = "expected an enum of queues, or a tuple of up to eight"
 )]
 pub trait QueueSets {

@@ -19,7 +19,7 @@ impl QueueConfig {
             return Ok(());
         }
         let why =
-            format!("`name()` of its queue set says `{queue}`, and `config()` this: make them the same");
+            format!("`name()` of its queue set returns `{queue}`, unlike `config().name`: make them the same");
         Err(Error::InvalidQueue { name: self.name.clone(), why })
     }
 
@@ -28,7 +28,7 @@ impl QueueConfig {
         validate_name(&self.name, suffixes)?;
         if let Some(old) = &self.drains {
             if *old == self.name {
-                return Err("it can't take its own place: `drains` names the queue from before".to_owned());
+                return Err("a queue can't drain itself: set `drains` to the name of the old queue".to_owned());
             }
             validate_name(old, suffixes).map_err(|why| format!("`drains`: {why}"))?;
         }
@@ -66,13 +66,13 @@ fn validate_name(name: &str, suffixes: QueueSuffixes<'_>) -> Result<(), String> 
         return Err("control characters are not allowed in a name (the broker would drop some)".to_owned());
     }
     if name.starts_with("amq.") {
-        return Err("names that begin with `amq.` are the broker's own".to_owned());
+        return Err("names that begin with `amq.` are reserved by the broker".to_owned());
     }
     let longest_suffix = (suffixes.hold.len() + ".4294967295".len()).max(suffixes.dead.len());
     match MAX_NAME_BYTES.checked_sub(longest_suffix) {
         Some(max_bytes) if name.len() <= max_bytes => Ok(()),
         max_bytes => Err(format!(
-            "the name has {} bytes; {} are the most, so that the names of its hold queues fit into 255",
+            "the name has {} bytes; {} is the maximum, so that the names of its hold queues fit into 255",
             name.len(),
             max_bytes.unwrap_or(0)
         )),
@@ -133,7 +133,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
             .find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, &config.name))
         {
             let why = format!(
-                "the name is taken by what belongs to queue `{owner}` (its dead letters, its schedules, its pause marker or a hold)"
+                "the name belongs to queue `{owner}` (as its dead-letter queue, schedule queue, pause marker or hold queue); choose another name"
             );
             return Err(invalid(config, why));
         }
@@ -141,7 +141,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
         if let Some(owner) =
             possible_owners(old).find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, old))
         {
-            let why = format!("`drains`: `{old}` belongs to queue `{owner}`, and is no queue from before");
+            let why = format!("`drains`: `{old}` belongs to queue `{owner}` and can't be drained");
             return Err(invalid(config, why));
         }
         if let Some(other) = drained.insert(old, config).filter(|other| other.name != config.name) {
@@ -173,7 +173,7 @@ mod tests {
             (QueueConfig::new(" "), "name"),
             (QueueConfig::new("a\nb"), "control"),
             (QueueConfig::new("amq.q"), "amq."),
-            (QueueConfig::new("q".repeat(236)), "235 are the most"),
+            (QueueConfig::new("q".repeat(236)), "235 is the maximum"),
             (QueueConfig::new("q").prefetch(0), "prefetch"),
             (QueueConfig::new("q").message_ttl(Duration::ZERO), "message_ttl"),
             (QueueConfig::new("q").message_ttl(hour * 24 * 50), "message_ttl"),

@@ -176,7 +176,7 @@ impl RetryKeys {
             return Err("backoff \"fixed\" needs a `delay`".to_owned());
         }
         if kind == "steps" && self.delays.as_ref().is_none_or(Vec::is_empty) {
-            return Err("backoff \"steps\" needs `delays` with at least one".to_owned());
+            return Err("backoff \"steps\" needs `delays` with at least one entry".to_owned());
         }
         if self.max_attempts == Some(0) {
             return Err("`max_attempts` counts the first run too, so it is at least 1".to_owned());

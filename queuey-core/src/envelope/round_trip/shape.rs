@@ -36,7 +36,7 @@ pub(super) enum ShapeError {
     #[error("JSON has no such float, it is written as `null`")]
     NotFinite(JsonPath),
     /// The job is nested too deeply, or its `Serialize` failed or panicked while the shape was computed.
-    #[error("unclear")]
+    #[error("the shape of the job can't be determined")]
     Inconclusive,
 }
 

@@ -113,7 +113,7 @@ fn whatever_serde_writes_in_one_way_and_reads_in_another_is_refused() {
     refused(&Strict { n: 1, kind: Kind::A { a: 1 } }, &["unknown field", "`flatten`"]);
     refused(&Kind::Big { a: 1 }, &["128-bit numbers"]);
     accepted(&Kind::Counts { by_id: HashMap::new() });
-    refused(&Kind::Counts { by_id: [(7, 1)].into() }, &["keys of text"]);
+    refused(&Kind::Counts { by_id: [(7, 1)].into() }, &["string keys"]);
     let raw = RawValue::from_string("[\n1,\n2]".to_owned()).unwrap();
     accepted(&Holds { raw: raw.clone(), list: vec![Named::A] });
     refused(&Holds { raw, list: vec![Named::A, Named::B] }, &["`list[1]`", "unknown variant `bee`"]);
