@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_due_in_this_millisecond_is_not_due_yet_before_its_end() {
+    fn now_ms_floor_is_never_in_the_future() {
         for _ in 0..1_000 {
             let passed = UNIX_EPOCH + Duration::from_millis(now_ms_floor());
             assert!(passed <= SystemTime::now());
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_paused_clock_carries_the_wall_clock_with_it() {
+    async fn advancing_a_paused_clock_advances_now_ms() {
         let before = now_ms();
         tokio::time::advance(Duration::from_secs(3600)).await;
         let passed = now_ms() - before;

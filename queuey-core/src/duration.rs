@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused_with_the_allowed_units() {
+    fn an_invalid_duration_is_rejected_with_the_allowed_units() {
         for text in [
             "",
             " ",
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_show_three_units_and_never_less_than_there_is() {
+    fn formatting_shows_three_units_and_rounds_up_to_milliseconds() {
         assert_eq!(format_short(Duration::from_millis(2_147_483_647)), "24d 20h 31m");
         assert_eq!(format_short(Duration::from_secs(30 * 86_400)), "30d");
         assert_eq!(format_short(Duration::ZERO), "0s");
@@ -162,13 +162,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(millis in 1..=u64::MAX) {
+        fn a_round_trip_preserves_the_value(millis in 1..=u64::MAX) {
             let duration = Duration::from_millis(millis);
             prop_assert_eq!(parse(&format_exact(duration)), Ok(duration));
         }
 
         #[test]
-        fn no_text_makes_it_panic(text in ".{0,40}") {
+        fn parsing_never_panics(text in ".{0,40}") {
             let _ = parse(&text);
         }
     }

@@ -375,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delay_that_cannot_be_kept_says_so() {
+    fn delay_too_long_shows_the_delay_and_the_maximum() {
         let error = Error::DelayTooLong {
             delay: Duration::from_secs(30 * 86_400),
             max: Duration::from_millis(2_147_483_647),
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_just_past_the_ceiling_reads_longer_than_it() {
+    fn a_delay_just_above_the_maximum_is_shown_exactly() {
         for above in [1, 1_000_000] {
             let delay = crate::MAX_DELAY + Duration::from_nanos(above);
             let text = Error::DelayTooLong { delay, max: crate::MAX_DELAY }.to_string();
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mismatch_tells_all_that_differ() {
+    fn a_mismatch_lists_all_differing_arguments() {
         let difference = |argument: &str, found: Option<&str>, wanted: &str| Difference {
             argument: argument.into(),
             found: found.map(Into::into),

@@ -177,7 +177,7 @@ mod tests {
     use crate::job_error::{Fatal, JobErrorKind};
 
     #[test]
-    fn answers_of_every_kind_become_one() {
+    fn all_return_types_convert_to_job_result() {
         let fatal: Result<(), JobError> = Err(JobError::fatal_msg("x"));
         let of_anyhow: anyhow::Result<()> = Err(anyhow::anyhow!("inner").context("outer"));
         let fatal_in_anyhow: anyhow::Result<()> = Err(anyhow::Error::new(Fatal::new("bad")).context("c"));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_have_been_meant_by_a_missing_state_is_known() {
+    fn similar_state_types_are_recognized() {
         let table = [
             ("alloc::sync::Arc<app::Smtp>", "alloc::sync::Arc<dyn app::Mailer>", true),
             ("alloc::sync::Arc<dyn app::Other>", "alloc::sync::Arc<dyn app::Mailer>", false),
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_state_of_a_type_is_a_mistake_and_types_are_apart() {
+    fn states_are_stored_by_type_and_duplicates_are_rejected() {
         let (here, there) = (Place { file: "a.rs", line: 1 }, Place { file: "b.rs", line: 2 });
         let mut states = States::default();
         states.insert(1_u8, here).unwrap();

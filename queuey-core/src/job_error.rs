@@ -353,7 +353,7 @@ mod tests {
     struct Repeats(#[source] io::Error);
 
     #[test]
-    fn a_fatal_is_found_wherever_it_hides() {
+    fn a_fatal_is_found_anywhere_in_the_source_chain() {
         let found = [
             JobError::from(fatal()),
             JobError::from(Wrapped(fatal())),
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_unwrap_prints_reads_like_a_sentence() {
+    fn debug_shows_the_kind_and_the_sources() {
         for (error, shown) in [
             (JobError::from(Wrapped(fatal())), "fatal: wrapped\ncaused by: bad"),
             (JobError::retryable_msg("busy"), "busy"),

@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zero_means_none_where_the_attribute_says_so() {
+    fn zero_disables_priorities_and_the_redelivery_limit() {
         let config = QueueConfig::new("q").max_priority(0).redelivery_limit(0);
         assert_eq!((config.max_priority, config.redelivery_limit), (None, None));
         assert_eq!(QueueConfig::new("q").kind(QueueKind::Quorum).max_priority, None);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_a_configuration_says_where_it_belongs() {
+    fn a_configuration_error_names_the_queue_and_the_key() {
         let read = |text: &str| serde_json::from_str::<QueueConfig>(text).unwrap_err().to_string();
         for (text, said) in [
             (

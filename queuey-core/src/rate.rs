@@ -117,7 +117,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_rate_is_read_or_refused_with_its_form() {
+    fn a_rate_is_parsed_or_rejected_with_an_example() {
         for (text, batch, of_ten, written) in [
             ("50/s", 5, 200, "50/s"),
             ("7000/s", 256, 1, "7000/s"),
@@ -135,7 +135,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_time_has_more_than_the_rate_and_a_tenth_of_a_second(
+        fn starts_never_exceed_the_rate_plus_one_burst(
             count in 1..5_000_u32, steps in prop::collection::vec(0..200_u64, 1..200),
         ) {
             let rate = Rate::per_second(NonZeroU32::new(count).unwrap());

@@ -129,7 +129,7 @@ mod tests {
     const GOOD: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
     #[test]
-    fn only_what_is_well_formed_is_a_context() {
+    fn only_a_valid_traceparent_is_accepted() {
         let of_version = |version: &str, rest: &str| version.to_owned() + &GOOD[2..] + rest;
         let table = [
             (GOOD.to_owned(), true),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_can_be_no_header_is_left_out() {
+    fn an_invalid_tracestate_is_ignored() {
         let state = |state: &str| {
             TraceContext::new(GOOD, Some(state)).and_then(|context| context.tracestate().map(str::to_owned))
         };
@@ -192,7 +192,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_well_formed_is_read_part_by_part(
+        fn accessors_return_the_parts_of_the_traceparent(
             version in "[0-9a-e][0-9a-f]", trace in "[0-9a-f]{31}[1-9a-f]", span in "[1-9a-f][0-9a-f]{15}", flags: u8
         ) {
             let text = format!("{version}-{trace}-{span}-{flags:02x}");
@@ -202,7 +202,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_panics_and_whatever_is_taken_can_be_a_header(text in "(00|01)?-?[0-9a-f]{0,40}-?\\PC{0,40}", state: String) {
+        fn parsing_never_panics_and_accepts_only_valid_headers(text in "(00|01)?-?[0-9a-f]{0,40}-?\\PC{0,40}", state: String) {
             if let Some(context) = TraceContext::new(&text, Some(&state)) {
                 let mut texts = [context.traceparent(), context.tracestate().unwrap_or_default()].into_iter();
                 prop_assert!(texts.all(is_valid_header));

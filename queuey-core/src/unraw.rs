@@ -50,7 +50,7 @@ mod tests {
     use super::Unraw;
 
     #[test]
-    fn every_segment_loses_its_raw_mark() {
+    fn the_raw_prefix_is_removed_from_every_segment() {
         for (path, clean) in [
             ("r#crate_a::r#match::r#type", "crate_a::match::type"),
             ("a::br::r", "a::br::r"),

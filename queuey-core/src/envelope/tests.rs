@@ -24,7 +24,7 @@ fn missing_optional_fields_have_their_defaults() {
 }
 
 #[test]
-fn what_is_no_envelope_is_malformed() {
+fn invalid_bodies_are_malformed() {
     let change = |from: &str, to: &str| {
         assert!(MINIMAL.contains(from), "{from}");
         MINIMAL.replacen(from, to, 1)
@@ -80,7 +80,7 @@ fn each_successor_changes_only_its_own_counters() {
 }
 
 #[test]
-fn a_replayed_job_has_all_before_it_again() {
+fn a_replay_resets_counters_and_age() {
     let mut dead = read(MINIMAL).unwrap();
     (dead.attempt, dead.deferrals, dead.priority, dead.redeliveries, dead.replays) = (5, 3, 10, 2, 1);
     (dead.enqueued_at_ms, dead.due_at_ms) = (1, Some(2));
@@ -138,7 +138,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_written_is_read_back(
+    fn a_round_trip_preserves_the_value(
         counters in any::<(u32, u64, u32, u8, u32)>(), correlation in prop::option::of(".{0,20}"),
         due in any::<Option<u64>>(), metadata in prop::collection::btree_map(".{0,8}", ".{0,8}", 0..4),
         payload in ".{0,40}", unknown in any::<Option<i64>>(),

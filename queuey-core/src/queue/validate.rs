@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_broker_would_refuse_or_garble_is_refused_up_front() {
+    fn invalid_names_and_settings_are_rejected() {
         let quorum = || QueueConfig::new("q").kind(QueueKind::Quorum);
         let hour = Duration::from_secs(3600);
         for (config, word) in [
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_queue_from_before_is_drained_and_by_one_alone() {
+    fn drains_rejects_derived_queues_and_duplicates() {
         let draining = |name: &str, old: &str| QueueConfig::new(name).drains(old);
         for old in ["q.dead", "q.deferred.1000", "q.cron"] {
             assert!(refusal(&[draining("q", old)]).contains("belongs to queue `q`"), "{old}");

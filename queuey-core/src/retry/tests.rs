@@ -122,7 +122,7 @@ proptest! {
 }
 
 #[test]
-fn waits_far_out_are_the_cap() {
+fn delays_of_late_attempts_equal_the_maximum() {
     for base in [Duration::from_millis(1), secs(1), secs(3600)] {
         for (factor, max) in [(1.5, secs(1)), (2.0, DAY * 24), (10.0, DAY * 24), (1e300, DAY * 24)] {
             let backoff = Backoff::Exponential { base, factor, max };
@@ -181,7 +181,7 @@ fn the_longest_wait_counts_attempts_and_jitter() {
 }
 
 #[test]
-fn configuration_has_the_attributes_keys_and_refusals() {
+fn configuration_is_validated_like_the_attribute() {
     let read = |text: &str| serde_json::from_str::<RetryPolicy>(text).map_err(|error| error.to_string());
     assert_eq!(read("{}"), Ok(RetryPolicy::exponential(3)));
     assert_eq!(
@@ -210,7 +210,7 @@ fn configuration_has_the_attributes_keys_and_refusals() {
 }
 
 #[test]
-fn what_no_key_can_say_is_written_as_it_runs() {
+fn out_of_range_settings_serialize_as_their_effective_values() {
     let (nothing, second) = (Duration::ZERO, Duration::from_secs(1));
     for policy in [
         RetryPolicy::fixed(0, nothing),

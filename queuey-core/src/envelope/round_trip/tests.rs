@@ -72,7 +72,7 @@ fn refused<J: Job>(job: &J, parts: &[&str]) {
 }
 
 #[test]
-fn a_field_that_is_left_out_only_sometimes_is_found_when_it_is() {
+fn a_skipped_field_is_detected_after_complete_jobs_passed() {
     jobs! {
         struct Parcel { #[serde(skip_serializing_if = "Vec::is_empty")] notes: Vec<u8> }
         struct Order { id: u32, parcels: Vec<Parcel> }
@@ -91,7 +91,7 @@ fn a_field_that_is_left_out_only_sometimes_is_found_when_it_is() {
 }
 
 #[test]
-fn whatever_serde_writes_in_one_way_and_reads_in_another_is_refused() {
+fn asymmetric_serde_attributes_are_rejected() {
     jobs! {
         struct Skipped { #[serde(skip_serializing)] _a: u8 }
         #[serde(rename_all(serialize = "camelCase"))]
@@ -123,7 +123,7 @@ fn whatever_serde_writes_in_one_way_and_reads_in_another_is_refused() {
 }
 
 #[test]
-fn a_value_that_comes_back_as_another_is_refused_with_its_place() {
+fn a_changed_value_is_rejected_with_its_path() {
     jobs! {
         struct Price { list: Vec<Option<f64>>, plain: f64 }
         #[serde(untagged)]
@@ -195,7 +195,7 @@ fn a_good_job_is_never_refused() {
 }
 
 #[test]
-fn what_a_type_tidies_is_as_good_in_a_set_as_alone() {
+fn normalized_values_in_a_set_are_accepted() {
     // The order of a set changes on each round trip, and its elements may change slightly too.
     fn as_seconds<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_f64(duration.as_secs_f64())
@@ -227,7 +227,7 @@ fn what_a_type_tidies_is_as_good_in_a_set_as_alone() {
 }
 
 #[test]
-fn a_key_that_is_another_variant_or_kind_is_something_new() {
+fn a_new_variant_as_a_map_key_triggers_a_check() {
     // The map key is a variant with different names for serializing and deserializing.
     #[derive(PartialEq, Eq, Hash, Serialize, Deserialize)]
     enum Colour {
@@ -241,7 +241,7 @@ fn a_key_that_is_another_variant_or_kind_is_something_new() {
 }
 
 #[test]
-fn the_ends_of_all_numbers_and_every_shape_of_an_enum_come_back() {
+fn extreme_numbers_and_all_enum_representations_are_accepted() {
     jobs! {
         struct Numbers { i: Vec<i64>, u: u64, wide: (i128, u128), f: Vec<f64>, small: Vec<f32>, c: char }
         #[serde(tag = "t", content = "c")]
@@ -323,7 +323,7 @@ impl<'de, const TYPE: usize> Deserialize<'de> for Counted<TYPE> {
 }
 
 #[test]
-fn a_job_is_read_back_only_where_it_shows_something_new() {
+fn only_jobs_with_a_new_fingerprint_are_deserialized() {
     jobs! {
         struct Seen { counted: Counted<0>, a: Option<u8>, list: Vec<Option<u8>>, by_name: HashMap<String, u8> }
     }
@@ -348,7 +348,7 @@ fn a_job_is_read_back_only_where_it_shows_something_new() {
 }
 
 #[test]
-fn a_type_whose_fields_have_any_name_is_read_back_so_often_and_no_more() {
+fn checks_stop_at_the_fingerprint_and_byte_limits() {
     jobs! {
         struct Open { counted: Counted<1>, #[serde(flatten)] fields: HashMap<String, u8> }
     }
@@ -369,7 +369,7 @@ fn a_type_whose_fields_have_any_name_is_read_back_so_often_and_no_more() {
 }
 
 #[test]
-fn a_panic_while_reading_back_is_an_error_and_spoils_nothing() {
+fn a_panic_in_deserialize_fails_only_that_job() {
     struct Panics;
     impl Serialize for Panics {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
