@@ -39,40 +39,43 @@ pub use crate::{
 pub use delivery::{Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
 
-/// A broker, or what stands for one. Every call is bounded in time.
+/// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///
-/// The trait only ever gains methods with a default.
+/// Every call must finish in bounded time. Methods added in later versions will have a default.
 pub trait Backend: Send + Sync + 'static {
-    /// Makes the queues and their dead-letter queues, or finds them as wanted. Repeating it changes nothing.
+    /// Declares the queues and their dead-letter queues. Idempotent.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidQueue`], [`Error::QueueMismatch`], [`Error::AccessRefused`], or the state of the connection.
+    /// [`Error::InvalidQueue`], [`Error::QueueMismatch`], [`Error::AccessRefused`], or a connection error.
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
 
-    /// Makes sure that jobs of these queues can wait, where that takes more than their queues. Nothing to do by default.
+    /// Prepares the broker to delay jobs of these queues. The default does nothing.
     ///
-    /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) asks for it, after the queues are declared, for every queue that
-    /// it consumes and has a handler for: any handler can defer its job.
+    /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) calls this after declaring the queues. It passes
+    /// every consumed queue that has a handler, because any handler can defer its job.
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`] that names what the broker's user lacks, [`Error::UnknownQueue`], or the state of the
-    /// connection.
+    /// [`Error::AccessRefused`] with the missing permission, [`Error::UnknownQueue`], or a connection error.
     fn prepare_holds<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         let _ = queues;
         Box::pin(async { Ok(()) })
     }
 
-    /// Publishes an envelope to its queue, at once or after a delay, and resolves when it is kept there.
+    /// Publishes an envelope to its queue, with an optional delay. `Ok` means that the broker confirmed it.
     ///
     /// # Errors
     ///
-    /// What [`Envelope::check`] refuses; [`Error::Unroutable`] for a missing queue; with a delay [`Error::UnknownQueue`] for
-    /// one that was not declared here, and [`Error::DelayTooLong`]; else what the broker said.
+    /// - The errors of [`Envelope::check`].
+    /// - [`Error::Unroutable`] if the queue doesn't exist.
+    /// - With a delay: [`Error::DelayTooLong`], or [`Error::UnknownQueue`] if the queue was not declared on
+    ///   this backend.
+    /// - An error of the broker or the connection.
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>>;
 
-    /// Publishes several envelopes at once; each has its own result, in their order. One by one by default.
+    /// Publishes several envelopes and returns one result for each, in order. The default publishes
+    /// sequentially.
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
             let mut results = Vec::with_capacity(envelopes.len());
@@ -83,28 +86,31 @@ pub trait Backend: Send + Sync + 'static {
         })
     }
 
-    /// Holds an envelope for `delay` (the shortest wait there is where it is zero), to come back at its priority.
+    /// Publishes an envelope that enters its queue after `delay`, at its own priority. Zero means the
+    /// shortest delay that the backend supports.
     ///
     /// # Errors
     ///
     /// As [`publish`](Self::publish) with a delay.
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>>;
 
-    /// Subscribes to a queue. Dropping the stream cancels the consumer and hands back what it had not given out.
+    /// Subscribes to a queue. Dropping the stream cancels the consumer and requeues its buffered deliveries.
     ///
     /// # Errors
     ///
-    /// [`Error::UnknownQueue`] for a queue that was not declared here, or the state of the connection.
+    /// [`Error::UnknownQueue`] if the queue was not declared on this backend, or a connection error.
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>>;
 
-    /// Subscribes to the queue that another [takes the place of](QueueConfig::drains), as it is there. Its deliveries are those of
-    /// `queue`: whatever follows from them goes there. It goes on until `stop` resolves, as in
-    /// [`consume_until`](Self::consume_until), but the stream may end before, and is then asked for again.
+    /// Subscribes to the queue `old`, which `queue` [replaces](QueueConfig::drains), without declaring it.
+    ///
+    /// The deliveries count as deliveries of `queue`, which also gets their retries and dead letters. `stop`
+    /// works as in [`consume_until`](Self::consume_until). If the stream ends earlier, the worker subscribes
+    /// again.
     ///
     /// # Errors
     ///
-    /// [`Error::NoQueue`] where there is no old one, as by default; [`Error::UnknownQueue`] where `queue` was not declared here; or the
-    /// state of the connection.
+    /// [`Error::NoQueue`] if `old` doesn't exist, and always by default. [`Error::UnknownQueue`] if `queue`
+    /// was not declared on this backend, or a connection error.
     fn consume_old<'a>(
         &'a self,
         queue: &'a QueueConfig,
@@ -115,10 +121,11 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async move { Err(Error::NoQueue(old.to_owned())) })
     }
 
-    /// [`consume`](Self::consume) until `stop` resolves: then the consumer ends, and the stream after it, with all that has come.
+    /// Subscribes to a queue until `stop` resolves. The consumer is then cancelled, and the stream ends after
+    /// yielding the deliveries that the broker has already sent.
     ///
-    /// A worker that pauses a queue gives all of that back itself, as copies: a broker counts what a dropped stream hands back. By
-    /// default the stream ends at once, and the broker has what was still to come.
+    /// A worker that pauses a queue republishes these deliveries, because the broker would count a requeue as
+    /// a redelivery. The default ends the stream immediately and leaves them to the broker.
     ///
     /// # Errors
     ///
@@ -131,39 +138,40 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async move { Ok(Box::pin(self.consume(queue).await?.take_until(stop)) as DeliveryStream) })
     }
 
-    /// Resolves when all that was settled or handed back on a queue has reached the broker. Nothing to do by default.
+    /// Waits until all settlements on a queue have reached the broker. The default does nothing.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
         let _ = queue;
         Box::pin(async { Ok(()) })
     }
 
-    /// Makes what it takes to keep the schedules of these queues. By default there is nothing, and this is an error.
+    /// Declares the schedule queues of these queues.
     ///
-    /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) asks for it, after the queues are declared, for those with schedules.
+    /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) calls this for the queues that have schedules,
+    /// after declaring them.
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`], [`Error::QueueMismatch`], or the state of the connection.
+    /// [`Error::AccessRefused`], [`Error::QueueMismatch`], or a connection error. The default always fails.
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         let _ = queues;
         Box::pin(async { Err(Error::backend("this backend keeps no schedules")) })
     }
 
-    /// Takes a place among the workers that keep the schedules of a queue.
+    /// Subscribes to the schedule queue of `queue`, which makes the worker eligible as its schedule leader.
     ///
     /// # Errors
     ///
-    /// [`Error::UnknownQueue`], or the state of the connection.
+    /// [`Error::UnknownQueue`], or a connection error. The default always fails.
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         let _ = queue;
         Box::pin(async { Err(Error::backend("this backend keeps no schedules")) })
     }
 
-    /// The schedules of a queue: when each was fired last and by whom, when it comes round next, and who fires them now.
+    /// Lists the schedules of a queue with their last and next runs, and the current leader.
     ///
     /// ```
     /// # extern crate queuey_core as queuey;
@@ -177,25 +185,27 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error. The default always fails.
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
         let _ = queue;
         Box::pin(async { Err(Error::backend("this backend keeps no schedules")) })
     }
 
-    /// Makes the log in which all workers of a set are told something, or finds it. By default there is none, and this is an error.
+    /// Declares the [control log](crate::control) named `log`. Idempotent.
     ///
-    /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) asks for it where [`control`](crate::WorkerBuilder::control) is on.
+    /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) calls this if
+    /// [`control`](crate::WorkerBuilder::control) is enabled.
     ///
     /// # Errors
     ///
-    /// [`Error::Unavailable`] and [`Error::NotConnected`] where it can't be had now; otherwise why there can't be one.
+    /// [`Error::Unavailable`] or [`Error::NotConnected`] if the failure is transient. Other errors are
+    /// permanent. The default always fails.
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
         let _ = log;
         Box::pin(async { Err(Error::backend("this backend keeps no control log")) })
     }
 
-    /// Joins those who hear such a log, from its beginning.
+    /// Subscribes to a control log, starting at its oldest message.
     ///
     /// # Errors
     ///
@@ -205,11 +215,12 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(Error::backend("this backend keeps no control log")) })
     }
 
-    /// Whether a marker says that a queue is paused, for workers without such a log. Never by default.
+    /// Returns true if `queue` has a pause marker, which pauses workers that have no control log. The default
+    /// returns false.
     ///
     /// # Errors
     ///
-    /// The state of the connection.
+    /// A connection error.
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         let _ = queue;
         Box::pin(async { Ok(false) })
@@ -217,57 +228,59 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Returns an `Arc<dyn Operate>` in a box if operators can use this backend, and `None` by default.
     ///
-    /// An implementation of [`Operate`](crate::operate::Operate) returns `Some(Box::new(self as Arc<dyn Operate>))`, so
-    /// that operators can use the backend that `queuey::connect` returns.
+    /// An implementation of [`Operate`](crate::operate::Operate) returns `Some(Box::new(self as Arc<dyn
+    /// Operate>))`, so that operators can use the backend that `queuey::connect` returns.
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
         None
     }
 
-    /// How it stands, for a probe.
+    /// Returns the state of the connections and consumers. Health probes poll the future only once, so it
+    /// should be ready immediately.
     fn health(&self) -> BoxFuture<'_, Health>;
 
-    /// Ends every connection. What comes after fails with [`Error::ShutDown`].
+    /// Closes all connections. Later calls fail with [`Error::ShutDown`].
     ///
     /// # Errors
     ///
-    /// Where the broker could not be told; it is closed all the same.
+    /// Fails if a connection could not be closed cleanly. The backend is closed anyway.
     fn close(&self) -> BoxFuture<'_, Result<()>>;
 }
 
-/// How a backend stands.
+/// State of a backend's connections and consumers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Health {
-    /// Whether there is a connection.
+    /// True if the backend is connected.
     pub connected: bool,
-    /// Why the broker takes no messages at present.
+    /// The broker's reason for blocking publishers. `None` if it accepts messages.
     pub blocked: Option<String>,
-    /// Since when the connection is being rebuilt.
+    /// The current outage. `None` unless the backend is reconnecting.
     pub reconnecting: Option<Reconnecting>,
-    /// Why nobody tries to get a lost connection back; only another backend will have one.
+    /// Reason why the backend stopped reconnecting for good. If `Some`, only a new backend can connect again.
     pub given_up: Option<String>,
     /// The queues that have a consumer attached.
     pub consuming: Vec<String>,
-    /// The queues that were given up on, and why.
+    /// The queues that can't be consumed, each with the reason.
     pub suspended: Vec<(String, String)>,
-    /// The queues whose deliveries can't be settled until somebody changes something on the broker, and what it says.
+    /// The queues whose deliveries can't be settled until an operator fixes the broker, each with the
+    /// broker's error.
     pub held_up: Vec<(String, String)>,
 }
 
-/// A connection that is being rebuilt.
+/// Progress of reconnecting after a lost connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reconnecting {
-    /// When it was lost.
+    /// Time at which the connection was lost.
     pub since: SystemTime,
-    /// How often it was dialled since.
+    /// Number of connection attempts since the loss.
     pub attempts: u32,
-    /// Why it is not there: how it was lost, or what the last attempt failed with.
+    /// Error of the last attempt, or the cause of the loss before the first attempt.
     pub reason: String,
 }
 
 impl Reconnecting {
-    /// For backends to tell.
+    /// Creates the description of an outage.
     pub fn new(since: SystemTime, attempts: u32, reason: impl Into<String>) -> Self {
         Reconnecting { since, attempts, reason: reason.into() }
     }

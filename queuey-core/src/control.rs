@@ -1,8 +1,23 @@
-//! What all workers of a queue set are told together: which queues are paused. It is told in a log that everybody reads from its
-//! beginning and nobody takes from, and each message in it is the whole [`ControlState`].
+//! The control log, which broadcasts pauses and requests to all workers of a queue set.
 //!
-//! Workers take part with [`WorkerBuilder::control`](crate::WorkerBuilder::control), operators with the command line `queuey`. Backends
-//! keep the log.
+//! Workers join with [`WorkerBuilder::control`](crate::WorkerBuilder::control), and operators use the
+//! `queuey` command. The backend stores the log; on RabbitMQ it is a stream. Reading removes no messages.
+//!
+//! ```text
+//! queuey queue pause ──┬──►  prefix.control  ──►  Member of each worker  ──►  pauses the queue
+//! a rate-limited job ──┘
+//! ```
+//!
+//! # Protocol
+//!
+//! - **Every message except a barrier carries the whole [`ControlState`].** The log can therefore drop old
+//!   messages.
+//! - **The highest revision wins.** A change increments the last revision that its sender saw. Among equal
+//!   revisions the first in the log wins. [`Member::change`] retries a change that lost, unless both changes
+//!   affect the same queue.
+//! - **A new member reads up to its own barrier** before its worker consumes, so it sees every change that
+//!   was confirmed earlier. It then republishes the state, because the barrier carries none.
+//! - **A deleted log is recreated**, and each worker republishes the state that it knew.
 
 use std::{fmt, time::Duration};
 
@@ -20,71 +35,76 @@ use crate::{
     error::{Error, Result},
 };
 
-/// How long it may take to read a log, or to hear of what was told.
+/// Time limit for reading a log to its end, and for publishing a change and reading it back.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// After so much silence a log is taken for read that takes no barrier.
+/// Time without entries after which a log counts as fully read, if the barrier is still unconfirmed.
 const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How far a log was read.
+/// Result of reading the existing messages of a log.
 enum CatchUpOutcome {
     ReachedBarrier,
     IdleTimeout,
     Failed(Error),
 }
 
-/// A member of those who hear a control log.
+/// A client of a control log. Tracks the current state, and publishes changes and requests.
 pub struct Member {
     name: String,
     publisher: Box<dyn Line>,
     entries: Heard,
     state: ControlState,
-    /// Who was to shut down while this one was not there, or before: whoever it is about may have missed it.
+    /// Worker ids of the drain requests found while catching up. They are reported as events, because the
+    /// worker may have been disconnected when they were sent.
     pending_drains: Vec<String>,
 }
 
-/// What a member hears.
+/// A state change or request that a [`Member`] received.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// Another state holds.
+    /// The state changed. [`Member::state`] returns the new state.
     Changed {
-        /// The one that held before.
+        /// The previous state.
         before: ControlState,
     },
-    /// Somebody wants something, and answers go there.
+    /// A request, with the reply address if its sender expects replies.
     Asked(Request, Option<String>),
 }
 
 impl Member {
-    /// Joins those who hear a log, and reads all that is in it. `known` is what the member knew before it lost its place, so that
-    /// a log that was deleted has it again.
+    /// Subscribes to the log `name` and reads its existing messages.
+    ///
+    /// `known` is the state from an earlier subscription, or the default. It restores a log that was deleted.
     ///
     /// # Errors
     ///
-    /// What [`Backend::join_control`] gives; a broker that does not answer.
+    /// The errors of [`Backend::join_control`]. Also fails if a publish fails, the subscription is lost, or
+    /// reading takes more than 10 seconds.
     pub async fn join(backend: &(impl Backend + ?Sized), name: &str, known: ControlState) -> Result<Self> {
         let (publisher, entries) = backend.join_control(name).await?;
         let mut member =
             Member { name: name.to_owned(), publisher, entries, state: known, pending_drains: Vec::new() };
         match timeout(CONTROL_LOG_TIMEOUT, member.catch_up()).await {
             Ok(CatchUpOutcome::ReachedBarrier) => {}
-            // It can't be told now that this one is here.
+            // The broker blocks publishers, so the state can't be republished now.
             Ok(CatchUpOutcome::IdleTimeout) => return Ok(member),
             Ok(CatchUpOutcome::Failed(error)) => return Err(error),
             Err(_) => {
                 return Err(Error::backend(format!("the control log `{name}` could not be read in time")));
             }
         }
-        // A barrier has no state. However many are told, what holds stays among the last messages, which are all that is kept. That nothing
-        // is paused is told as well: who begins a deleted log anew must not count from zero, for nobody would hear him.
+        // The log retains only recent messages, so barriers could push the state out. Republish it even if no
+        // queue is paused: otherwise a writer to a recreated log would restart at revision zero, and the
+        // workers would ignore its changes.
         if member.state.rev > 0 {
             member.publisher.tell(&Message::of(member.state.clone())).await?;
         }
         Ok(member)
     }
 
-    /// Reads all that is in the log: up to a barrier, which is told first. A broker in an alarm takes none, and gives what it has.
+    /// Publishes a barrier and reads the log up to it. A broker that blocks publishers still delivers, so
+    /// reading also ends after `READ_IDLE_TIMEOUT` if entries arrived but the confirm didn't.
     async fn catch_up(&mut self) -> CatchUpOutcome {
         let barrier = Message::barrier(Uuid::now_v7().to_string());
         let (mut publishing, mut is_confirmed, mut has_received) =
@@ -114,21 +134,21 @@ impl Member {
         }
     }
 
-    /// What holds.
+    /// Returns the latest state read from the log.
     pub fn state(&self) -> &ControlState {
         &self.state
     }
 
-    /// What holds, for the next [`join`](Self::join).
+    /// Leaves the log and returns the state to pass to the next [`join`](Self::join).
     pub fn into_state(self) -> ControlState {
         self.state
     }
 
-    /// What is heard next; nothing once the place is lost.
+    /// Waits for the next event. Returns `None` if the subscription is lost.
     ///
     /// # Cancel safety
     ///
-    /// Nothing is missed.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Event> {
         if let Some(id) = self.pending_drains.pop() {
             return Some(Event::Asked(Request::Drain(id), None));
@@ -138,7 +158,7 @@ impl Member {
             let Some(Message { state, request }) = entry.message else { continue };
             let before = self.state.clone();
             if state.is_some_and(|state| self.state.hear(state)) {
-                // Who asks has only seen what was told before.
+                // No request is dropped here: a request only carries a state that was published earlier.
                 return Some(Event::Changed { before });
             }
             match request {
@@ -148,20 +168,22 @@ impl Member {
         }
     }
 
-    /// Tells all a change, without waiting for what becomes of it.
+    /// Publishes a change with `by` as its author. A concurrent change may win over it unnoticed.
     ///
     /// # Errors
     ///
-    /// Where it could not be told.
+    /// Fails if the publish fails.
     pub async fn tell(&mut self, change: &Change, by: &str) -> Result<()> {
         self.publisher.tell(&Message::of(self.state.changed(change, by, clock::now_ms()))).await
     }
 
-    /// Changes what holds for all. What others change of other queues at the same time holds as well.
+    /// Publishes a change with `by` as its author and waits until it is the current state. Retries after a
+    /// concurrent change to other queues.
     ///
     /// # Errors
     ///
-    /// [`Error::Overtaken`] where somebody else has changed the same queues at the same time; or where it could not be told.
+    /// [`Error::Overtaken`] if a concurrent change affected the same queues. Also fails if the publish fails,
+    /// the subscription is lost, or 10 seconds pass.
     pub async fn change(&mut self, change: &Change, by: &str) -> Result<()> {
         let changing = async {
             loop {
@@ -187,20 +209,20 @@ impl Member {
         }
     }
 
-    /// Tells all a request.
+    /// Sends a request to all workers without expecting replies.
     ///
     /// # Errors
     ///
-    /// Where it could not be told.
+    /// Fails if the publish fails.
     pub async fn request(&mut self, request: Request) -> Result<()> {
         self.publisher.tell(&Message::of(self.state.clone()).with(request)).await
     }
 
-    /// Asks all for a report.
+    /// Requests a [`WorkerReport`] from every worker and returns the replies.
     ///
     /// # Errors
     ///
-    /// Where nobody could be asked.
+    /// A connection error.
     pub async fn ask(&mut self) -> Result<Answers> {
         self.ask_for(Request::Report).await
     }
@@ -214,7 +236,7 @@ impl Member {
         self.publisher.ask(&Message::of(self.state.clone()).with(request)).await
     }
 
-    /// Answers who has asked.
+    /// Replies to a request, ignoring failures.
     pub async fn answer(&mut self, reply_to: &str, answer: &[u8]) {
         self.publisher.answer(reply_to, answer).await;
     }

@@ -1,5 +1,20 @@
-//! What a running system tells, in one place: each thing that happens is an [`Observation`], and every [`Observer`] hears
-//! of it.
+//! Events for metrics and monitoring. Each event is an [`Observation`], which every [`Observer`] receives.
+//!
+//! ```text
+//! producer ──┐
+//! worker ────┼──►  observers: worker statistics, metrics, your own
+//! backend ───┘
+//! ```
+//!
+//! Each event is reported in one place, once its outcome is certain, so that all counters agree. The producer
+//! reports an enqueue, the worker a completed settlement, and the backend its connections. Durations and ages
+//! are only measured if an observer is registered.
+//!
+//! With [`Observer::within`], an observer can create its metric handles when a worker is built. Jobs without
+//! a handler are reported to their queue's observer, so unknown job names can't create metric series.
+//!
+//! The metrics adapters are features of the crate `queuey`. Their names follow OpenTelemetry's messaging
+//! conventions. For traces, see [`propagator`](crate::propagator).
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,9 +30,10 @@ pub use connection::{ConnectionState, HoldLease, Role};
 pub use observers::Observers;
 pub use outcome::{Failure, JobOutcome};
 
-/// Hears of everything that happens, for metrics, an audit or a test.
+/// A receiver of events, for metrics, audit logs or tests.
 ///
-/// It is called where things happen, so it must not block. A panic in it is caught, and logged once.
+/// Observers are called inline and must not block. Panics in [`observe`](Self::observe) are caught, and the
+/// first is logged.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -36,12 +52,14 @@ pub use outcome::{Failure, JobOutcome};
 /// }
 /// ```
 pub trait Observer: Send + Sync + 'static {
-    /// Hears of one thing.
+    /// Handles one event.
     fn observe(&self, observation: &Observation<'_>);
 
-    /// An observer that hears of this alone, in the place of this one. Asked for when a worker or a producer is made, and for
-    /// each queue and each job that has a handler, so that nothing has to be looked up by name while jobs run. None by default:
-    /// this one hears of all.
+    /// Returns an observer that replaces this one for the events of `scope`. With `None`, the default, this
+    /// observer receives them.
+    ///
+    /// Called when a worker or producer is built, for each queue and each job type with a handler. This
+    /// avoids lookups by name while jobs run.
     fn within(&self, scope: Scope<'_>) -> Option<Arc<dyn Observer>> {
         let _ = scope;
         None
@@ -58,57 +76,58 @@ impl<O: Observer + ?Sized> Observer for Arc<O> {
     }
 }
 
-/// What an observer can hear of alone.
+/// A subset of events that can have its own observer. See [`Observer::within`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Scope<'a> {
-    /// What is about a queue, and about jobs on it that have no handler.
+    /// Events of a queue, and of its jobs that have no handler.
     Queue(&'a str),
-    /// What is about the jobs of one type on a queue.
+    /// Events of one job type on a queue.
     Job {
-        /// The queue they are consumed from.
+        /// The queue that the jobs are consumed from.
         queue: &'a str,
-        /// Their name.
+        /// The name of the job type.
         job_type: &'a str,
     },
 }
 
-/// One thing that has happened.
+/// An event in a producer, worker or backend.
 ///
-/// A delivery that a worker gets is [`Delivered`](Self::Delivered), then [`Started`](Self::Started) and
-/// [`Finished`](Self::Finished) if its job ran, and at last [`Settled`](Self::Settled), once each. What is told of it is what
-/// became of it, and not what its handler asked for: a retry that was one too many is a dead letter.
+/// Each delivery causes [`Delivered`](Self::Delivered), then [`Started`](Self::Started) and
+/// [`Finished`](Self::Finished) if its job ran, and finally [`Settled`](Self::Settled), once each. Events
+/// report the actual outcome: a retry that exceeds the attempt limit appears as a dead letter.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum Observation<'a> {
     /// A worker has begun to consume.
     Running {
-        /// How many jobs it runs at once.
+        /// Maximum number of concurrent jobs.
         slots: usize,
     },
-    /// A worker has ended.
+    /// A worker stopped.
     Stopped {
-        /// How many jobs it ran at once.
+        /// Maximum number of concurrent jobs.
         slots: usize,
     },
-    /// A message was published and confirmed, or was not.
+    /// A publish was confirmed or failed.
     #[non_exhaustive]
     Published {
-        /// The queue it is for.
+        /// The target queue.
         queue: &'a str,
-        /// What it was published for.
+        /// Purpose of the publish.
         operation: Operation,
-        /// From the call to its confirmation.
+        /// Time from the call to the confirm or error.
         took: Duration,
-        /// Why it was not confirmed.
+        /// The error. `None` if the publish was confirmed.
         error: Option<&'a Error>,
     },
-    /// A worker was given a delivery. It waits for its turn.
+    /// A worker received a delivery. The job has yet to start.
     #[non_exhaustive]
     Delivered {
-        /// The queue it came from.
+        /// The source queue.
         queue: &'a str,
-        /// What it had been held for, and how long after the end of its wait it came. `None` where it was not held.
+        /// Reason for the job's delay, and the time from the delay's end to the delivery. `None` if the job
+        /// had no delay.
         late: Option<(Operation, Duration)>,
     },
     /// A job was started.
@@ -116,47 +135,47 @@ pub enum Observation<'a> {
     Started {
         /// The job.
         job: Subject<'a>,
-        /// How long it could have run before that. `None` where nobody knows.
+        /// Time from when the job was due to its start. `None` if unknown.
         waited: Option<Duration>,
     },
-    /// A run has come to its end, or was cut off.
+    /// A run finished or was aborted.
     #[non_exhaustive]
     Finished {
         /// The job.
         job: Subject<'a>,
-        /// How long it ran.
+        /// Duration of the run.
         took: Duration,
     },
-    /// A delivery is out of the worker's hands.
+    /// A delivery was settled or lost.
     #[non_exhaustive]
     Settled {
         /// The job.
         job: Subject<'a>,
-        /// What became of it.
+        /// Outcome of the delivery.
         outcome: JobOutcome,
-        /// How long it ran, where it did.
+        /// Duration of the run. `None` if the job didn't run.
         ran: Option<Duration>,
-        /// What its run failed with.
+        /// Kind of failure, if the run failed.
         failure: Option<Failure>,
-        /// How long it took to settle.
+        /// Duration of the settlement.
         took: Duration,
-        /// How long ago the job was to run first.
+        /// Time since the job was first due.
         age: Duration,
-        /// How much later it runs again, where it was retried or deferred.
+        /// Delay before the next run, if the job was retried or deferred.
         delay: Option<Duration>,
     },
-    /// A delivery could not be settled as its run had ended. What becomes of it is told apart.
+    /// A settlement failed. [`Settled`](Self::Settled) reports the final outcome separately.
     #[non_exhaustive]
     SettleFailed {
         /// The job.
         job: Subject<'a>,
-        /// Why.
+        /// The cause of the failure.
         error: &'a Error,
     },
-    /// A message was no job, and put aside.
+    /// A message wasn't a valid envelope and was dead-lettered.
     #[non_exhaustive]
     Malformed {
-        /// The queue it came from.
+        /// The source queue.
         queue: &'a str,
     },
     /// The dead-letter hook panicked, or took too long.
@@ -165,72 +184,72 @@ pub enum Observation<'a> {
         /// The queue of the dead letter.
         queue: &'a str,
     },
-    /// How a connection of a backend stands: told when that changes, and every second while it is not well.
+    /// State of a backend's connection. Reported on each change, and every second while down or blocked.
     Connection {
-        /// What it is for.
+        /// Purpose of the connection.
         role: Role,
-        /// How it stands.
+        /// The current state.
         state: ConnectionState,
     },
-    /// A subscription that had ended is back.
+    /// A lost consumer was subscribed again.
     ConsumerRestarted {
-        /// Its queue.
+        /// The consumed queue.
         queue: &'a str,
     },
-    /// What a backend did so that a hold queue outlives what waits in it.
+    /// A backend made sure that a hold queue outlives a delayed job in it.
     HoldLease(HoldLease),
-    /// A schedule came round, and its job is on its queue.
+    /// The job of a scheduled run was enqueued.
     #[non_exhaustive]
     Fired {
         /// The queue of the job.
         queue: &'a str,
         /// The schedule's name.
         schedule: &'a str,
-        /// How long after its time.
+        /// Time since the run was due.
         late: Duration,
-        /// Whether it was made up for: no worker was there in time.
+        /// True if the run was missed and is being caught up.
         caught_up: bool,
     },
-    /// A worker has begun to fire the schedules of a queue, or has ceased to.
+    /// A worker became the schedule leader of a queue, or stopped being the leader.
     #[non_exhaustive]
     Leading {
         /// The queue.
         queue: &'a str,
-        /// Whether it does now.
+        /// True if the worker is now the leader.
         leads: bool,
     },
-    /// A worker has paused a queue, or goes on with it.
+    /// A worker paused or resumed a queue.
     #[non_exhaustive]
     Paused {
         /// The queue.
         queue: &'a str,
-        /// Whether it is paused now.
+        /// True if the queue is now paused.
         is_paused: bool,
     },
 }
 
-/// Which job an observation is about.
+/// The job that an observation refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Subject<'a> {
     /// Unique per job, the same through all its attempts.
     pub job_id: Uuid,
-    /// The job's name, as the message has it: whoever can publish can make one up.
+    /// The job name in the message. Untrusted: a publisher can send any name.
     pub job_type: &'a str,
     /// The queue it was consumed from.
     pub queue: &'a str,
-    /// Its run, from 1.
+    /// Attempt number, starting at 1.
     pub attempt: u32,
 }
 
 impl<'a> Subject<'a> {
-    /// Of a delivery, which it may outlive: the job's name comes from elsewhere.
+    /// Creates the subject of a delivery. `job_type` is separate so that the subject can outlive `envelope`.
     pub(crate) fn new(envelope: &Envelope, job_type: &'a str, queue: &'a str) -> Self {
         Subject { job_id: envelope.job_id, job_type, queue, attempt: envelope.attempt }
     }
 }
 
-/// What a message is published for.
+/// Purpose of a publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Operation {
@@ -238,17 +257,17 @@ pub enum Operation {
     Enqueue,
     /// An application enqueues a job that is to run later.
     Schedule,
-    /// A schedule has come round.
+    /// A schedule enqueues a recurring job.
     Fire,
-    /// A job is put off, by an application or by itself.
+    /// An application or a handler defers a job.
     Defer,
     /// The next attempt of a job.
     Retry,
-    /// A delivery that came back is counted.
+    /// A redelivered job is republished with a higher redelivery count.
     Redeliver,
-    /// A job is handed back.
+    /// A job is returned to its queue.
     Requeue,
-    /// A job is given up on.
+    /// A job is moved to the dead-letter queue.
     DeadLetter,
 }
 
@@ -265,7 +284,7 @@ impl Operation {
         Self::DeadLetter,
     ];
 
-    /// As metrics name it: `enqueue`, `dead_letter`…
+    /// Returns the metric label, such as `enqueue` or `dead_letter`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Enqueue => "enqueue",
@@ -279,8 +298,8 @@ impl Operation {
         }
     }
 
-    /// What a delivery that was held had been held for. A retry comes back without a priority, a deferral with one; on a queue
-    /// without priorities a deferral after a retry is taken for a retry.
+    /// Infers the operation that delayed a job. Deferrals have `deferral_priority`, and retries have no
+    /// priority. On a queue without priorities, a deferral after a retry therefore counts as a retry.
     pub(crate) fn of_delayed(envelope: &Envelope, deferral_priority: u8) -> Self {
         let comes_first = deferral_priority > 0 && envelope.priority == deferral_priority;
         match (envelope.attempt, envelope.deferrals) {

@@ -1,5 +1,5 @@
-//! What operators ask of a broker, beside what workers do: to look at the messages of a queue without harm, to take some of
-//! them off it, and to put others back. The crate `queuey-ops` is built on it.
+//! The backend interface for operator tools: inspect queues, and browse, remove or republish their messages.
+//! The crate `queuey-ops` builds on it.
 
 use std::{
     sync::Arc,
@@ -18,61 +18,60 @@ use crate::{
 
 pub use crate::error::Difference;
 
-/// A backend whose queues can be operated.
+/// A backend that supports queue administration.
 pub trait Operate: Backend {
-    /// The name of the dead-letter queue of a queue.
+    /// Returns the name of the dead-letter queue of `queue`.
     fn dead_letter_queue(&self, queue: &str) -> String;
 
-    /// How much is on a queue.
+    /// Returns the numbers of ready messages and consumers of a queue.
     ///
     /// # Errors
     ///
     /// [`Error::NoQueue`], or a connection error.
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>>;
 
-    /// Begins to read a queue from its head. Nobody else can while it lasts.
+    /// Starts an exclusive pass over a queue's messages, from its head.
     ///
     /// # Errors
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or a connection error.
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>>;
 
-    /// Publishes dead letters as jobs again, each with a result of its own, in their order.
+    /// Republishes dead letters as jobs. Returns one result for each, in order.
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>>;
 
-    /// Puts messages on a queue as they were, each with a result of its own, in their order.
+    /// Publishes messages unchanged to `queue`. Returns one result for each, in order.
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>>;
 
-    /// Deletes all messages of a queue that are ready, and gives how many those were.
+    /// Deletes all ready messages of a queue and returns their number.
     ///
     /// # Errors
     ///
     /// [`Error::NoQueue`], or a connection error.
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>>;
 
-    /// Compares a queue and its dead-letter queue with how they would be declared. It makes and changes nothing.
+    /// Compares a queue and its dead-letter queue on the broker with their configuration. Changes nothing.
     ///
     /// # Errors
     ///
-    /// What can't be declared at all, or the state of the connection.
+    /// [`Error::InvalidQueue`] if the configuration is invalid, or a connection error.
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>>;
 
-    /// The queues that stay beside a queue, whether they are there or not, but for its dead letters: where its jobs wait, and what
-    /// is known of its schedules. Those that delete themselves are not among them.
+    /// Returns the names of the permanent delay and schedule queues that `queue` may have, whether or not
+    /// they exist. Excludes the dead-letter queue and queues that expire by themselves.
     fn companions(&self, queue: &str) -> Vec<String>;
 
     /// Deletes a queue that is empty and has no consumer. A missing queue is no error.
     ///
-    /// Two kinds of messages are deleted with the queue. Deliveries that a worker has not settled yet after it
-    /// cancelled its consumer don't count as messages here. A quorum queue is checked just before the deletion, so a
-    /// message may arrive in between.
+    /// Two kinds of messages escape the check and are deleted with the queue: unsettled deliveries of a
+    /// cancelled consumer, and messages that reach a quorum queue between the check and the deletion.
     ///
     /// # Errors
     ///
     /// [`Error::InUse`] if the queue has a consumer or a message, or a connection error.
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>>;
 
-    /// Puts a message on a queue as it was, after a time.
+    /// Publishes a message unchanged, so that it enters `queue` after `delay`.
     ///
     /// # Errors
     ///
@@ -85,7 +84,8 @@ pub trait Operate: Backend {
     ) -> BoxFuture<'a, Result<()>>;
 }
 
-/// A backend that may support operators: each [`Operate`], and the `dyn Backend` that `queuey::connect` returns.
+/// A backend that may support operators: each [`Operate`], and the `dyn Backend` that `queuey::connect`
+/// returns.
 pub trait Operable: Backend {
     /// Returns the interface for operators.
     ///
@@ -116,97 +116,99 @@ impl Operable for dyn Backend {
     }
 }
 
-/// A pass over the messages of a queue. What it does not [remove](Self::remove) stays where it was, however the pass ends: a
-/// crash is as good as an end.
+/// A pass over the messages of a queue. Messages stay in the queue unless they are [removed](Self::remove),
+/// even if the process crashes.
 pub trait Reading: Send {
-    /// How many messages there were to read when it began.
+    /// Returns the number of messages that were ready when the pass began.
     fn ready(&self) -> u64;
 
-    /// The next message. `None` where all that were there have been read, or as many as one pass can keep.
+    /// Returns the next message. `None` if all initially ready messages were read, or the pass has reached
+    /// its size limit.
     ///
     /// # Errors
     ///
-    /// The state of the connection. The pass is over then.
+    /// A connection error, which ends the pass.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Read>>>;
 
     /// Removes messages of this pass from the queue, by their numbers.
     ///
     /// # Errors
     ///
-    /// The state of the connection: they may still be there.
+    /// A connection error. The messages may then still be in the queue.
     fn remove<'a>(&'a mut self, numbers: &'a [u64]) -> BoxFuture<'a, Result<()>>;
 
-    /// Ends the pass, and resolves when the queue is as it was, but for what was removed.
+    /// Ends the pass and waits until the remaining messages are ready in the queue again.
     fn end(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 
-/// A message as a pass meets it.
+/// A message returned by [`Reading::next`].
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Read {
-    /// What it is known by in this pass.
+    /// Id of the message within this pass, for [`Reading::remove`].
     pub number: u64,
     /// The message.
     pub message: Message,
 }
 
 impl Read {
-    /// For backends to hand out.
+    /// Pairs a message with its id in the pass.
     pub fn new(number: u64, message: Message) -> Self {
         Read { number, message }
     }
 }
 
-/// A message with all that it came with.
+/// A raw message with its properties and headers.
 #[derive(Debug, Clone, PartialEq, Default)]
 #[non_exhaustive]
 pub struct Message {
-    /// Its bytes.
+    /// The unparsed body.
     pub body: Vec<u8>,
-    /// Why it is a dead letter, where it is one.
+    /// Dead-letter metadata. `None` for other messages.
     pub death: Option<Death>,
-    /// The properties that the broker keeps beside the body, by the names that AMQP 0-9-1 gives them.
+    /// The message properties, under their AMQP 0-9-1 names.
     pub properties: Map<String, Value>,
-    /// The headers. What JSON has no type for is an object with one key, `$` and the type: `{"$timestamp": 1700000000}`.
+    /// The headers. A value without a JSON equivalent is an object whose only key is `$` plus its type:
+    /// `{"$timestamp": 1700000000}`.
     pub headers: Map<String, Value>,
 }
 
 impl Message {
-    /// A message of these bytes, with nothing beside them.
+    /// Creates a message without properties or headers.
     pub fn new(body: impl Into<Vec<u8>>) -> Self {
         Message { body: body.into(), ..Self::default() }
     }
 
-    /// Sets why it is a dead letter.
+    /// Sets the dead-letter metadata.
     #[must_use]
     pub fn with_death(self, death: Death) -> Self {
         Message { death: Some(death), ..self }
     }
 }
 
-/// Why and when a message became a dead letter.
+/// Origin, cause and time of a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Death {
-    /// The queue it was consumed from.
+    /// The queue that the message was consumed from.
     pub queue: String,
-    /// Why, for programs: `exhausted`, `fatal`, `malformed`…
+    /// Machine-readable cause, such as `exhausted`, `fatal` or `malformed`.
     pub cause: String,
-    /// Why, for people.
+    /// Human-readable explanation.
     pub reason: String,
-    /// The attempt the job had come to.
+    /// Number of the job's last attempt. `None` if unknown.
     pub attempts: Option<u32>,
-    /// When, in whole seconds.
+    /// Time of dead-lettering, in whole seconds. `None` if unknown.
     pub at: Option<SystemTime>,
 }
 
 impl Death {
-    /// A death on this queue.
+    /// Creates the metadata without an attempt number or time.
     pub fn new(queue: impl Into<String>, cause: impl Into<String>, reason: impl Into<String>) -> Self {
         Death { queue: queue.into(), cause: cause.into(), reason: reason.into(), attempts: None, at: None }
     }
 
-    /// Sets the attempt that the job had come to.
+    /// Sets the number of the last attempt.
     #[must_use]
     pub fn with_attempts(self, attempts: Option<u32>) -> Self {
         Death { attempts, ..self }
@@ -219,39 +221,40 @@ impl Death {
     }
 }
 
-/// A dead letter that is to be a job again.
+/// A dead letter to republish with [`Operate::replay`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Replayed {
-    /// The job, with the queue it goes to.
+    /// The job, which names its target queue.
     pub envelope: Envelope,
-    /// The dead-letter queue it comes from; the message says so.
+    /// The source dead-letter queue, which is recorded in the republished message.
     pub from: String,
 }
 
 impl Replayed {
-    /// A job that comes from this dead-letter queue.
+    /// Creates a replay of `envelope` from the dead-letter queue `from`.
     pub fn new(envelope: Envelope, from: impl Into<String>) -> Self {
         Replayed { envelope, from: from.into() }
     }
 }
 
-/// A queue beside its declaration.
+/// Result of comparing a queue on the broker with its configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inspected {
-    /// Its name.
+    /// The queue's name.
     pub queue: String,
-    /// How much is on it; `None` where it is not there.
+    /// Message and consumer counts. `None` if the queue doesn't exist.
     pub level: Option<Level>,
-    /// What is not as it would be declared; of one that is not there, all that it would be declared with.
+    /// Arguments that differ from the configuration. For a missing queue, a backend may list all arguments
+    /// that it would declare.
     pub differences: Vec<Difference>,
     /// Drawback of a queue that works but was declared in an older way. `None` if it has no drawback.
     pub drawback: Option<String>,
 }
 
 impl Inspected {
-    /// For backends to tell.
+    /// Creates a result without a drawback.
     pub fn new(queue: impl Into<String>, level: Option<Level>, differences: Vec<Difference>) -> Self {
         Inspected { queue: queue.into(), level, differences, drawback: None }
     }
@@ -263,18 +266,18 @@ impl Inspected {
     }
 }
 
-/// How much is on a queue.
+/// Message and consumer counts of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Level {
-    /// How many messages wait on it. What consumers hold is not among them.
+    /// Number of ready messages. Excludes unacknowledged deliveries.
     pub ready: u64,
-    /// How many consumers it has.
+    /// Number of consumers.
     pub consumers: u64,
 }
 
 impl Level {
-    /// For backends to tell.
+    /// Creates a level from its counts.
     pub fn new(ready: u64, consumers: u64) -> Self {
         Level { ready, consumers }
     }

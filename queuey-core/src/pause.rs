@@ -1,4 +1,9 @@
-//! A queue that is paused: until when, by whom and why. Pure: times are milliseconds since the Unix epoch.
+//! Pauses of a queue and their sources. No I/O; times are milliseconds since the Unix epoch.
+//!
+//! A pause comes from the worker's handle, a rate-limited job or the [control log](crate::control). The
+//! worker's scheduler then skips the queue, as it does when the queue's rate is used up. The worker also
+//! cancels its consumer with [`Backend::consume_until`](crate::Backend::consume_until). It republishes the
+//! unstarted jobs, because the broker would count a requeue as a redelivery.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -6,20 +11,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::{clock, duration::format_short};
 
-/// Why a queue is paused, and for how long.
+/// A pause of a queue, with its end, author and reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Pause {
-    /// When it ends, in milliseconds since the Unix epoch. `None`: when somebody resumes the queue.
+    /// End of the pause in milliseconds since the Unix epoch. `None` if it lasts until the queue is resumed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
-    /// Workers go on within so many milliseconds after that, each at another time.
+    /// Jitter in milliseconds: each worker resumes at a different time, up to this long after the end.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub spread_ms: u64,
-    /// Who has paused it.
+    /// Author of the pause. May be empty.
     #[serde(default)]
     pub by: String,
-    /// Why.
+    /// Reason for the pause. May be empty.
     #[serde(default)]
     pub why: String,
 }
@@ -30,34 +35,34 @@ fn is_zero(number: &u64) -> bool {
 }
 
 impl Pause {
-    /// One that lasts until somebody resumes the queue.
+    /// Creates a pause that lasts until the queue is resumed.
     pub fn new(by: impl Into<String>, why: impl Into<String>) -> Self {
         Pause { until_ms: None, spread_ms: 0, by: by.into(), why: why.into() }
     }
 
-    /// The same until this time.
+    /// Sets the end, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn until_ms(self, until_ms: u64) -> Self {
         Pause { until_ms: Some(until_ms), ..self }
     }
 
-    /// The same, after which workers go on within a tenth of `length`, each at another time.
+    /// Sets the resume jitter to a tenth of `length`, the duration of the pause. Default: no jitter.
     #[must_use]
     pub fn spread(self, length: Duration) -> Self {
         Pause { spread_ms: clock::millis(length / 10), ..self }
     }
 
-    /// When it ends, if that is known.
+    /// Returns the end of the pause. `None` if the pause is indefinite or its end is out of range.
     pub fn until(&self) -> Option<SystemTime> {
         UNIX_EPOCH.checked_add(Duration::from_millis(self.until_ms?))
     }
 
-    /// Whether it is not over yet.
+    /// Returns true if the pause is still active at `now_ms`.
     pub fn lasts(&self, now_ms: u64) -> bool {
         self.until_ms.is_none_or(|until| until > now_ms)
     }
 
-    /// Whether it ends no earlier than `other`.
+    /// Returns true if this pause ends with or after `other`.
     pub fn outlasts(&self, other: &Pause) -> bool {
         match (self.until_ms, other.until_ms) {
             (None, _) => true,
@@ -66,7 +71,7 @@ impl Pause {
         }
     }
 
-    /// In words: `paused for 5m by ana@host: the provider is down`.
+    /// Formats the pause with its remaining time: `paused for 5m by ana@host: the provider is down`.
     pub fn told(&self, now_ms: u64) -> String {
         let left = |until: u64| {
             format!(" for {}", format_short(Duration::from_millis(until.saturating_sub(now_ms))))
@@ -77,18 +82,18 @@ impl Pause {
     }
 }
 
-/// Who can pause a queue of a worker, each without the others.
+/// Origin of a pause. Each source pauses and resumes independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PauseSource {
-    /// The application, by the handle of the worker.
+    /// The application, through the worker's handle.
     Application,
     /// A job that was [rate limited](crate::JobError::rate_limited).
     RateLimit,
-    /// Whoever tells all workers.
+    /// A pause that applies to all workers.
     Control,
 }
 
-/// What is asked of one queue. It is paused as long as anybody wants it to be.
+/// The pause of each source for one queue. The queue is paused while any of them is active.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PauseRequests([Option<Pause>; 3]);
 
@@ -97,12 +102,12 @@ impl PauseRequests {
         self.0[source as usize] = pause;
     }
 
-    /// What one of them wants, if that is not over.
+    /// Returns the pause of `source`, or `None` if it has no active pause.
     pub(crate) fn active_from(&self, source: PauseSource, now_ms: u64) -> Option<&Pause> {
         self.0[source as usize].as_ref().filter(|pause| pause.lasts(now_ms))
     }
 
-    /// The pause that lasts the longest.
+    /// Returns the active pause that ends last, or `None` if the queue isn't paused.
     pub(crate) fn longest_active(&self, now_ms: u64) -> Option<&Pause> {
         let lasting = self.0.iter().flatten().filter(|pause| pause.lasts(now_ms));
         lasting.reduce(|longest, other| if longest.outlasts(other) { longest } else { other })
@@ -138,7 +143,7 @@ mod tests {
             let wanted = wants.iter().flatten().any(|pause| pause.until_ms.is_none_or(|until| until > now));
             prop_assert_eq!(requests.longest_active(now).is_some(), wanted);
             if let Some(until) = requests.longest_active(now).and_then(|pause| pause.until_ms) {
-                // It ends at once for all of them.
+                // All pauses have ended when the longest ends.
                 prop_assert!(requests.longest_active(until).is_none());
             }
         }

@@ -1,4 +1,7 @@
-//! Who ties jobs to traces: a span around each enqueue, and one around each run that knows where its job comes from.
+//! Trace propagation: a span for each enqueue, and a span for each run that refers to the job's enqueue.
+//!
+//! Outcomes are reported while the matching span is current, even if a shutdown aborted the run. A propagator
+//! therefore needs no map from jobs to spans.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -16,38 +19,40 @@ use crate::{
     trace_context::TraceContext,
 };
 
-/// Ties jobs to traces. The crate `queuey-otel` has one for OpenTelemetry.
+/// A hook that creates spans for jobs and carries their trace context from producer to worker. The crate
+/// `queuey-otel` implements it for OpenTelemetry.
 ///
-/// It is an [`Observer`] too: what becomes of an enqueue, and of a delivery that has started, is told while the span it gave is
-/// the current one. A panic in it is caught, and logged once; the job goes on without a trace.
+/// A propagator is also an [`Observer`]. It receives the outcome of an enqueue or a started delivery inside
+/// the span that it returned. If it panics, the job continues without a trace, and the first panic is logged.
 pub trait Propagator: Observer {
-    /// Opens a span around an enqueue that begins, and tells the context that its jobs are to carry. They are one or more, of
-    /// one type and for one queue.
+    /// Returns the span for an enqueue, and the trace context to store in the jobs, if any. `jobs` has at
+    /// least one job, and all have the same type and queue.
     fn enqueue(&self, jobs: &[Envelope]) -> (Span, Option<TraceContext>);
 
-    /// Opens the span of a delivery that starts, in the place of the worker's own: it is to have the same name and fields,
-    /// `job{job_id, job_type, queue, attempt}`.
+    /// Returns the span for a run. It replaces the worker's own span and should have the same name and
+    /// fields: `job{job_id, job_type, queue, attempt}`.
     fn process(&self, starting: &Starting<'_>) -> Span;
 }
 
-/// A delivery that starts.
+/// A job that is about to run, as passed to [`Propagator::process`].
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Starting<'a> {
-    /// Which job it is.
+    /// Identity of the job.
     pub job: Subject<'a>,
-    /// The job as it came, with the context that it carries.
+    /// The envelope as delivered, including its trace context.
     pub envelope: &'a Envelope,
-    /// How many runs the job's policy allows in all.
+    /// Maximum number of attempts under the job's retry policy.
     pub max_attempts: u32,
-    /// How often it was handed out and never settled.
+    /// Number of earlier deliveries that were never settled.
     pub redeliveries: u32,
 }
 
-/// The propagator of a worker or a producer, if it has one. Where there is none, asking it costs a look.
+/// The optional propagator of a worker or producer. Without a propagator, a call costs one check.
 #[derive(Clone, Default)]
 pub(crate) struct Propagation(Option<GuardedPropagator>);
 
+/// A propagator with a flag that limits logging to its first panic.
 #[derive(Clone)]
 struct GuardedPropagator {
     propagator: Arc<dyn Propagator>,
@@ -59,7 +64,8 @@ impl Propagation {
         Propagation(Some(GuardedPropagator { propagator, has_panicked: Arc::default() }))
     }
 
-    /// Puts the context on the jobs that are enqueued, and gives the span for it.
+    /// Stores the trace context in `jobs` and returns the enqueue span. Returns `Span::none()` if `jobs` is
+    /// empty, or the propagator is absent or panics.
     pub(crate) fn enqueue(&self, jobs: &mut [Envelope]) -> Span {
         let Some(guarded) = self.0.as_ref().filter(|_| !jobs.is_empty()) else { return Span::none() };
         let Some((span, context)) = guarded.catch_panic(|propagator| propagator.enqueue(jobs)) else {
@@ -71,7 +77,8 @@ impl Propagation {
         span
     }
 
-    /// The span of a delivery that starts; `None` where the worker opens its own.
+    /// Returns the span for a run. `None` if the propagator is absent or panics; the worker then opens its
+    /// own.
     pub(crate) fn process<'a>(&self, starting: impl FnOnce() -> Starting<'a>) -> Option<Span> {
         self.0.as_ref()?.catch_panic(|propagator| propagator.process(&starting()))
     }

@@ -11,40 +11,47 @@ use crate::{
     error::{Error, Result, fmt_with_sources},
 };
 
-/// The deliveries of one consumer. [`Error::Malformed`] is an item that more may follow; after any other error, and
-/// after the end, the consumer is gone for good.
+/// The deliveries of one consumer.
+///
+/// The stream continues after [`Error::Malformed`]. Any other error, or the end of the stream, means that the
+/// consumer has stopped permanently.
 pub type DeliveryStream = Pin<Box<dyn Stream<Item = Result<Box<dyn Delivery>>> + Send>>;
 
-/// An envelope in the hands of a worker. It is settled once; dropped unsettled, it goes back to its queue.
+/// A job that was delivered to a worker and awaits its [`Settlement`]. Dropping it unsettled requeues it.
 pub trait Delivery: Send + 'static {
-    /// The job.
+    /// Returns the envelope of the job.
     fn envelope(&self) -> &Envelope;
 
-    /// Whether it was handed out before and never settled, as the broker says.
+    /// Returns true if the broker flags the message as delivered before.
     fn redelivered(&self) -> bool;
 
-    /// How often it was handed out before, where the broker counts.
+    /// Returns the number of earlier deliveries, or `None` if the broker doesn't count them.
     fn delivery_count(&self) -> Option<u32>;
 
-    /// How long ago the wait was over from which it comes. `None` where it was not held, or where that is not known.
+    /// Returns the time since the job's delay ended. `None` if the job had no delay or the time is unknown.
     fn overdue(&self) -> Option<Duration> {
         None
     }
 
-    /// Ends the delivery. A passing trouble is waited out inside, while the delivery lives.
+    /// Settles the delivery. Retries transient failures until the delivery is lost.
+    ///
+    /// # Errors
+    ///
+    /// [`SettleError`] if the delivery is lost or the failure is permanent.
     fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>>;
 
-    /// Resolves when the broker will hand this delivery out again, whatever is done with it. Never by default.
+    /// Resolves when the delivery is lost: it can no longer be settled, and the broker will redeliver the
+    /// message. The default never resolves.
     fn lost(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }
 
-    /// Whether it is lost already. Override it where that can be told without a future.
+    /// Returns true if the delivery is [lost](Self::lost). Override this to avoid creating a future.
     fn is_lost(&self) -> bool {
         self.lost().now_or_never().is_some()
     }
 
-    /// Settles as done.
+    /// Acknowledges the job as succeeded.
     fn ack(self: Box<Self>) -> BoxFuture<'static, Result<(), SettleError>> {
         self.settle(Settlement::Ack)
     }
@@ -67,26 +74,26 @@ pub trait Delivery: Send + 'static {
         self.settle(Settlement::Defer { next, delay })
     }
 
-    /// Keeps the job as a dead letter of cause [`Fatal`](DeadLetterCause::Fatal), then acknowledges.
+    /// Dead-letters the job with the cause [`Fatal`](DeadLetterCause::Fatal), then acknowledges.
     fn dead_letter(self: Box<Self>, reason: String) -> BoxFuture<'static, Result<(), SettleError>> {
         self.settle(Settlement::DeadLetter { cause: DeadLetterCause::Fatal, reason })
     }
 
-    /// Hands the delivery back.
+    /// Requeues the message unchanged.
     fn requeue(self: Box<Self>) -> BoxFuture<'static, Result<(), SettleError>> {
         self.settle(Settlement::Requeue)
     }
 }
 
-/// Why a delivery could not be settled.
+/// Failure to settle a delivery.
 #[derive(thiserror::Error)]
 #[error("{} could not be settled", describe_delivery(.delivery.as_deref()))]
 pub struct SettleError {
-    /// What went wrong.
+    /// The underlying error.
     #[source]
     pub error: Error,
-    /// The delivery, where this settlement can never succeed and another may. `None` where the delivery is lost: the
-    /// broker hands it out again.
+    /// The delivery, if this settlement failed permanently but another may succeed. `None` if the delivery is
+    /// lost; the broker then redelivers the message.
     pub delivery: Option<Box<dyn Delivery>>,
 }
 
@@ -103,37 +110,37 @@ impl fmt::Debug for SettleError {
     }
 }
 
-/// What becomes of a delivery: exactly one of these ends it.
+/// The final operation on a delivery: acknowledge it, replace it with another message, or requeue it.
 ///
-/// Where a successor is published ([`Retry`](Self::Retry), [`Defer`](Self::Defer),
-/// [`DeadLetter`](Self::DeadLetter), [`Redeliver`](Self::Redeliver), [`Rejoin`](Self::Rejoin)), it is confirmed before the delivery is
-/// acknowledged, so that a crash in between makes a duplicate and never a loss.
+/// [`Retry`](Self::Retry), [`Defer`](Self::Defer), [`DeadLetter`](Self::DeadLetter),
+/// [`Redeliver`](Self::Redeliver) and [`Rejoin`](Self::Rejoin) publish a message and wait for its confirm
+/// before they acknowledge. A crash in between can therefore duplicate the job but can't lose it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Settlement {
-    /// The job is done.
+    /// Acknowledge a job that succeeded.
     Ack,
-    /// The job is not worth keeping.
+    /// Acknowledge a job that is dropped without a dead letter.
     Discard,
     /// Publish `next` after `delay`, at the back of the queue.
     Retry {
         /// The envelope of the next attempt.
         next: Envelope,
-        /// How long it is held; zero is at once.
+        /// Delay before the next attempt. Zero publishes immediately.
         delay: Duration,
     },
     /// Publish `next` after `delay`, ahead of the backlog.
     Defer {
         /// The envelope of the same attempt.
         next: Envelope,
-        /// How long it is held; zero is the shortest wait the backend has.
+        /// Delay before the job runs again. Zero means the shortest delay that the backend supports.
         delay: Duration,
     },
-    /// Keep the job in the dead-letter queue.
+    /// Move the job to the dead-letter queue.
     DeadLetter {
-        /// Why, for programs.
+        /// Machine-readable cause.
         cause: DeadLetterCause,
-        /// Why, for people.
+        /// Human-readable explanation.
         reason: String,
     },
     /// Publish `next` at once, at the top priority of the queue.
@@ -141,11 +148,11 @@ pub enum Settlement {
         /// The envelope, published as given.
         next: Envelope,
     },
-    /// Publish `next` at once, at the priority it carries: behind what is ready.
+    /// Publish `next` at once, behind the ready jobs of its own priority.
     Rejoin {
         /// The envelope, published as given.
         next: Envelope,
     },
-    /// Hand the delivery back as it is: the broker's own hand-back.
+    /// Have the broker requeue the message unchanged, which it may count as a redelivery.
     Requeue,
 }

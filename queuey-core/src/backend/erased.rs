@@ -1,4 +1,4 @@
-//! Backends of any type behind one pointer type, so that the runtime is compiled once and not for each type of backend.
+//! Type erasure for backends, so that the runtime is compiled once for all backend types.
 
 use std::{
     any::Any,
@@ -16,8 +16,8 @@ use crate::{
     recurring::{Listing, TakingSeat},
 };
 
-/// Turns a shared backend into a trait object. An `Arc<B>` can't be cast directly, because `B` may be a trait object
-/// already.
+/// Turns a shared backend into a trait object. An `Arc<B>` can't be cast directly, because `B` may be a trait
+/// object already.
 pub(crate) fn erase<B: Backend + ?Sized>(backend: Arc<B>) -> Arc<dyn Backend> {
     Arc::new(Erased(backend))
 }
@@ -37,6 +37,7 @@ impl WeakBackend {
     }
 }
 
+/// Sized wrapper that forwards every call to `B`.
 struct Erased<B: ?Sized>(Arc<B>);
 
 // A method that is missing here would silently fall back to the default of the trait.

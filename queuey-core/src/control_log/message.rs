@@ -1,4 +1,4 @@
-//! What is told in the log: the state, and beside it what somebody wants. Pure.
+//! Messages of the control log and the workers' replies, with their JSON encoding.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,24 @@ use crate::pause::Pause;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Message {
-    /// What holds, as far as its sender knew. Only a [barrier](Request::Barrier) comes without it.
+    /// The latest state that the sender knew. `None` in a [barrier](Request::Barrier).
     #[serde(flatten)]
     pub state: Option<ControlState>,
-    /// What the sender wants beside that.
+    /// The sender's request. `None` if the message only carries the state.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "request")]
     pub request: Option<Request>,
 }
 
-/// What somebody wants who tells all workers.
+/// A request that is broadcast through the control log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Request {
-    /// To know when he has read all that was there: once this comes back.
+    /// Marker with a unique id. When its sender receives it, the sender has read all earlier messages.
     Barrier(String),
-    /// A [`WorkerReport`] of every worker.
+    /// Asks every worker for a [`WorkerReport`].
     Report,
-    /// That the worker with this id shuts down.
+    /// Asks the worker with this id to shut down gracefully.
     Drain(String),
     /// Asks each worker that has a schedule for the job that the schedule enqueues, as an
     /// [`Envelope`](crate::Envelope). No job is enqueued.
@@ -41,23 +41,23 @@ pub enum Request {
         /// The time for which the job is made, in milliseconds since the Unix epoch.
         tick: u64,
     },
-    /// Something that a later version knows.
+    /// A request that this version can't parse, probably from a newer version.
     Unknown,
 }
 
-/// What can't be read here does not take the state with it.
+/// Deserializes a request. Falls back to `Unknown`, so that the state in the same message stays readable.
 fn request<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Request>, D::Error> {
     let value = Option::<Value>::deserialize(deserializer)?;
     Ok(value.map(|value| serde_json::from_value(value).unwrap_or(Request::Unknown)))
 }
 
 impl Message {
-    /// The state with nothing beside it.
+    /// Creates a message that only carries `state`.
     pub fn of(state: ControlState) -> Self {
         Message { state: Some(state), request: None }
     }
 
-    /// The same with a wish.
+    /// Sets the request.
     #[must_use]
     pub fn with(self, request: Request) -> Self {
         Message { request: Some(request), ..self }
@@ -67,65 +67,65 @@ impl Message {
         Message { state: None, request: Some(Request::Barrier(id)) }
     }
 
-    /// As it travels.
+    /// Serializes the message as JSON.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("it is always JSON: {error}"))
     }
 
-    /// What was told, if it can be read. Anybody may write to a log.
+    /// Parses a message. Returns `None` for invalid input, which any client of the broker could publish.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
     }
 }
 
-/// What a worker tells of itself.
+/// Status of a worker, sent in reply to [`Request::Report`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WorkerReport {
-    /// Which worker: a new one with each run.
+    /// Id of the worker, different for each start.
     pub id: String,
-    /// The machine.
+    /// Host name.
     pub host: String,
-    /// The process.
+    /// Process id.
     pub pid: u32,
     /// The version of queuey.
     pub version: String,
-    /// How many jobs it runs at once.
+    /// Maximum number of concurrent jobs.
     pub slots: usize,
-    /// How many run.
+    /// Number of running jobs.
     pub running: u64,
-    /// For how long the oldest run has been under way, in milliseconds. `None` where none is, or where it did not say.
+    /// Run time of the oldest running job in milliseconds. `None` if the worker is idle or didn't report it.
     #[serde(default)]
     pub oldest_ms: Option<u64>,
-    /// Whether it shuts down.
+    /// True if the worker is shutting down.
     #[serde(default)]
     pub drains: bool,
-    /// Its queues by name.
+    /// Status of each consumed queue, by name.
     pub queues: BTreeMap<String, QueueReport>,
 }
 
-/// What a worker tells of one of its queues.
+/// Status of one queue in a [`WorkerReport`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct QueueReport {
-    /// How many of its jobs run.
+    /// Number of running jobs.
     pub running: u64,
-    /// How many were done since the worker was built.
+    /// Number of jobs that succeeded since the worker was built.
     #[serde(default)]
     pub succeeded: u64,
-    /// How many runs failed since then.
+    /// Number of runs that failed since the worker was built.
     #[serde(default)]
     pub failed: u64,
-    /// How long the last of its jobs to begin could have run before it did.
+    /// Milliseconds that the most recently started job waited after it was due. `None` if unknown.
     #[serde(default)]
     pub latency_ms: Option<u64>,
-    /// That it is paused.
+    /// The active pause. `None` if the queue isn't paused.
     #[serde(default)]
     pub paused: Option<Pause>,
 }
 
 impl WorkerReport {
-    /// What was answered, if it can be read.
+    /// Parses a reply. Returns `None` if it isn't a valid report.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
     }

@@ -1,4 +1,5 @@
-//! State and messages of a control log, and the interface that backends implement for it. Public in [`crate::control`].
+//! State and messages of a control log, and the interface that backends implement for it. Public in
+//! [`crate::control`].
 
 mod state;
 mod message;

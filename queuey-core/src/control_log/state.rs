@@ -1,4 +1,4 @@
-//! What holds for all workers, and how it changes. Pure.
+//! The pause state that all workers share, and the names of control logs. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -7,32 +7,32 @@ use serde_json::{Map, Value};
 
 use crate::pause::Pause;
 
-/// What comes behind the part that the names of a set have in common.
+/// Last segment of a control log's name.
 const LOG_SUFFIX: &str = "control";
 
-/// That part, where they have none.
+/// Prefix of the log's name if the queues have no common prefix.
 const DEFAULT_PREFIX: &str = "queuey";
 
-/// The version that is written. Fields are only ever added.
+/// Format version of a serialized state. Later versions may only add fields.
 const FORMAT_VERSION: u32 = 1;
 
 /// The queues that are paused for all workers.
 ///
-/// Of several states the one with the highest revision holds, and of several with that one the first: a second one was made by
-/// somebody who had not seen the first.
+/// The state with the highest revision wins. Among equal revisions the first in the log wins, because the
+/// authors of the others had not seen it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ControlState {
     v: u32,
-    /// One more with every change.
+    /// Revision, incremented by every change.
     pub rev: u64,
-    /// The queues by name.
+    /// Pauses by queue name. Expired pauses remain until the next change.
     #[serde(default)]
     pub paused: BTreeMap<String, Pause>,
-    /// Who has made this revision.
+    /// Author of this revision.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
-    /// What later versions say.
+    /// Unknown fields from newer versions, preserved when the state is republished.
     #[serde(flatten)]
     rest: Map<String, Value>,
 }
@@ -49,18 +49,18 @@ impl Default for ControlState {
     }
 }
 
-/// What is to be so from now on.
+/// A change to the [`ControlState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// These queues are paused.
+    /// Pauses these queues.
     Pause(Vec<String>, Pause),
-    /// These queues go on.
+    /// Resumes these queues.
     Resume(Vec<String>),
 }
 
 impl Change {
-    /// The queues that are to be so.
+    /// Returns the affected queues.
     fn queues(&self) -> &[String] {
         match self {
             Change::Pause(queues, _) | Change::Resume(queues) => queues,
@@ -69,12 +69,12 @@ impl Change {
 }
 
 impl ControlState {
-    /// Whether nothing is paused.
+    /// Returns true if the state lists no pauses.
     pub fn is_idle(&self) -> bool {
         self.paused.is_empty()
     }
 
-    /// Takes in a state that was told. Whether it holds from now on.
+    /// Adopts `received` if its revision is higher. Returns true if it was adopted.
     pub fn hear(&mut self, received: ControlState) -> bool {
         let is_newer = received.rev > self.rev;
         if is_newer {
@@ -83,7 +83,7 @@ impl ControlState {
         is_newer
     }
 
-    /// The next state, in which `by` has changed this. What is over is not carried along.
+    /// Returns the next revision, with `change` applied, `by` as its author and expired pauses removed.
     #[must_use]
     pub fn changed(&self, change: &Change, by: &str, now_ms: u64) -> Self {
         let mut next = ControlState { rev: self.rev.saturating_add(1), by: by.to_owned(), ..self.clone() };
@@ -97,12 +97,14 @@ impl ControlState {
         next
     }
 
-    /// Whether a change that was made of `before` is as good now: nobody has touched its queues.
+    /// Returns true if the queues of `change` are unchanged since `before`, so that the change can be
+    /// retried.
     pub(crate) fn can_reapply(&self, change: &Change, before: &Self) -> bool {
         change.queues().iter().all(|queue| self.paused.get(queue) == before.paused.get(queue))
     }
 
-    /// Whether a queue is paused for as long already, give or take the time within which workers go on.
+    /// Returns true if `queue` is already paused until the end of `pause`, with `pause.spread_ms` as
+    /// tolerance.
     pub fn covers(&self, queue: &str, pause: &Pause) -> bool {
         let shorter = Pause {
             until_ms: pause.until_ms.map(|until| until.saturating_sub(pause.spread_ms)),
@@ -112,7 +114,7 @@ impl ControlState {
     }
 }
 
-/// What the control log of a set is called: the part up to a dot that the names of all its queues have in common, with `.control`.
+/// Returns the name of a queue set's control log: the queues' common dot-separated prefix plus `.control`.
 ///
 /// ```
 /// use queuey_core::control::control_name;
@@ -131,7 +133,7 @@ pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
     format!("{}.{LOG_SUFFIX}", if common.is_empty() { DEFAULT_PREFIX } else { common })
 }
 
-/// What the control log may be called of a set that a queue belongs to, the likeliest first.
+/// Returns the possible names of the control log for `queue`, the most likely first.
 ///
 /// ```
 /// use queuey_core::control::control_names;
@@ -190,7 +192,7 @@ mod tests {
         fn who_reads_all_of_it_knows_what_those_know_who_were_there(
             steps in prop::collection::vec((change(), 0..3_usize, any::<bool>()), 0..40), late in 0..40_usize,
         ) {
-            // Three tools write; each has heard all, or is one message behind.
+            // Three clients write. Each is up to date or one message behind.
             let (mut log, mut tools) = (Vec::<ControlState>::new(), vec![(ControlState::default(), 0); 3]);
             for (change, tool, is_behind) in steps {
                 let (state, heard) = &mut tools[tool];
@@ -208,7 +210,7 @@ mod tests {
             for (state, heard) in tools {
                 prop_assert_eq!(&read(heard, state), &all);
             }
-            // Who hears a part of it twice, after a lost connection, is no wiser.
+            // Reading messages again after a reconnect leaves the state unchanged.
             prop_assert_eq!(&read(late.min(log.len()), all.clone()), &all);
         }
 

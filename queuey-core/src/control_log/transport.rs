@@ -1,4 +1,4 @@
-//! A place at a control log, as backends keep it.
+//! The interface that backends implement for a control log.
 
 use std::pin::Pin;
 
@@ -7,43 +7,43 @@ use futures_util::Stream;
 use super::message::Message;
 use crate::{BoxFuture, error::Result};
 
-/// A message of a log, and where an answer to it goes.
+/// A message read from a control log, with its reply address.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Entry {
-    /// What was told; `None` for what nobody can read.
+    /// The message. `None` if it can't be parsed.
     pub message: Option<Message>,
-    /// Where answers go, if some are wanted.
+    /// The reply address. `None` if the sender expects no replies.
     pub reply_to: Option<String>,
 }
 
 impl Entry {
-    /// For backends to tell.
+    /// Creates an entry.
     pub fn new(message: Option<Message>, reply_to: Option<String>) -> Self {
         Entry { message, reply_to }
     }
 }
 
-/// All that is in a log from its beginning, and then what comes. It ends when the place is lost.
+/// Stream of a control log's entries, starting at the oldest. Ends when the subscription is lost.
 pub type Heard = Pin<Box<dyn Stream<Item = Entry> + Send>>;
 
-/// The answers to a question, as they come.
+/// Stream of the replies to a request.
 pub type Answers = Pin<Box<dyn Stream<Item = Vec<u8>> + Send>>;
 
-/// Where somebody tells all who hear a log.
+/// Publishing side of a control log.
 pub trait Line: Send + Sync {
-    /// Adds a message to the log. Resolves when it is kept there.
+    /// Appends a message to the log. `Ok` means that the broker confirmed it.
     fn tell<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<()>>;
 
-    /// The same for a message that wants answers.
+    /// Appends a message with a reply address and returns the stream of replies.
     fn ask<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, Result<Answers>>;
 
-    /// Answers a message. Whoever has asked may be gone.
+    /// Sends a reply. Failures are ignored, because the requester may have disconnected.
     fn answer<'a>(&'a self, reply_to: &'a str, answer: &'a [u8]) -> BoxFuture<'a, ()>;
 }
 
-/// A place at a log, and what is heard there.
+/// Publishing and receiving sides of a control log.
 pub type Joined = (Box<dyn Line>, Heard);
 
-/// What [`Backend::join_control`](crate::Backend::join_control) gives.
+/// Future returned by [`Backend::join_control`](crate::Backend::join_control).
 pub type Joining<'a> = BoxFuture<'a, Result<Joined>>;

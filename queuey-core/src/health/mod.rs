@@ -1,4 +1,4 @@
-//! How a process stands, for whoever probes it: whether it is alive, whether it is ready, and why not.
+//! Liveness and readiness of a process, for health probes.
 
 use std::{fmt, time::SystemTime};
 
@@ -11,50 +11,50 @@ pub(crate) use rules::{
     ExitReason, HealthFacts, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts, evaluate,
 };
 
-/// The check that an alarm of the broker is told by.
+/// Name of the check that reports a broker that blocks publishers.
 const ALARM_CHECK: &str = "alarm";
 
-/// How a worker stands, or a process that only enqueues: what [`WorkerHandle::health`](crate::WorkerHandle::health) and
-/// [`BackendProbe::health`] tell.
+/// Health of a worker, or of a process that only enqueues. Returned by
+/// [`WorkerHandle::health`](crate::WorkerHandle::health) and [`BackendProbe::health`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkerHealth {
-    /// Whether the process should go on. `false` only where starting it anew would help, so never for a broker that is away.
+    /// Liveness: false only if a restart would help. Stays true while the backend reconnects.
     pub live: bool,
-    /// Whether it does its work.
+    /// Readiness: true if no check has failed.
     pub ready: bool,
-    /// What was looked at, always in the same order.
+    /// The individual checks, always in the same order.
     pub checks: Vec<Check>,
 }
 
-/// One thing that was looked at. No text in it has a URL or a password.
+/// Result of one health check. Its texts contain no URL or password.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Check {
-    /// What it is about: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, or `queue` and the name of one.
+    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots` or `queue <name>`.
     pub name: String,
-    /// How that stands.
+    /// Outcome of the check.
     pub state: CheckState,
-    /// Since when, where it is not well and that is known.
+    /// Start of the problem. `None` if the check is ok or the time is unknown.
     pub since: Option<SystemTime>,
-    /// What is not well, or that a queue is paused; else empty.
+    /// Description of the problem, or of the queue's pause. Empty otherwise.
     pub detail: String,
 }
 
-/// How a [`Check`] came out.
+/// Outcome of a [`Check`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum CheckState {
-    /// All is well.
+    /// The check found no problem.
     Ok,
-    /// Somebody should know, but work goes on.
+    /// A problem that affects neither readiness nor liveness.
     Degraded,
-    /// This is why the process is not ready, or not live.
+    /// A problem that fails readiness, and possibly liveness.
     Failed,
 }
 
 impl CheckState {
-    /// As probes name it: `ok`, `degraded`, `failed`.
+    /// Returns the name used in probe responses: `ok`, `degraded` or `failed`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -71,7 +71,7 @@ impl fmt::Display for CheckState {
 }
 
 impl WorkerHealth {
-    /// The same for a service that does little but enqueue: one that can't, for the broker takes no messages, is not ready.
+    /// Fails readiness if the broker blocks publishers. Use it in a service whose main work is to enqueue.
     pub fn unready_when_blocked(mut self) -> Self {
         let is_blocked =
             |check: &&mut Check| check.name == ALARM_CHECK && check.state == CheckState::Degraded;

@@ -1,4 +1,4 @@
-//! How a backend stands and since when, asked without waiting.
+//! Non-blocking health probe for a backend.
 
 use std::{
     fmt,
@@ -18,10 +18,10 @@ use crate::{
     clock,
 };
 
-/// Probes a backend for a process that has no worker, such as a web service that enqueues. What a
-/// [`WorkerHandle`](crate::WorkerHandle::health) tells has this in it.
+/// Health probe for a process without a worker, such as a web service that enqueues.
+/// [`WorkerHandle::health`](crate::WorkerHandle::health) includes the same checks.
 ///
-/// It does not keep the backend: once that is gone, it is closed.
+/// The probe holds a weak reference, and reports a dropped backend as closed.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -40,31 +40,31 @@ pub struct BackendProbe {
     state: Mutex<ProbeState>,
 }
 
-/// Since when it is as it is.
+/// Start times of the backend's current problems.
 #[derive(Default)]
 struct ProbeState {
     blocked: SinceTracker,
     reconnecting: SinceTracker,
-    /// Which outage that is: the one before may have ended between two looks.
+    /// Start of the tracked outage. Detects that one outage ended and another began between two probes.
     outage_start: Option<SystemTime>,
     given_up: SinceTracker,
     closed: SinceTracker,
 }
 
-/// When something began, as far as it was looked at.
+/// Time at which a condition was first observed. Empty while the condition is absent.
 #[derive(Default)]
 pub(crate) struct SinceTracker(Option<Instant>);
 
-/// What a look at a backend gave.
+/// Result of probing a backend once.
 pub(crate) struct BackendSnapshot {
     pub(crate) connection: ConnectionStatus,
     pub(crate) blocked: Option<(Duration, String)>,
-    /// All it said, where it did.
+    /// The backend's full report. `None` if it wasn't available immediately.
     pub(crate) health: Option<Health>,
 }
 
 impl BackendProbe {
-    /// Probes this backend.
+    /// Creates a probe for `backend`.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
         BackendProbe { backend: WeakBackend::of(backend), state: Mutex::default() }
     }
@@ -74,7 +74,8 @@ impl BackendProbe {
         self.backend.upgrade()
     }
 
-    /// How it stands, answered from memory. Where the backend needs longer to say, a check says that.
+    /// Returns the current health without waiting. If the backend can't report immediately, the `connection`
+    /// check is degraded.
     pub fn health(&self) -> WorkerHealth {
         let BackendSnapshot { connection, blocked, .. } = self.snapshot(Instant::now());
         evaluate(&HealthFacts { worker: None, connection, blocked }, clock::now())
@@ -124,7 +125,7 @@ impl ProbeState {
 }
 
 impl SinceTracker {
-    /// What is so now, with how long it has been.
+    /// Returns the condition `what` with the time since it was first observed. `None` resets the tracker.
     pub(crate) fn track<T>(&mut self, what: Option<T>, now: Instant) -> Option<(Duration, T)> {
         let Some(what) = what else {
             self.0 = None;

@@ -1,42 +1,44 @@
-//! From facts, each with how long it has been so, to what a probe is told. Pure.
+//! Rules that derive liveness and readiness from the state of a worker and its backend. No I/O.
+//!
+//! Unless documented otherwise, a `Duration` in the input is the time for which a condition has lasted.
 
 use std::time::{Duration, SystemTime};
 
 use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
 use crate::duration::format_short;
 
-/// How long the dispatcher may not come round. It does so every few seconds, whatever there is to do.
+/// Heartbeat age at which liveness fails. Even an idle dispatcher updates its heartbeat every few seconds.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
 
-/// How much longer than its limit a drain may take. What it does past the limit takes less than a second.
+/// Time past the shutdown timeout after which liveness fails. The cleanup normally takes under a second.
 const DRAIN_GRACE: Duration = Duration::from_secs(10);
 
-/// How long a connection may be away before others should do the work.
+/// Time without a connection after which readiness fails.
 const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 
-/// How long a queue may be without a consumer: one that was deleted is made anew meanwhile.
+/// Time without a consumer after which readiness fails. Long enough to recreate a deleted queue.
 const NO_CONSUMER_GRACE: Duration = Duration::from_secs(30);
 
-/// How long a panic that the worker has got over is told of.
+/// Time for which the `worker` check stays degraded after a task panicked.
 const PANIC_REPORT_WINDOW: Duration = Duration::from_secs(600);
 
-/// Below so many runs, most of which failed, nothing is said of it.
+/// Minimum number of recent failures that degrades a queue. At least half of its runs must have failed, too.
 const MIN_REPORTED_FAILURES: u64 = 3;
 
-/// What is known.
+/// Input of [`evaluate`].
 #[derive(Debug, Clone)]
 pub(crate) struct HealthFacts {
     /// `None` in a process that only enqueues.
     pub(crate) worker: Option<WorkerFacts>,
     pub(crate) connection: ConnectionStatus,
-    /// Why the broker takes no messages.
+    /// Duration and reason, if the broker blocks publishers.
     pub(crate) blocked: Option<(Duration, String)>,
 }
 
-/// How a connection stands.
+/// State of the backend's connection.
 #[derive(Debug, Clone)]
 pub(crate) enum ConnectionStatus {
-    /// The backend does not tell at once.
+    /// The backend couldn't report its health immediately.
     Unknown,
     Up,
     Reconnecting {
@@ -48,71 +50,71 @@ pub(crate) enum ConnectionStatus {
     Closed(Duration),
 }
 
-/// What is known of a worker.
+/// State of a worker, as input for the checks.
 #[derive(Debug, Clone)]
 pub(crate) struct WorkerFacts {
     pub(crate) phase: Phase,
-    /// How long ago a task panicked whose place another has taken.
+    /// Time since the last task panic that the worker recovered from, if any.
     pub(crate) panicked: Option<Duration>,
     pub(crate) slots: SlotUsage,
     pub(crate) queues: Vec<QueueFacts>,
 }
 
-/// Where a worker is in its life, and for how long.
+/// Lifecycle phase of a worker, with the time spent in it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Phase {
     Starting(Duration),
-    /// How long ago its dispatcher came round, and whether it was told to stop.
+    /// The worker consumes. `is_stopping` is true once a shutdown was requested.
     Working {
         heartbeat_age: Duration,
         is_stopping: bool,
     },
-    /// With its limit.
+    /// The worker is shutting down: elapsed time and shutdown timeout.
     Draining(Duration, Duration),
     Ended(Duration, ExitReason),
 }
 
-/// How a run came to its end.
+/// Reason why a worker stopped running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExitReason {
-    /// It gave its report.
+    /// The worker returned its report.
     Finished,
     Panicked,
-    /// Its future was dropped.
+    /// The worker's future was dropped.
     Dropped,
 }
 
-/// How many jobs run at once.
+/// Usage of a worker's concurrency slots.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SlotUsage {
     pub(crate) total: usize,
-    /// Since when all are taken.
+    /// Time for which all slots have been busy. `None` if a slot is free.
     pub(crate) full_for: Option<Duration>,
 }
 
-/// What is known of a queue that a worker consumes.
+/// State of a consumed queue, as input for its check.
 #[derive(Debug, Clone)]
 pub(crate) struct QueueFacts {
     pub(crate) name: &'static str,
-    /// Why it can't be consumed.
+    /// Duration and reason, if the queue can't be consumed.
     pub(crate) suspended: Option<(Duration, String)>,
-    /// Since when it has no consumer, whatever the reason.
+    /// Time without a consumer, for any reason. `None` if the queue has a consumer or needs none.
     pub(crate) no_consumer: Option<Duration>,
-    /// What keeps its deliveries from being settled.
+    /// Duration and reason, if deliveries can't be settled.
     pub(crate) settle_blocked: Option<(Duration, String)>,
     pub(crate) recent: RunCounts,
-    /// That it is paused, in words.
+    /// Description of the active pause, if any.
     pub(crate) paused: Option<String>,
 }
 
-/// How runs have ended lately.
+/// Numbers of job runs by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct RunCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,
 }
 
-/// What a check means for the process.
+/// Effect of a check on readiness and liveness, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Severity {
     Ok,
@@ -121,7 +123,7 @@ enum Severity {
     NotLive,
 }
 
-/// A check before it has a place in time.
+/// Internal form of a [`Check`], with a severity and a relative time.
 struct Finding {
     name: String,
     severity: Severity,
@@ -129,7 +131,7 @@ struct Finding {
     detail: String,
 }
 
-/// Decides. `now` is what the times of the checks are reckoned from.
+/// Runs all checks. `now` is used to convert durations into the timestamps of [`Check::since`].
 pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
     let mut findings = Vec::new();
     if let Some(WorkerFacts { phase, panicked, .. }) = &facts.worker {
@@ -200,7 +202,7 @@ fn check_connection(connection: &ConnectionStatus) -> Finding {
         ConnectionStatus::Reconnecting { since, attempts, reason } => {
             let severity = if *since < RECONNECT_GRACE { Severity::Degraded } else { Severity::NotReady };
             let detail = match attempts {
-                // The connection may be open, to a broker that does not answer.
+                // The connection may still be open, with an unresponsive broker.
                 0 => reason.clone(),
                 _ => format!("reconnecting, dialled {attempts} times: {reason}"),
             };
@@ -239,7 +241,7 @@ fn check_queue(facts: &QueueFacts) -> Finding {
     match facts {
         QueueFacts { paused: Some(paused), .. } => Finding { detail: paused.clone(), ..Finding::ok(&name) },
         QueueFacts { suspended: Some((since, why)), no_consumer, .. } => {
-            // The broker may have refused it some time after it was lost.
+            // The consumer may have been lost some time before the broker refused a new subscription.
             let since = since.max(no_consumer.as_ref().unwrap_or(since));
             Finding::new(&name, severity_after(*since), *since, &format!("it can't be consumed: {why}"))
         }

@@ -9,17 +9,17 @@ use crate::{
 };
 
 impl MemoryQueue {
-    /// Compares what a broker would compare.
+    /// Checks that a broker would accept `config` as a redeclaration of this queue.
     ///
     /// # Errors
     ///
-    /// [`Error::QueueMismatch`](crate::Error::QueueMismatch) with all that differ.
+    /// [`Error::QueueMismatch`](crate::Error::QueueMismatch) with all differing arguments.
     pub(super) fn check_equivalent(&self, config: &QueueConfig) -> Result<()> {
         let differing = self.differences(config);
         if differing.is_empty() { Ok(()) } else { Err(queue_mismatch_error(&config.name, &differing)) }
     }
 
-    /// What is not as it would be declared.
+    /// Returns the arguments in which this queue differs from `config`.
     pub(super) fn differences(&self, config: &QueueConfig) -> Vec<Difference> {
         let both = arguments(self.config()).into_iter().zip(arguments(config));
         both.filter(|(found, wanted)| found != wanted)
@@ -32,7 +32,7 @@ impl MemoryQueue {
     }
 }
 
-/// What makes a queue another queue for a broker, under the broker's names, always in the same order.
+/// Returns the arguments that RabbitMQ compares on a redeclaration, in a fixed order.
 fn arguments(config: &QueueConfig) -> [(&'static str, String); 7] {
     let quorum = config.kind == QueueKind::Quorum;
     let or_none = |value: Option<String>| value.unwrap_or_else(|| "none".to_owned());

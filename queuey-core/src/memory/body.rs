@@ -1,11 +1,11 @@
-//! What a message says.
+//! Parsed message bodies.
 
 use crate::{envelope::Envelope, error::format_error_chain};
 
-/// What a message says. It is behind a pointer, so that it is not copied each time a message goes on.
+/// Body of a message. Boxed, so that moving a message is cheap.
 pub(super) enum Body {
     Job(Box<Envelope>),
-    /// Bytes that are no envelope, and why.
+    /// Bytes that aren't a valid envelope, and the parse error.
     Malformed(Box<(Vec<u8>, String)>),
 }
 

@@ -1,4 +1,4 @@
-//! The control logs of a process.
+//! In-memory control logs.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -15,10 +15,10 @@ use crate::{
     error::{Error, Result},
 };
 
-/// How many messages a log keeps.
+/// Maximum length of a log. The oldest entries are dropped first.
 const MAX_LOG_ENTRIES: usize = 1_000;
 
-/// How many answers wait for whoever has asked.
+/// Maximum number of unread replies to a request. Further replies are dropped.
 const MAX_PENDING_REPLIES: usize = 1_000;
 
 /// The control logs by name.
@@ -34,7 +34,7 @@ struct ControlLog {
 #[derive(Default)]
 struct LogState {
     messages: VecDeque<Entry>,
-    /// The number of the first one that is kept.
+    /// Offset of the oldest retained entry.
     first_offset: usize,
     reply_senders: HashMap<String, mpsc::Sender<Vec<u8>>>,
     last_reply_id: u64,
@@ -56,11 +56,11 @@ impl ControlLogs {
 }
 
 impl ControlLog {
-    /// The message with this number, or the next that is kept, and the number after that.
+    /// Waits for the first retained entry at or after `offset`. Returns it with the next offset to read.
     async fn read_from(&self, offset: usize) -> (Entry, usize) {
         loop {
             let mut appended = std::pin::pin!(self.appended.notified());
-            // Listens before it looks.
+            // Register before checking, so that an append in between still wakes this task.
             appended.as_mut().enable();
             {
                 let state = self.lock();

@@ -1,4 +1,4 @@
-//! The dead letters of a queue in the order they came: jobs, and messages that are none.
+//! In-memory dead-letter queue, for jobs and malformed messages.
 
 use std::{
     collections::VecDeque,
@@ -12,12 +12,12 @@ use crate::{
     operate::{Death, Message, Read},
 };
 
-/// What is dead, the oldest first.
+/// Dead letters of one queue, the oldest first.
 #[derive(Default)]
 pub(super) struct DeadLetterQueue {
     entries: VecDeque<StoredDeadLetter>,
     next_number: u64,
-    /// Whether there is a pass: only one is allowed at a time.
+    /// True while a `DeadLetterBrowser` is open. Only one is allowed at a time.
     pub(super) is_browsed: bool,
 }
 
@@ -38,7 +38,7 @@ impl StoredDeadLetter {
 }
 
 impl DeadLetterQueue {
-    /// Adds one that has died now.
+    /// Appends a dead letter with the current time. For a malformed body, its parse error replaces `reason`.
     pub(super) fn add(&mut self, queue: &str, body: Body, cause: &str, reason: String) {
         let (attempts, reason) = match &body {
             Body::Job(envelope) => (Some(envelope.attempt), reason),
@@ -49,7 +49,7 @@ impl DeadLetterQueue {
         self.push(body, death);
     }
 
-    /// Adds one as it was.
+    /// Appends a dead letter with existing metadata.
     pub(super) fn push(&mut self, body: Body, death: Death) {
         self.entries.push_back(StoredDeadLetter { number: self.next_number, body, death });
         self.next_number += 1;
@@ -79,16 +79,17 @@ impl DeadLetterQueue {
         self.entries.iter().filter_map(malformed).collect()
     }
 
+    /// Returns the index of the first entry whose number is at least `number`.
     fn index_of(&self, number: u64) -> usize {
         self.entries.partition_point(|entry| entry.number < number)
     }
 
-    /// The number that the next one to come will have.
+    /// Returns the sequence number that the next dead letter will get.
     pub(super) fn next_number(&self) -> u64 {
         self.next_number
     }
 
-    /// The first one with a number from `next` to before `end`.
+    /// Returns the first dead letter with a number in `next..end`, if any.
     pub(super) fn read(&self, next: u64, end: u64) -> Option<Read> {
         let entry = self.entries.get(self.index_of(next)).filter(|entry| entry.number < end)?;
         Some(Read::new(entry.number, entry.message()))

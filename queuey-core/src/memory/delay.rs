@@ -1,4 +1,4 @@
-//! Messages that wait for their time.
+//! Storage and limits for delayed messages.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,19 +9,19 @@ use crate::{
     queue::{MAX_DELAY, QueueKind},
 };
 
-/// What is held for a queue, in the order it falls due; what falls due together, in the order it came.
+/// Delayed messages of a queue, ordered by due time and then by insertion.
 pub(super) struct DelayQueue<T> {
     delayed: BTreeMap<(Instant, u64), T>,
     next_number: u64,
 }
 
-/// The shortest wait of a deferral.
+/// Delay of a deferral that asks for zero.
 const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
 
 /// The longest delay on RabbitMQ's quorum queues: 388 days, which is 25 bits of seconds.
 const MAX_QUORUM_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
 
-/// A deferral never comes back at once.
+/// Replaces a zero delay, because a deferred job must always wait.
 pub(super) fn deferral_delay(delay: Duration) -> Duration {
     if delay.is_zero() { ZERO_DEFERRAL_DELAY } else { delay }
 }
@@ -49,7 +49,7 @@ impl<T> DelayQueue<T> {
         self.next_number += 1;
     }
 
-    /// Takes out the first one that is due, with the time it was due.
+    /// Removes the earliest item and returns it with its due time. Returns `None` if no item is due.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Instant, T)> {
         let first = self.delayed.first_entry()?;
         if first.key().0 > now {

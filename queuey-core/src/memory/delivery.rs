@@ -1,4 +1,4 @@
-//! Deliveries and the consumers that hand them out.
+//! Consumers and deliveries of the memory backend.
 
 use std::{
     future::Future,
@@ -29,13 +29,13 @@ use crate::{
     queue::QueueKind,
 };
 
-/// The most bytes of a message that is no job that its error carries.
+/// Maximum length of the body in an [`Error::Malformed`].
 const MAX_REPORTED_BODY_BYTES: usize = 64 * 1024;
 
 /// A subscription to a queue, shared by its stream and its deliveries.
 pub(super) struct Consumer {
     queue: Arc<MemoryQueue>,
-    /// Where all goes that follows from its deliveries: another one where this one is being replaced.
+    /// Target of retries, deferrals and dead letters. Differs from `queue` when an old queue is drained.
     successor_queue: Arc<MemoryQueue>,
     history: Arc<AckHistory>,
     /// Fires when the backend is closed.
@@ -64,7 +64,7 @@ impl Consumer {
         self.unsettled.load(SeqCst) >= self.prefetch
     }
 
-    /// Hands a message out, unless it is no job: that one is put aside.
+    /// Turns a message into a delivery. Dead-letters a malformed message and returns [`Error::Malformed`].
     fn deliver(self: &Arc<Self>, Message { body, meta }: Message) -> Result<Box<dyn Delivery>> {
         match body {
             Body::Job(envelope) => {
@@ -87,7 +87,7 @@ impl Consumer {
         }
     }
 
-    /// A delivery is out of a worker's hands.
+    /// Counts a delivery as settled, and wakes the consumer if it was at its prefetch limit.
     fn release_prefetch(&self) {
         self.queue.unsettled.fetch_sub(1, SeqCst);
         if self.unsettled.fetch_sub(1, SeqCst) == self.prefetch {
@@ -96,7 +96,7 @@ impl Consumer {
     }
 }
 
-/// The stream of a consumer. It takes a message from the queue only when it is asked for one.
+/// Delivery stream of a consumer. It has no buffer and takes a message only when polled.
 struct ConsumerStream {
     consumer: Arc<Consumer>,
     next_due: Option<Pin<Box<Sleep>>>,
@@ -136,7 +136,7 @@ impl Drop for ConsumerStream {
 
 struct MemoryDelivery {
     consumer: Arc<Consumer>,
-    /// Taken when it is settled.
+    /// `None` once the delivery is settled.
     envelope: Option<Box<Envelope>>,
     meta: MessageMeta,
 }
@@ -187,7 +187,7 @@ impl MemoryDelivery {
         Ok(())
     }
 
-    /// The envelope, once; the delivery is then out of the worker's hands.
+    /// Takes the envelope and frees its prefetch slot. Returns `None` if the delivery is already settled.
     fn take_envelope(&mut self) -> Option<Box<Envelope>> {
         let envelope = self.envelope.take();
         if envelope.is_some() {
@@ -196,7 +196,7 @@ impl MemoryDelivery {
         envelope
     }
 
-    /// Goes back to its queue, `given` back or lost.
+    /// Requeues the message unless it is settled. `is_explicit` is false if the delivery was dropped.
     fn requeue_unsettled(&mut self, is_explicit: bool) {
         if let Some(envelope) = self.envelope.take() {
             let message = Message { body: Body::Job(envelope), meta: self.meta };
@@ -227,7 +227,7 @@ impl Delivery for MemoryDelivery {
         Box::pin(async move {
             match self.settle_now(settlement) {
                 Ok(()) => Ok(()),
-                // A closed backend hands out nothing any more: the delivery is lost.
+                // No settlement can succeed on a closed backend, so the delivery is lost.
                 Err(error @ Error::ShutDown) => Err(SettleError { error, delivery: None }),
                 Err(error) => Err(SettleError { error, delivery: Some(self) }),
             }

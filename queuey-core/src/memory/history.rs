@@ -1,4 +1,4 @@
-//! What was acknowledged lately, for tests to look at.
+//! Bounded history of acknowledged deliveries, for assertions in tests.
 
 use std::{
     collections::VecDeque,
@@ -8,26 +8,26 @@ use std::{
 use super::queue::MemoryQueue;
 use crate::envelope::Envelope;
 
-/// How many deliveries are remembered.
+/// Maximum number of deliveries in the history.
 const MAX_ENTRIES: usize = 10_000;
 
-/// How many bytes they may have together. The last one is remembered whatever its size.
+/// Maximum total size of the history. The newest delivery is kept even if it is larger.
 const MAX_BYTES: usize = 64 * 1024 * 1024;
 
-/// About what a delivery takes beside its payload.
+/// Estimated size of an entry without its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 256;
 
-/// What came of an acknowledged delivery.
+/// Reason why a delivery was acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum AckKind {
-    /// The job was done.
+    /// The job succeeded.
     Succeeded,
     /// The attempt failed and the next one was scheduled.
     Retried,
     /// The job deferred itself.
     Deferred,
-    /// The job was not worth keeping.
+    /// The job was dropped without a dead letter.
     Discarded,
 }
 
@@ -43,7 +43,7 @@ struct HistoryState {
 }
 
 pub(super) struct AckedDelivery {
-    /// The queue it was consumed from; its envelope may name another.
+    /// The queue that the delivery counts for. The envelope may name another queue.
     pub(super) queue: Arc<MemoryQueue>,
     pub(super) envelope: Box<Envelope>,
     pub(super) kind: AckKind,
@@ -72,13 +72,13 @@ impl AckHistory {
         let mut state = self.lock();
         state.bytes += acked.size();
         state.deliveries.push_back(acked);
-        // Mostly there is one, and then the list takes no memory.
+        // Usually one entry is evicted, and then the vector doesn't allocate.
         let (mut evicted, mut more) = (None, Vec::new());
         while state.is_over_limit() {
             more.extend(std::mem::replace(&mut evicted, state.evict_oldest()));
         }
         drop(state);
-        // Freed outside the lock, where it holds nobody up.
+        // Free the entries outside the lock, to keep the critical section short.
         drop((evicted, more));
     }
 
@@ -108,7 +108,6 @@ mod tests {
 
     #[test]
     fn what_is_remembered_is_bounded_in_number_and_in_bytes() {
-        // W13
         let queue = Arc::new(MemoryQueue::new(QueueConfig::new("q")));
         let history = AckHistory::default();
         let record = |bytes: usize, count: usize| {

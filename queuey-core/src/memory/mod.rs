@@ -1,4 +1,4 @@
-//! A backend within the process, as strict as a broker: for tests, and for a first run without one.
+//! An in-process backend that is as strict as a broker, for tests and for trying queuey out.
 
 use std::{
     any::Any,
@@ -41,14 +41,21 @@ use delivery::Consumer;
 use history::AckHistory;
 use queue::{MemoryQueue, Message, check_size};
 
-/// A backend within the process, with the contract of the RabbitMQ backend: priorities, prefetch, delays, TTL,
-/// redelivery and its count, dead letters, and the same refusals.
+/// An in-process backend that behaves like the RabbitMQ backend: priorities, prefetch, delays, TTL,
+/// redelivery counts, dead letters and errors.
 ///
-/// Delays are exact (RabbitMQ's are rounded up) and run on tokio's clock, so that a paused clock works. A clone shares
-/// the queues.
+/// Delays are exact, whereas RabbitMQ's are rounded up. They use tokio's clock, so tests can pause time.
+/// Clones share their queues.
 ///
-/// For tests it tells what is where. Every such look is a snapshot, takes the variant of a queue set or a name, and panics
-/// for a queue that was never declared here, for a wrong name would look like an empty queue.
+/// Inspection methods such as [`pending`](Self::pending) return a snapshot. They take a variant of a queue
+/// set or a queue name.
+///
+/// # Panics
+///
+/// Methods that inspect a queue's messages panic if the queue was never declared on this backend. A
+/// misspelled name would otherwise look like an empty queue.
+///
+/// # Examples
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -72,105 +79,105 @@ struct Shared {
     queues: RwLock<HashMap<String, Arc<MemoryQueue>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
-    /// Fires when the backend is closed: what is in hand then is lost.
+    /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Cancellation>,
 }
 
 impl MemoryBackend {
-    /// A backend with no queues.
+    /// Creates a backend without queues.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The jobs that are ready on a queue, the next one first. Those in a worker's hands are not among them.
+    /// Returns the ready jobs of a queue in delivery order. Excludes delayed and in-flight jobs.
     #[track_caller]
     pub fn pending(&self, queue: impl QueueName) -> Vec<Envelope> {
         self.0.expect_queue(queue.queue_name()).ready()
     }
 
-    /// How many jobs of a queue are in the hands of workers.
+    /// Returns the number of jobs of a queue that are delivered but not yet settled.
     #[track_caller]
     pub fn unsettled(&self, queue: impl QueueName) -> usize {
         self.0.expect_queue(queue.queue_name()).unsettled.load(SeqCst)
     }
 
-    /// Whether these queues have nothing ready, held or in the hands of workers, all at one instant; foreign messages
-    /// count too.
+    /// Returns true if, at one instant, these queues have no ready, delayed or unsettled messages. Malformed
+    /// messages count too.
     #[track_caller]
     pub fn is_idle(&self, queues: &[impl QueueName]) -> bool {
         let mut declared = Vec::with_capacity(queues.len());
-        // A closure would be shown as the caller.
+        // With a closure, `track_caller` would report the closure as the location of a panic.
         for queue in queues {
             declared.push(self.0.expect_queue(queue.queue_name()));
         }
         let activity_counts =
             || declared.iter().map(|queue| queue.activity_if_idle()).collect::<Option<Vec<u64>>>();
-        // A job may go from one queue to another between two looks; then something came in.
+        // The queues are checked one by one, and a job may move between them meanwhile. Equal activity counts
+        // in two passes rule that out.
         activity_counts().is_some_and(|first| activity_counts().as_ref() == Some(&first))
     }
 
-    /// The jobs that are held for a queue, the first one due first.
+    /// Returns the delayed jobs of a queue, including retries, ordered by due time.
     #[track_caller]
     pub fn deferred(&self, queue: impl QueueName) -> Vec<Envelope> {
         self.0.expect_queue(queue.queue_name()).delayed()
     }
 
-    /// The dead letters of a queue with their reasons, the oldest first.
+    /// Returns the dead-lettered jobs of a queue with their reasons, the oldest first.
     #[track_caller]
     pub fn dead_letters(&self, queue: impl QueueName) -> Vec<(Envelope, String)> {
         self.0.expect_queue(queue.queue_name()).dead_letters()
     }
 
-    /// The messages of a queue that were no jobs, byte for byte with the reason, the oldest first.
+    /// Returns the body and parse error of each dead-lettered malformed message of a queue, the oldest first.
     #[track_caller]
     pub fn malformed(&self, queue: impl QueueName) -> Vec<(Vec<u8>, String)> {
         self.0.expect_queue(queue.queue_name()).malformed()
     }
 
-    /// Everything of a queue that was acknowledged, whatever came of it, the oldest first; as far as
-    /// [`settled`](Self::settled) goes back.
+    /// Returns a queue's deliveries in the [`settled`](Self::settled) history, the oldest first.
     #[track_caller]
     pub fn acked(&self, queue: impl QueueName) -> Vec<Envelope> {
         self.0.history.for_queue(&self.0.expect_queue(queue.queue_name()), |_| true)
     }
 
-    /// The jobs of a queue that were done, the oldest first; as far as [`settled`](Self::settled) goes back.
+    /// Returns a queue's succeeded jobs in the [`settled`](Self::settled) history, the oldest first.
     #[track_caller]
     pub fn succeeded(&self, queue: impl QueueName) -> Vec<Envelope> {
         self.0.history.for_queue(&self.0.expect_queue(queue.queue_name()), |kind| kind == AckKind::Succeeded)
     }
 
-    /// The attempts of a queue that were retried, as they were before the retry, the oldest first; as far as
-    /// [`settled`](Self::settled) goes back.
+    /// Returns a queue's retried attempts in the [`settled`](Self::settled) history, the oldest first. Each
+    /// envelope is that of the failed attempt.
     #[track_caller]
     pub fn retried(&self, queue: impl QueueName) -> Vec<Envelope> {
         self.0.history.for_queue(&self.0.expect_queue(queue.queue_name()), |kind| kind == AckKind::Retried)
     }
 
-    /// Everything that was acknowledged on any queue with what came of it, the oldest first; the last 10,000,
-    /// or as many of them as have 64 MiB.
+    /// Returns the succeeded, retried, deferred and discarded deliveries of all queues, the oldest first. The
+    /// history keeps the last 10,000 deliveries, up to 64 MiB.
     pub fn settled(&self) -> Vec<(Envelope, AckKind)> {
         self.0.history.all()
     }
 
-    /// The names of the queues, sorted; their dead-letter queues are not among them.
+    /// Returns the sorted names of the declared queues, without dead-letter queues.
     pub fn queue_names(&self) -> Vec<String> {
         let mut names: Vec<String> = self.0.queues().keys().cloned().collect();
         names.sort_unstable();
         names
     }
 
-    /// How a queue was first declared, if it was.
+    /// Returns the configuration that a queue was first declared with, or `None` if it is undeclared.
     pub fn queue_config(&self, queue: impl QueueName) -> Option<QueueConfig> {
         self.0.queues().get(queue.queue_name()).map(|queue| queue.config().clone())
     }
 
-    /// Whether it was closed.
+    /// Returns true if the backend was closed.
     pub fn is_closed(&self) -> bool {
         self.0.closed.is_cancelled()
     }
 
-    /// Puts any bytes on a queue, as a foreign client may. What is no envelope is put aside when it is delivered.
+    /// Publishes raw bytes, as another client could. An invalid envelope is dead-lettered on delivery.
     ///
     /// # Errors
     ///
@@ -188,7 +195,7 @@ impl Shared {
         self.queues.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A queue to look at.
+    /// Returns a queue for inspection. Panics if it is undeclared.
     #[track_caller]
     fn expect_queue(&self, name: &str) -> Arc<MemoryQueue> {
         let queues = self.queues();

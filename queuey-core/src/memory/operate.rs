@@ -1,4 +1,4 @@
-//! What operators ask of the memory backend: the same as of a broker, for tests of their tools.
+//! [`Operate`] for the memory backend, so that operator tools can be tested without a broker.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -20,18 +20,18 @@ use crate::{
 
 const DEAD_SUFFIX: &str = QueueSuffixes::DEFAULT.dead;
 
-/// A pass over the dead letters of a queue. They stay there until they are removed.
+/// Exclusive cursor over the dead letters of a queue. Reading leaves them in the queue.
 struct DeadLetterBrowser {
     queue: Arc<MemoryQueue>,
     ready: u64,
-    /// The number of the next one at least.
+    /// Lowest sequence number that is still unread.
     next: u64,
-    /// Those that came later have this number at least.
+    /// Exclusive upper bound of the sequence numbers. Excludes dead letters added after the start.
     end: u64,
 }
 
 impl DeadLetterBrowser {
-    /// Begins a pass, unless there is one.
+    /// Opens a browser. Returns `None` if the queue already has one.
     fn begin(queue: &Arc<MemoryQueue>) -> Option<Self> {
         queue.with_dead_letters(|dead| {
             let is_free = !std::mem::replace(&mut dead.is_browsed, true);
@@ -70,10 +70,10 @@ impl Drop for DeadLetterBrowser {
     }
 }
 
-/// A queue by the name that it has on a broker.
+/// The job queue or dead-letter queue that a name refers to.
 enum ResolvedQueue {
     Jobs(Arc<MemoryQueue>),
-    /// The dead letters of this one.
+    /// The dead-letter queue of this job queue.
     DeadLetters(Arc<MemoryQueue>),
 }
 
@@ -178,7 +178,7 @@ impl Operate for MemoryBackend {
 
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            // The dead letters of a queue are a part of it here.
+            // This backend stores dead letters inside their job queue, so both are deleted together.
             if let Ok(ResolvedQueue::Jobs(found)) = self.0.find(queue) {
                 let is_empty =
                     found.activity_if_idle().is_some() && found.with_dead_letters(|dead| dead.len()) == 0;

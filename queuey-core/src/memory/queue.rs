@@ -1,4 +1,4 @@
-//! One queue: what is ready, what is held, what was given up on, and who waits for more.
+//! One in-memory queue with its ready messages, delayed messages, dead letters and consumers.
 
 use std::{
     cmp::Reverse,
@@ -25,31 +25,30 @@ use crate::{
     queue::{QueueConfig, QueueKind},
 };
 
-/// Priorities above this are served like it, on a quorum queue (RabbitMQ 4.3 has 32 levels).
+/// Highest priority on a quorum queue; higher values are clamped. RabbitMQ 4.3 has 32 levels.
 const MAX_QUORUM_PRIORITY: u8 = 31;
 
-/// A message may be this large, as on a RabbitMQ of the 4.x series that is not told otherwise.
+/// Maximum message size, the default of RabbitMQ 4.x.
 const MAX_MESSAGE_BYTES: usize = 16 * 1024 * 1024;
 
 pub(super) struct MemoryQueue {
     config: QueueConfig,
-    /// How much is in the hands of consumers.
+    /// Number of unsettled deliveries over all consumers.
     pub(super) unsettled: AtomicUsize,
-    /// What is told of its schedules.
     pub(super) schedules: ScheduleQueue,
     state: Mutex<State>,
 }
 
 struct State {
-    /// The highest level first; within one the order of their numbers.
+    /// Ready messages by priority, the highest first. Each level is sorted by sequence number.
     ready: BTreeMap<Reverse<u8>, VecDeque<Message>>,
     delayed: DelayQueue<Message>,
     dead: DeadLetterQueue,
-    /// The streams of consumers that found nothing.
+    /// Wakers of the consumers that wait for a message.
     idle: Vec<Arc<AtomicWaker>>,
     consumers: Vec<Arc<AtomicWaker>>,
     next_sequence: u64,
-    /// How often anything came in or was handed out.
+    /// Counter of publishes and deliveries. Reveals activity between two idle checks.
     activity: u64,
 }
 
@@ -59,19 +58,19 @@ pub(super) struct Message {
     pub(super) meta: MessageMeta,
 }
 
-/// Where a message stands in its queue; it keeps that while it is handed out.
+/// Position and delivery history of a message. Kept during a delivery, so that a requeue restores the order.
 #[derive(Clone, Copy, Default)]
 pub(super) struct MessageMeta {
-    /// The level it is served at.
+    /// Priority, clamped to the queue's maximum once the message is ready.
     priority: u8,
-    /// Its place within the level.
+    /// Position within the priority level.
     sequence: u64,
     expires_at: Option<Instant>,
-    /// Whether it was handed out before.
+    /// True if the message was delivered before.
     pub(super) redelivered: bool,
-    /// How often it was handed out and never settled, as the queue counts.
+    /// Number of requeues that count towards the delivery limit.
     pub(super) delivery_count: u32,
-    /// When its wait was over, where it was held.
+    /// End of the message's delay. `None` if it had no delay.
     pub(super) due: Option<Instant>,
 }
 
@@ -114,7 +113,7 @@ impl MemoryQueue {
         &self.config
     }
 
-    /// Takes an envelope in, at once or after a delay.
+    /// Adds a job that becomes ready after `delay`. Fails if the job is too large or the delay too long.
     pub(super) fn publish(&self, envelope: Envelope, delay: Duration) -> Result<()> {
         check_envelope_size(&envelope)?;
         if delay.is_zero() {
@@ -129,7 +128,7 @@ impl MemoryQueue {
         Ok(())
     }
 
-    /// Takes an envelope in ahead of everything, whatever its own priority.
+    /// Adds a job at the queue's highest priority, ignoring the envelope's priority.
     pub(super) fn publish_at_top_priority(&self, envelope: Envelope) -> Result<()> {
         check_envelope_size(&envelope)?;
         let meta = MessageMeta { priority: u8::MAX, ..MessageMeta::default() };
@@ -137,7 +136,7 @@ impl MemoryQueue {
         Ok(())
     }
 
-    /// Puts a message at the back of its level, behind all that fell due before.
+    /// Appends a message to its priority level, behind delayed messages that are already due.
     pub(super) fn push(&self, message: Message) {
         let mut state = self.lock();
         self.process_timers(&mut state);
@@ -145,7 +144,7 @@ impl MemoryQueue {
         state.wake();
     }
 
-    /// Puts a message at the back of its level; one that was held entered when it was due.
+    /// Appends a message to its priority level. The TTL of a delayed message starts at `due`.
     fn push_locked(&self, state: &mut State, message: Message, due: Option<Instant>) {
         let sequence = state.next_sequence;
         state.next_sequence += 1;
@@ -163,9 +162,9 @@ impl MemoryQueue {
         }
     }
 
-    /// Takes back a message that was handed out and never settled, to the place it had.
+    /// Requeues a message at its original position, or dead-letters it if it exceeds the delivery limit.
     ///
-    /// What was `given` back does not count on a quorum queue, and is flagged all the same (RabbitMQ 4.3).
+    /// As on RabbitMQ 4.3, an explicit requeue on a quorum queue sets `redelivered` but isn't counted.
     pub(super) fn requeue(&self, mut message: Message, is_explicit: bool) {
         message.meta.redelivered = true;
         if !(is_explicit && self.config.kind == QueueKind::Quorum) {
@@ -187,13 +186,14 @@ impl MemoryQueue {
         state.wake();
     }
 
-    /// A quorum queue has a limit of its own, twice the worker's.
+    /// Returns true if the message exceeds a quorum queue's own limit, which is twice the worker's.
     fn exceeds_delivery_limit(&self, message: &Message) -> bool {
         let limit = self.config.redelivery_limit.unwrap_or(u32::MAX).saturating_mul(2);
         self.config.kind == QueueKind::Quorum && message.meta.delivery_count > limit
     }
 
-    /// The next message, in hand from now on, or when it is worth looking again. A consumer that finds nothing is woken by the next one.
+    /// Takes the next ready message and counts it as unsettled. If there is none, registers `waker` and
+    /// returns `Err` with the due time of the next delayed message, if any.
     pub(super) fn pop_or_register(&self, waker: &Arc<AtomicWaker>) -> Result<Message, Option<Instant>> {
         let mut state = self.lock();
         self.process_timers(&mut state);
@@ -210,7 +210,7 @@ impl MemoryQueue {
         })
     }
 
-    /// Moves what has fallen due, and drops what has expired.
+    /// Makes due messages ready, and drops or dead-letters expired messages.
     fn process_timers(&self, state: &mut State) {
         if state.delayed.is_empty() && self.config.message_ttl.is_none() {
             return;
@@ -240,7 +240,6 @@ impl MemoryQueue {
         }
     }
 
-    /// Keeps a message as a dead letter.
     pub(super) fn dead_letter(&self, message: Message, cause: &str, reason: &str) {
         self.dead_letter_locked(&mut self.lock(), message, cause, reason);
     }
@@ -249,14 +248,14 @@ impl MemoryQueue {
         state.dead.add(&self.config.name, message.body, cause, reason.to_owned());
     }
 
-    /// Does something with the dead letters, once those that have expired by now are among them.
+    /// Calls `act` with the dead-letter queue, after processing expired messages.
     pub(super) fn with_dead_letters<T>(&self, act: impl FnOnce(&mut DeadLetterQueue) -> T) -> T {
         let mut state = self.lock();
         self.process_timers(&mut state);
         act(&mut state.dead)
     }
 
-    /// Drops all that is ready, and gives how much that was.
+    /// Deletes all ready messages and returns their number.
     pub(super) fn purge(&self) -> usize {
         let mut state = self.lock();
         self.process_timers(&mut state);
@@ -297,12 +296,12 @@ impl MemoryQueue {
         self.lock().consumers.len()
     }
 
-    /// Wakes every consumer, whatever it waits for.
+    /// Wakes all consumers, including those at their prefetch limit.
     pub(super) fn wake_all(&self) {
         self.lock().consumers.iter().for_each(|waker| waker.wake());
     }
 
-    /// How often anything came in or was handed out so far, unless something is ready, held or in hand.
+    /// Returns the activity counter, or `None` if a message is ready, delayed or unsettled.
     pub(super) fn activity_if_idle(&self) -> Option<u64> {
         let mut state = self.lock();
         self.process_timers(&mut state);
@@ -327,14 +326,14 @@ impl State {
 }
 
 fn check_envelope_size(envelope: &Envelope) -> Result<()> {
-    // What is far below the limit is not worth writing out.
+    // Skip the serialization if the estimate is far below the limit.
     match envelope.estimated_size() {
         size if size < MAX_MESSAGE_BYTES / 8 => Ok(()),
         _ => check_size(envelope.to_bytes().len()),
     }
 }
 
-/// Refuses what is larger than a message may be.
+/// Fails with [`Error::TooLarge`] if `size` exceeds the maximum message size.
 pub(super) fn check_size(size: usize) -> Result<()> {
     if size > MAX_MESSAGE_BYTES { Err(Error::TooLarge { size, limit: MAX_MESSAGE_BYTES }) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! The schedule queue of a queue: one of its seats is given all there is.
+//! In-memory schedule queue with a single active consumer.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -8,7 +8,7 @@ use std::{
 
 use crate::recurring::{Listing, Notice, Received};
 
-/// Who leads, for people: there is no other process.
+/// Display name of the leader. All workers of a memory backend share one process.
 pub(super) const LEADER_NAME: &str = "this process";
 
 /// The notices of the schedules of a queue.
@@ -19,7 +19,7 @@ pub(super) struct ScheduleQueue(Mutex<State>);
 struct State {
     ready: VecDeque<Received>,
     unacked: BTreeMap<u64, Notice>,
-    /// In the order in which they came; the first one is given what there is.
+    /// Subscribers, the oldest first. Only the first receives notices.
     subscribers: Vec<Subscriber>,
     last_id: u64,
 }

@@ -30,7 +30,8 @@ pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Cancellation>) -> S
 }
 
 impl ScheduleSubscription {
-    /// Publishes `notice` to the schedule queue and then `job` to its queue, unless the subscription has ended.
+    /// Publishes `notice` to the schedule queue and then `job` to its queue. Returns `InDoubt` without
+    /// publishing if the subscription has ended.
     fn publish(&self, job: Option<&Envelope>, notice: Option<Notice>) -> Told {
         if self.closed.is_cancelled() || !self.queue.schedules.publish(self.id, notice) {
             return Told::InDoubt;
@@ -58,7 +59,7 @@ impl Seat for ScheduleSubscription {
     }
 
     fn answer<'a>(&'a self, _: &'a str, _: &'a Listing) -> BoxFuture<'a, ()> {
-        // Nobody has to ask: all of it can be seen.
+        // This backend reads listings directly from the schedule queue and sends no questions.
         Box::pin(async {})
     }
 

@@ -1,19 +1,19 @@
-//! What is told of connections, and of the queues in which jobs wait.
+//! Event details for connections and hold queues.
 
 use std::time::Duration;
 
-/// What a connection is for.
+/// Purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Role {
-    /// To publish.
+    /// Publishing messages.
     Publish,
-    /// To consume.
+    /// Consuming messages.
     Consume,
 }
 
 impl Role {
-    /// As metrics name it.
+    /// Returns the metric label: `publish` or `consume`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Publish => "publish",
@@ -22,49 +22,50 @@ impl Role {
     }
 }
 
-/// How a connection stands.
+/// State of a connection to the broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ConnectionState {
-    /// It is there, for the first time or again.
+    /// The connection was established.
     Up {
-        /// Whether it had been lost.
+        /// True after a reconnect, false for the first connection.
         again: bool,
     },
-    /// It is lost, for so much longer since this was told last.
+    /// The connection is down.
     Down {
-        /// Zero when it was lost just now.
+        /// Downtime since the previous report. Zero in the first report of an outage.
         more: Duration,
     },
-    /// The broker takes no messages, for so much longer since this was told last.
+    /// The broker blocks publishers.
     Blocked {
-        /// Zero when that has just begun.
+        /// Blocked time since the previous report. Zero in the first report.
         more: Duration,
     },
-    /// The broker takes messages again.
+    /// The broker stopped blocking publishers.
     Unblocked,
-    /// The backend has closed it.
+    /// The backend closed the connection.
     Closed,
 }
 
-/// What was done so that a hold queue outlives what waits in it.
+/// Action that kept a hold queue from expiring before a delayed job in it is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum HoldLease {
-    /// An earlier declare served.
+    /// An earlier declare of the queue was recent enough.
     Shared,
     /// The queue was declared.
     Renewed,
-    /// The confirmation came late, and another declare showed that the queue has lived throughout.
+    /// The confirm arrived late, but another declare proved that the queue had existed throughout.
     Saved,
-    /// The confirmation came so late that the queue may be gone: the message was published again, and may be there twice.
+    /// The confirm arrived so late that the queue may have expired. The message was republished and may be
+    /// duplicated.
     Republished,
-    /// The broker was slow again, and the message waits a little longer.
+    /// The broker was slow repeatedly, so the message got a slightly longer delay.
     Lengthened,
 }
 
 impl HoldLease {
-    /// As metrics name it.
+    /// Returns the metric label, such as `shared` or `renewed`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Shared => "shared",

@@ -1,4 +1,4 @@
-//! All who hear, told one after the other.
+//! Dispatch of events to a list of observers.
 
 use std::{
     fmt,
@@ -14,10 +14,11 @@ use tracing::error;
 
 use super::{Observation, Observer, Scope};
 
-/// Observers in the order in which they were added. Where there are none, telling them costs a look.
+/// A list of observers, called in the order they were added. An empty list costs one check per event.
 #[derive(Clone, Default)]
 pub struct Observers(Option<Arc<[GuardedObserver]>>);
 
+/// An observer with a flag that limits logging to its first panic.
 #[derive(Clone)]
 struct GuardedObserver {
     observer: Arc<dyn Observer>,
@@ -25,25 +26,25 @@ struct GuardedObserver {
 }
 
 impl Observers {
-    /// The same with one more.
+    /// Returns a copy of the list with `observer` appended.
     #[must_use]
     pub fn with(&self, observer: impl Observer) -> Self {
         let added = GuardedObserver { observer: Arc::new(observer), has_panicked: Arc::default() };
         Observers(Some(self.all().iter().cloned().chain([added]).collect()))
     }
 
-    /// These, and then those.
+    /// Returns a copy of the list with `others` appended.
     pub(crate) fn concat(&self, others: &Self) -> Self {
         let all: Arc<[GuardedObserver]> = self.all().iter().chain(others.all()).cloned().collect();
         Observers((!all.is_empty()).then_some(all))
     }
 
-    /// Whether nobody hears.
+    /// Returns true if there are no observers.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Tells all of them.
+    /// Passes an event to every observer, catching panics.
     pub fn tell(&self, observation: &Observation<'_>) {
         for GuardedObserver { observer, has_panicked } in self.all() {
             let result = std::panic::catch_unwind(AssertUnwindSafe(|| observer.observe(observation)));
@@ -53,7 +54,7 @@ impl Observers {
         }
     }
 
-    /// Those that hear of this alone, each in the place of the one it comes from.
+    /// Returns the list for `scope`: each observer is replaced by its scoped observer, if it has one.
     #[must_use]
     pub(crate) fn within(&self, scope: Scope<'_>) -> Self {
         let narrowed = self.all().iter().map(|guarded| match guarded.observer.within(scope) {
@@ -63,7 +64,7 @@ impl Observers {
         Observers(self.0.is_some().then(|| narrowed.collect()))
     }
 
-    /// The time, where somebody wants to know how long something takes.
+    /// Returns the current time. Without observers, skips reading the clock and returns `None`.
     pub(crate) fn now(&self) -> Option<Instant> {
         self.0.as_ref().map(|_| Instant::now())
     }

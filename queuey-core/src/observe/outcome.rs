@@ -1,33 +1,33 @@
-//! How runs and deliveries end.
+//! Outcomes of runs and deliveries.
 
 use crate::dead_letter::DeadLetterCause;
 
-/// What became of a delivery.
+/// Outcome of a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum JobOutcome {
-    /// The job is done.
+    /// The job succeeded.
     Succeeded,
     /// The attempt failed, and there will be another.
     Retried,
-    /// The job has put itself off.
+    /// The handler deferred the job.
     Deferred,
-    /// The job was not worth keeping.
+    /// The job was dropped without a dead letter.
     Discarded,
-    /// The job was given up on.
+    /// The job was dead-lettered.
     Dead(DeadLetterCause),
-    /// It was handed back: by its handler, unstarted, or because its worker was stopping.
+    /// The job was requeued: at its handler's request, before it started, or because of a shutdown.
     Requeued,
-    /// A copy that counts that it came back has taken its place.
+    /// The redelivered job was republished with a higher redelivery count.
     Redelivered,
-    /// The broker took it back before it was settled, and hands it out again.
+    /// The delivery was lost before it was settled. The broker redelivers the job.
     Lost,
-    /// Its run was cut off at the deadline of a shutdown, and it was handed back.
+    /// The run was aborted at the shutdown deadline, and the job was requeued.
     Aborted,
 }
 
 impl JobOutcome {
-    /// As metrics name it: `succeeded`, `dead`…
+    /// Returns the metric label, such as `succeeded` or `dead`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Succeeded => "succeeded",
@@ -42,28 +42,28 @@ impl JobOutcome {
         }
     }
 
-    /// Whether the job will not run again.
+    /// Returns true if the job will not run again.
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Succeeded | Self::Discarded | Self::Dead(_))
     }
 }
 
-/// How a run failed.
+/// Kind of failure of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Failure {
-    /// The handler answered with an error.
+    /// The handler returned an error.
     Error,
-    /// It panicked.
+    /// The handler panicked.
     Panic,
-    /// It was cut off at its time limit.
+    /// The run exceeded its timeout.
     Timeout,
-    /// The payload does not have the job's shape, so it did not run.
+    /// The payload couldn't be deserialized, so the handler was skipped.
     Decode,
 }
 
 impl Failure {
-    /// As traces name it: `error`, `panic`…
+    /// Returns the name used in traces, such as `error` or `panic`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Error => "error",

@@ -1,38 +1,38 @@
-//! What the workers of a queue tell one another about its schedules.
+//! Messages on a schedule queue, and the result of publishing them.
 //!
-//! Each queue with schedules has a schedule queue beside it. The last firing of each schedule stays there, unacknowledged in
-//! the hands of one worker, the leader; whoever is given it fires next.
+//! The [parent module](super) describes the protocol.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{envelope::Envelope, error::Error};
 
-/// The last firing of a schedule. It travels with the job that it fired, and by itself where there is none.
+/// Record of a schedule's latest run. It is published with that run's job, or alone to update the record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Firing {
     /// The schedule's name.
     pub schedule: String,
-    /// What it was fired for, in milliseconds since the Unix epoch. All up to here is done.
+    /// Due time of the run in milliseconds since the Unix epoch. All runs up to this time count as done.
     pub tick: u64,
-    /// Counts what was told of the schedule: of two firings the one with the higher number holds.
+    /// Version of the record, incremented with each publish. The highest generation wins.
     pub generation: u64,
-    /// The rule that it was fired by, in words.
+    /// The schedule's rule as text, such as `every 15m`.
     pub rule: String,
-    /// Who fired, for people. Empty where nobody has yet.
+    /// Display name of the worker that fired. Empty if the schedule has yet to fire under this rule.
     pub by: String,
-    /// Since when no leader has known the schedule, in milliseconds since the Unix epoch.
+    /// Time since which the leaders have lacked this schedule, in milliseconds since the Unix epoch. `None`
+    /// if the leader has it configured.
     pub unknown_since: Option<u64>,
 }
 
 impl Firing {
-    /// Whether this holds against another of the same schedule.
+    /// Returns true if this firing wins over `other`, which belongs to the same schedule.
     pub(crate) fn supersedes(&self, other: &Firing) -> bool {
-        // Of two that were begun at once the earlier one leaves nothing out.
+        // For equal generations the earlier time wins, so that no run is skipped.
         (self.generation, other.tick) > (other.generation, self.tick)
     }
 
-    /// The same as one that holds against nothing that the schedule queue has.
+    /// Resets the generation to zero, so that any regular firing on the schedule queue wins over this one.
     pub(crate) fn into_fallback(self) -> Firing {
         Firing { generation: 0, ..self }
     }
@@ -48,31 +48,32 @@ impl Firing {
 pub enum Notice {
     /// The last firing of a schedule.
     Fired(Firing),
-    /// Comes back to a leader once it has all that was there before.
+    /// Marker with a unique id. When a new leader receives its own barrier, it has all earlier notices.
     Barrier(Uuid),
-    /// A job that was fired over a connection that broke before the answer came: it may be on its queue, or not.
+    /// A job whose publish has an unknown outcome, for example because the connection broke before the
+    /// confirm.
     Doubt {
-        /// What it was fired as.
+        /// The firing that was published with the job.
         firing: Firing,
         /// The job.
         job: Box<Envelope>,
     },
-    /// Somebody wants to see the schedules.
+    /// A request for the leader's list of schedules.
     Question {
-        /// Where the answer goes, as the backend has it.
+        /// Backend-specific reply address.
         reply_to: String,
     },
-    /// Nothing that this version knows. It is let go.
+    /// A message that this version can't parse. The leader acknowledges and ignores it.
     Unknown,
 }
 
-/// What became of something published.
+/// Result of a publish through a [`Seat`](super::Seat).
 #[derive(Debug)]
 pub enum Told {
-    /// It is kept, by all that it was for.
+    /// All target queues confirmed the message.
     Kept,
-    /// It was refused, by one of them at least. The schedule queue may have it all the same.
+    /// At least one target queue rejected the message. The schedule queue may still have stored it.
     Refused(Error),
-    /// Nobody knows: the place was lost before the answer came.
+    /// The outcome is unknown, because the subscription was lost before the confirm.
     InDoubt,
 }

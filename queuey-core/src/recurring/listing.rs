@@ -1,4 +1,4 @@
-//! The schedules of a queue, for whoever wants to see them.
+//! The list of a queue's schedules, for operators.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 use super::{firing::Firing, recurrence::Recurrence};
 use crate::clock;
 
-/// The schedules of a queue as its leader has them, or as they were left. Given by
+/// The schedules of a queue, from its leader or, without a leader, from the schedule queue. Returned by
 /// [`Backend::schedules`](crate::Backend::schedules).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Listing {
-    /// Who fires them; `None` where no worker does.
+    /// Name of the worker that fires the schedules. `None` if there is no leader.
     pub leader: Option<String>,
-    /// The last firing of each schedule, by name.
+    /// The last firing of each schedule, sorted by name.
     pub schedules: Vec<Firing>,
 }
 
 impl Listing {
-    /// Puts together what a backend has found; of several firings of a schedule the one that holds.
+    /// Creates a listing. Keeps the firing with the highest generation for each schedule.
     pub fn new(leader: Option<String>, firings: impl IntoIterator<Item = Firing>) -> Self {
         let mut schedules: Vec<Firing> = Vec::new();
         for firing in firings {
@@ -33,24 +33,25 @@ impl Listing {
         Listing { leader, schedules }
     }
 
-    /// As it travels.
+    /// Serializes the listing as JSON.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) gives; `None` for anything else.
+    /// Parses the output of [`to_bytes`](Self::to_bytes). Returns `None` for invalid input.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
     }
 }
 
 impl Firing {
-    /// When the schedule was fired last; `None` where it never was by this rule.
+    /// Returns the due time of the last run. `None` if the schedule has yet to fire under its current rule.
     pub fn last(&self) -> Option<SystemTime> {
         (!self.by.is_empty()).then(|| to_system_time(self.tick))
     }
 
-    /// When it comes round next, going by the clock of this machine. `None` for a rule that can't be read here.
+    /// Returns the due time of the next run, by this machine's clock. `None` if the rule can't be parsed or
+    /// has no further run.
     pub fn next(&self) -> Option<SystemTime> {
         let rule = Recurrence::from_text(&self.rule)?;
         rule.next_after(self.tick.max(clock::now_ms())).map(to_system_time)

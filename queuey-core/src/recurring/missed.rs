@@ -1,48 +1,50 @@
-//! What becomes of ticks that nobody fired in time. Pure.
+//! Catching up on missed scheduled runs. No I/O.
 
 use std::time::Duration;
 
 use super::recurrence::Recurrence;
 use crate::clock;
 
-/// How many missed ticks are made up for with [`Missed::All`].
+/// Maximum number of missed runs that [`Missed::All`] fires.
 const MAX_CATCH_UP_RUNS: usize = 100;
 
-/// With [`Missed::Skip`] a tick still counts as fired in time after this long: as long as another worker may need to take over.
+/// Maximum lateness of a run under [`Missed::Skip`]. Long enough for another worker to take over.
 const SKIP_GRACE: Duration = Duration::from_secs(60);
 
-/// What becomes of the ticks that no worker was there to fire.
+/// Policy for scheduled runs that were due while no worker could fire them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum Missed {
-    /// They are left out, but for one within the last minute.
+    /// Skips missed runs. The latest run still fires if it is at most a minute late.
     Skip,
-    /// The latest of them is fired, the others are left out.
+    /// Fires only the latest missed run. This is the default.
     #[default]
     Latest,
-    /// All are fired, one after the other: the last hundred at most.
+    /// Fires the missed runs in order, at most the last 100.
     All,
 }
 
-/// What is made up for.
+/// A schedule's settings for missed runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CatchUp {
     pub(crate) missed: Missed,
-    /// How late a tick may be fired.
+    /// Maximum lateness of a run. `None` means no limit.
     pub(crate) within: Option<Duration>,
 }
 
-/// What a schedule has to do.
+/// Decision to fire the run with a given due time, or to wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Due {
     Fire(u64),
-    /// Nothing before this instant, where there is one.
+    /// Wait until the next run is due. `None` if there is no further run.
     Wait(Option<u64>),
 }
 
 impl CatchUp {
-    /// The tick to fire now, given the last one that was. If the leader before this one fires later by `lag` milliseconds, a tick may be
-    /// late by as much more.
+    /// Returns the run to fire now or the time to wait for, given that all runs up to `last` are done.
+    ///
+    /// `lag` extends the allowed lateness by the milliseconds that the previous leader would have fired
+    /// later.
     pub(crate) fn due(self, rule: &Recurrence, last: u64, lag: u64, now: u64) -> Due {
         let (max_runs, within) = match self.missed {
             Missed::Skip => (1, Some(SKIP_GRACE)),
@@ -50,7 +52,7 @@ impl CatchUp {
             Missed::All => (MAX_CATCH_UP_RUNS, self.within),
         };
         let oldest = within.map_or(0, |within| now.saturating_sub(clock::millis(within).saturating_add(lag)));
-        // A tick that is as late as allowed still counts.
+        // The lateness limit is inclusive.
         let floor = last.max(oldest.saturating_sub(1));
         match oldest_of_recent_runs(rule, floor, now, max_runs) {
             Some(tick) => Due::Fire(tick),
@@ -59,8 +61,8 @@ impl CatchUp {
     }
 }
 
-/// The first of the last `most` ticks after one instant and up to another. It looks back ever farther, so that a long time
-/// without a worker costs no more than a short one.
+/// Returns the oldest of the last `max_runs` runs in `(after, now]`, if any. The search window doubles
+/// backwards from `now`, so that a long outage is as cheap as a short one.
 fn oldest_of_recent_runs(rule: &Recurrence, after: u64, now: u64, max_runs: usize) -> Option<u64> {
     let mut lookback_ms = 1_000;
     loop {
@@ -120,7 +122,7 @@ mod tests {
             assert_eq!(ticks, expected, "{missed:?} {within:?} {last} {now}");
             assert_eq!(until, Some((last.max(now) / minute + 1) * minute));
         }
-        // Ten minutes were missed of a schedule that comes round each hour: too late for one that skips.
+        // An hourly run is ten minutes late, which is too late for `Skip`.
         let hour = 60 * minute;
         assert_eq!(fired(Missed::Skip, None, hour, 0, hour + 10 * minute).0, [0; 0]);
         // A year without a worker.

@@ -1,4 +1,4 @@
-//! When a schedule comes round: from a rule and an instant to the next tick. Pure but for the table of zones.
+//! Calculation of a schedule's due times. No I/O except for loading time zone data.
 //!
 //! Instants are milliseconds since the Unix epoch.
 
@@ -12,31 +12,31 @@ use queuey_cron::Cron;
 
 use crate::duration::{format_exact, parse};
 
-/// Maximum difference between the times of a scheduled run in two versions of the time zone data, in milliseconds.
+/// Maximum difference between the due times of a run in two versions of the time zone data.
 const MAX_ZONE_DIFFERENCE_MS: u64 = 3 * 3_600_000;
 
-/// How often something comes round.
+/// Rule for the due times of a schedule: an interval or a cron expression.
 #[derive(Debug, Clone)]
 pub(crate) enum Recurrence {
-    /// At every multiple of so many milliseconds since the epoch, so that all workers agree.
+    /// Interval in milliseconds. Counted from the epoch, so that all workers agree.
     Every(u64),
     Cron {
         cron: Box<Cron>,
         zone: TimeZone,
-        /// As it was written, with single blanks, and its zone.
+        /// The expression and the zone, in lower case and with single spaces.
         text: String,
     },
 }
 
 impl Recurrence {
-    /// Reads an expression for a zone by its IANA name.
+    /// Parses a cron expression for the time zone with the IANA name `zone`.
     ///
     /// # Errors
     ///
-    /// What is wrong with one of them.
+    /// A message for the user if the expression is invalid or the zone is unknown.
     pub(crate) fn cron(expression: &str, zone: &str) -> Result<Self, String> {
         let cron = Cron::parse(expression).map_err(|mistake| format!("`{expression}`: {mistake}"))?;
-        // What the compiler has accepted is known here, however old or short the table of the system is.
+        // The bundled data have every zone that the derive macro accepts, even if the system's data lack it.
         let found = TimeZone::get(zone).or_else(|_| TimeZoneDatabase::bundled().get(zone)).map_err(|_| {
             format!("there is no time zone `{zone}`: it has a name such as `Europe/Berlin` or `UTC`")
         })?;
@@ -48,7 +48,7 @@ impl Recurrence {
         })
     }
 
-    /// The rule in words, by which two workers know that they mean the same.
+    /// Returns the rule as normalized text. Workers compare it to detect a changed rule.
     pub(crate) fn text(&self) -> String {
         match self {
             Recurrence::Every(ms) => format!("every {}", format_exact(Duration::from_millis(*ms))),
@@ -56,7 +56,7 @@ impl Recurrence {
         }
     }
 
-    /// The rule that [`text`](Self::text) has told in words.
+    /// Parses the output of [`text`](Self::text). Returns `None` for invalid input.
     pub(crate) fn from_text(text: &str) -> Option<Self> {
         match text.strip_prefix("every ") {
             Some(time) => u64::try_from(parse(time).ok()?.as_millis()).ok().map(Recurrence::Every),
@@ -66,8 +66,8 @@ impl Recurrence {
 
     /// Returns the run of this rule that another worker fired at `fired`.
     ///
-    /// A worker with other time zone data may have fired the next run up to three hours early. Returns that next run if
-    /// `fired` is closer to it than to the run before, otherwise `fired`.
+    /// A worker with other time zone data may have fired the next run up to three hours early. Returns that
+    /// next run if `fired` is closer to it than to the run before, otherwise `fired`.
     pub(crate) fn tick_fired_at(&self, fired: u64) -> u64 {
         let (Recurrence::Cron { .. }, Some(next)) = (self, self.next_after(fired.saturating_sub(1))) else {
             return fired;
@@ -78,8 +78,8 @@ impl Recurrence {
         if is_same { next } else { fired }
     }
 
-    /// Returns how much later than this worker the leader fires that fired at `fired`, in milliseconds: more than 0 if its time zone
-    /// data differ.
+    /// Returns the milliseconds by which another leader's run at `fired` was later than this worker's due
+    /// time. Zero unless their time zone data differ.
     pub(crate) fn lag_of(&self, fired: u64) -> u64 {
         if matches!(self, Recurrence::Every(_)) || self.next_after(fired.saturating_sub(1)) == Some(fired) {
             return 0;
@@ -89,7 +89,8 @@ impl Recurrence {
         own.last().map_or(0, |own| fired - own)
     }
 
-    /// The first tick after an instant; `None` where there is none for forty years.
+    /// Returns the first due time after `instant`. `None` on overflow, or if a cron expression has no match
+    /// in forty years.
     pub(crate) fn next_after(&self, instant: u64) -> Option<u64> {
         match self {
             Recurrence::Every(ms) => (instant / ms).checked_add(1)?.checked_mul(*ms),
@@ -101,10 +102,11 @@ impl Recurrence {
     }
 }
 
-/// The first second at or after another at which an expression comes round in a zone.
+/// Returns the first match of `cron` in `zone` at or after `from`, in seconds since the epoch.
 ///
-/// Where clocks go back, an hour comes twice: a fixed time counts when it comes first, a wildcard hour each time. Where they go
-/// forward, an hour is missing: a fixed time is shifted by as much, as if the clock had gone on, and a wildcard hour is left out.
+/// When clocks go back, an hour repeats: a fixed time matches only the first time, and a wildcard hour both
+/// times. When clocks go forward, an hour is missing: a fixed time is shifted by the gap, and a wildcard hour
+/// is skipped.
 fn first_from(cron: &Cron, zone: &TimeZone, mut from: i64) -> Option<i64> {
     loop {
         let period = OffsetPeriod::at(zone, from)?;
@@ -115,14 +117,14 @@ fn first_from(cron: &Cron, zone: &TimeZone, mut from: i64) -> Option<i64> {
     }
 }
 
-/// A time in which the clocks of a zone are not changed, in seconds since the epoch.
+/// A period in which a zone's UTC offset is constant. Times are seconds since the epoch.
 struct OffsetPeriod {
     begin: i64,
-    /// When they are changed next.
+    /// Time of the next offset change, if any.
     end: Option<i64>,
-    /// How far they are ahead of UTC.
+    /// Seconds ahead of UTC.
     offset: i64,
-    /// The same before the stretch.
+    /// Offset of the preceding period.
     previous_offset: i64,
 }
 
@@ -144,13 +146,14 @@ impl OffsetPeriod {
         })
     }
 
+    /// Returns the first match at or after `from`, or `None` if this period has no further match.
     fn first_from(&self, cron: &Cron, from: i64) -> Option<i64> {
         let (repeated, missing) =
             ((self.previous_offset - self.offset).max(0), (self.offset - self.previous_offset).max(0));
         let fixed = !cron.is_every_hour();
         let from_here = if fixed { from.max(self.begin + repeated) } else { from };
         let found = cron.first_from(from_here + self.offset).map(|time| time - self.offset);
-        // What the clocks have left out comes as if they had not been changed yet.
+        // A local time in the gap is interpreted with the previous offset.
         let is_shifted = fixed && from < self.begin + missing;
         let shifted =
             is_shifted.then(|| cron.first_from(from.max(self.begin) + self.previous_offset)).flatten();

@@ -1,4 +1,4 @@
-//! When a job comes round, as an application says it.
+//! The builder with which applications define schedules.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,14 +11,14 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// Names travel with each firing.
+/// Maximum length of a schedule's name, which is sent with every firing.
 const MAX_NAME_BYTES: usize = 255;
 
-/// When a job comes round. With [`job`](Self::job) it is given to
+/// The times at which a recurring job runs. Attach the job with [`job`](Self::job), and pass the result to
 /// [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
 ///
-/// Where the payload does not depend on the time, `#[job(every = "15m")]` and `#[job(cron = "…", zone = "…")]` say the same on
-/// the job itself.
+/// If the payload doesn't depend on the time, you can instead put `#[job(every = "15m")]` or `#[job(cron =
+/// "…", zone = "…")]` on the job.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -46,13 +46,14 @@ enum Trigger {
 }
 
 impl Schedule {
-    /// By a cron expression: minute, hour, day, month and weekday, or six fields with the seconds first.
+    /// Creates a schedule from a cron expression: minute, hour, day, month and weekday, or six fields with
+    /// the seconds first.
     ///
     /// The guide describes the syntax, and runs at times that are skipped or repeated when clocks change.
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidSchedule`] for one that can't be read, or never matches.
+    /// [`Error::InvalidSchedule`] if the expression is invalid or never matches.
     pub fn cron(expression: &str) -> Result<Self> {
         match Cron::parse(expression) {
             Ok(_) => Ok(Self::written(expression)),
@@ -62,13 +63,15 @@ impl Schedule {
         }
     }
 
-    /// By an expression that the compiler has read already.
+    /// Creates a schedule from a cron expression that the derive macro has validated.
     #[doc(hidden)]
     pub fn written(expression: &str) -> Self {
         Self::new(Trigger::Cron(expression.to_owned()))
     }
 
-    /// At every multiple of a time since 1970-01-01 00:00 UTC: `15m` is at 0, 15, 30 and 45 minutes past each hour.
+    /// Creates a schedule that is due at every multiple of `time` since the Unix epoch.
+    ///
+    /// For example, 15 minutes means 0, 15, 30 and 45 minutes past each hour. The minimum is one millisecond.
     pub fn every(time: Duration) -> Self {
         Self::new(Trigger::Every(time))
     }
@@ -77,32 +80,35 @@ impl Schedule {
         Schedule { when, zone: None, missed: Missed::default(), catch_up: None, name: None }
     }
 
-    /// Whose clocks a cron expression is read by: an IANA name such as `Europe/Berlin`. Default: UTC.
+    /// Sets the time zone of a cron expression, as an IANA name such as `Europe/Berlin`. Default: UTC.
     pub fn zone(self, name: impl Into<String>) -> Self {
         Schedule { zone: Some(name.into()), ..self }
     }
 
-    /// What becomes of ticks that no worker was there to fire. Default: the latest of them is made up for.
+    /// Sets the policy for missed runs. Default: [`Missed::Latest`].
     pub fn missed(self, missed: Missed) -> Self {
         Schedule { missed, ..self }
     }
 
-    /// How late a tick may still be made up for. Default: no limit.
+    /// Sets how late a missed run may still fire. Default: no limit. Invalid with [`Missed::Skip`].
     pub fn catch_up(self, within: Duration) -> Self {
         Schedule { catch_up: Some(within), ..self }
     }
 
-    /// Under what name its last firing is kept. Default: the name of the job, with `#2` for its second schedule, and so on. A schedule
-    /// of another name is another one, which begins anew.
+    /// Sets the name under which the last run is stored, 1 to 255 bytes long.
+    ///
+    /// Default: the job's name, with `#2` for its second schedule, and so on. A renamed schedule starts as a
+    /// new schedule.
     pub fn named(self, name: impl Into<String>) -> Self {
         Schedule { name: Some(name.into()), ..self }
     }
 
-    /// What a leader works with, by its own name or by the place among the schedules of a job.
+    /// Validates the schedule and returns its rule. The default name comes from `job` and from `index`, the
+    /// position among that job's schedules.
     ///
     /// # Errors
     ///
-    /// What is wrong with it.
+    /// A message for the user that describes the invalid setting.
     pub(crate) fn resolve(&self, job: &str, index: usize) -> Result<ScheduleRule, String> {
         let recurrence = match (&self.when, &self.zone) {
             (Trigger::Cron(expression), zone) => {
@@ -130,7 +136,7 @@ impl Schedule {
     }
 }
 
-/// The very time for which a job is fired.
+/// The due time of one scheduled run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tick(u64);
 
@@ -139,12 +145,12 @@ impl Tick {
         Tick(ms)
     }
 
-    /// When the job was to come round, which may be a while ago.
+    /// Returns the due time. It can be far in the past if the run was missed.
     pub fn at(self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.0)
     }
 
-    /// The same in milliseconds since the Unix epoch.
+    /// Returns the due time in milliseconds since the Unix epoch.
     pub fn at_ms(self) -> u64 {
         self.0
     }

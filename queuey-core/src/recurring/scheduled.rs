@@ -21,15 +21,17 @@ use crate::{
     queue::QueueSet,
 };
 
-/// The space of the ids of scheduled jobs: a tick has the same id whoever fires it.
+/// UUIDv5 namespace for scheduled jobs. A run has the same job id on every worker.
 const JOB_ID_NAMESPACE: Uuid = Uuid::from_u128(0x6f1c_98d2_3c6e_5b0a_9d61_2f5f_0c3a_71e4);
 
-/// A scheduled job may be this large: a broker that refuses one ends the place of whoever fires it.
+/// Maximum size of a scheduled job. A message that is too large for the broker would end the leader's
+/// subscription.
 const MAX_JOB_BYTES: usize = 1024 * 1024;
 
 type EnvelopeFactory = Arc<dyn Fn(Tick) -> Result<Envelope> + Send + Sync>;
 
-/// A schedule and how its jobs are made. Given to [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
+/// A schedule with the function that creates its jobs. Pass it to
+/// [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
 #[must_use = "a schedule does nothing until a worker is given it"]
 pub struct JobSchedule<J> {
     schedule: Schedule,
@@ -38,7 +40,7 @@ pub struct JobSchedule<J> {
 }
 
 impl Schedule {
-    /// Fires what `make` makes of each tick. It is called in the worker that fires, so it must not block.
+    /// Sets the function that creates the job for each run. The leader calls it inline, so it must not block.
     pub fn job<J: Job>(self, make: impl Fn(Tick) -> J + Send + Sync + 'static) -> JobSchedule<J> {
         let make: EnvelopeFactory = Arc::new(move |tick| Envelope::new(&make(tick)));
         JobSchedule { schedule: self, make, job: PhantomData }
@@ -51,7 +53,7 @@ impl<J> fmt::Debug for JobSchedule<J> {
     }
 }
 
-/// A schedule of any job, and where it is written.
+/// A type-erased [`JobSchedule`] with its source location.
 #[derive(Clone)]
 pub(crate) struct ScheduledJob {
     pub(crate) job: &'static str,
@@ -67,11 +69,11 @@ impl ScheduledJob {
         ScheduledJob { job: J::NAME, queue: J::QUEUE.name(), schedule, place, make }
     }
 
-    /// The job of a firing, under an id that follows from the tick.
+    /// Creates the job for a firing. The job id is derived from the queue, schedule name and due time.
     ///
     /// # Errors
     ///
-    /// What keeps the job from being written, a panic included.
+    /// Fails if `make` panics, or the job can't be serialized, is invalid or is too large.
     pub(crate) fn envelope(&self, firing: &Firing) -> Result<Envelope> {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(Tick::new(firing.tick))));
         let mut envelope = made.unwrap_or_else(|_| Err(Error::backend("making it panicked")))?;
@@ -88,7 +90,7 @@ impl ScheduledJob {
     }
 }
 
-/// What `#[derive(Job)]` leaves behind for workers to find: the schedules of a job.
+/// The schedules of a job type, registered by `#[derive(Job)]` for workers to discover.
 #[derive(Debug)]
 pub struct ScheduleRegistration {
     set: fn() -> TypeId,
@@ -98,7 +100,7 @@ pub struct ScheduleRegistration {
 }
 
 impl ScheduleRegistration {
-    /// Describes the schedules of the job `J`, declared at this place. Each tick fires its default.
+    /// Describes the schedules of `J`, declared at `file` and `line`. Each run enqueues `J::default()`.
     pub const fn of<J: Job + Default>(
         file: &'static str,
         line: u32,
@@ -117,7 +119,7 @@ impl ScheduleRegistration {
         schedules.map(|schedule| ScheduledJob::new(schedule.job(|_| J::default()), self.place)).collect()
     }
 
-    /// The derived schedules of a queue set that are linked into this program, those of a job in their order.
+    /// Returns all derived schedules of a queue set in this program. Each job's schedules keep their order.
     pub(crate) fn all(set: TypeId) -> impl Iterator<Item = ScheduledJob> {
         let of_set = move |registration: &&'static ScheduleRegistration| (registration.set)() == set;
         inventory::iter::<ScheduleRegistration>()

@@ -1,4 +1,4 @@
-//! The place where workers tell one another of schedules, as backends keep it.
+//! The interface that backends implement for a schedule queue.
 
 use std::pin::Pin;
 
@@ -10,42 +10,44 @@ use super::{
 };
 use crate::{BoxFuture, envelope::Envelope, error::Result};
 
-/// A notice in the hands of this worker, under the number by which it is let go.
+/// An unacknowledged notice with its delivery tag for [`Seat::let_go`].
 pub type Received = (u64, Notice);
 
-/// What comes from a schedule queue. It ends when the worker has lost its place there; what it held goes to another then.
+/// Stream of notices from a schedule queue. Ends when the subscription is lost; the broker then redelivers
+/// the unacknowledged notices to the next subscriber.
 pub type Notices = Pin<Box<dyn Stream<Item = Received> + Send>>;
 
-/// A worker's place at a schedule queue. Of all that have one, one alone is given notices until it goes, and no order of its end
-/// matters.
+/// A subscription to a schedule queue. The broker delivers to one subscriber at a time (single active
+/// consumer), which is the leader. When it leaves, its notices may be redelivered in any order.
 ///
-/// What is published here arrives only while the place is held: once what this worker held was given to another, nothing more of it
-/// arrives. That is what keeps two leaders apart.
+/// A publish must arrive only while the subscription is alive, and never after its notices went to another
+/// worker. This prevents two leaders from firing at the same time.
 pub trait Seat: Send + Sync {
-    /// Who sits here, for people.
+    /// Returns the display name of the subscribed worker.
     fn name(&self) -> &str;
 
-    /// Puts a job on its queue and its firing on the schedule queue, in one step: after a crash both are there, or neither.
+    /// Publishes a job to its queue and its firing to the schedule queue in one step. If the worker crashes,
+    /// both arrive or neither does.
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told>;
 
-    /// Puts a notice on the schedule queue alone.
+    /// Publishes a notice to the schedule queue.
     fn tell<'a>(&'a self, notice: &'a Notice) -> BoxFuture<'a, Told>;
 
-    /// Puts a job on its queue alone.
+    /// Republishes a job to its queue, without a firing.
     fn repeat<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, Told>;
 
     /// Answers a [question](Notice::Question).
     fn answer<'a>(&'a self, reply_to: &'a str, listing: &'a Listing) -> BoxFuture<'a, ()>;
 
-    /// Lets go of a notice.
+    /// Acknowledges the notice with this delivery tag.
     fn let_go(&self, number: u64) -> BoxFuture<'_, ()>;
 
-    /// Gives the place up, and what is held with it. Dropping it does the same, a little later.
+    /// Unsubscribes and requeues the unacknowledged notices. Dropping does the same, possibly a little later.
     fn leave(&self) -> BoxFuture<'_, ()>;
 }
 
-/// A place at a schedule queue, and what comes from it.
+/// A subscription to a schedule queue and its stream of notices.
 pub type Seated = (Box<dyn Seat>, Notices);
 
-/// What [`Backend::take_seat`](crate::Backend::take_seat) gives.
+/// Future returned by [`Backend::take_seat`](crate::Backend::take_seat).
 pub type TakingSeat<'a> = BoxFuture<'a, Result<Seated>>;

@@ -10,7 +10,7 @@ fn because(since: u64) -> Option<(Duration, String)> {
     Some((seconds(since), "because".to_owned()))
 }
 
-/// A worker that is well, with two queues.
+/// Returns the facts of a healthy worker with two queues.
 fn well() -> HealthFacts {
     let queue = |name| QueueFacts {
         name,
@@ -58,10 +58,10 @@ fn with_worker(change: impl FnOnce(&mut WorkerFacts)) -> HealthFacts {
     facts
 }
 
-/// What it is, the facts, their codes, and the checks that are not well.
+/// A test case: description, input, expected status codes, and expected unhealthy checks.
 type Row = (&'static str, HealthFacts, (u16, u16), &'static [&'static str]);
 
-/// The codes of `/live` and `/ready`, and the checks that are not well.
+/// Returns the status codes of `/live` and `/ready`, and the unhealthy checks.
 fn told(facts: &HealthFacts) -> (u16, u16, Vec<String>) {
     let code = |is_so| if is_so { 200 } else { 503 };
     let health = evaluate(facts, SystemTime::UNIX_EPOCH + seconds(1_000_000));
@@ -76,7 +76,7 @@ fn every_row_of_the_table_has_its_codes() {
     let ended = |end| in_phase(Phase::Ended(NOW, end));
     let rows: Vec<Row> = vec![
         ("all is well", well(), (200, 200), &[]),
-        // Not live: starting it anew helps.
+        // Not live: a restart helps.
         ("the dispatcher takes its time", working(seconds(29), false), (200, 200), &[]),
         ("the dispatcher hangs", working(seconds(30), false), (503, 503), &["dispatcher failed"]),
         (
@@ -143,7 +143,7 @@ fn every_row_of_the_table_has_its_codes() {
             (200, 503),
             &["queue orders failed"],
         ),
-        // Ready all the same.
+        // Still ready.
         ("an alarm", HealthFacts { blocked: because(99), ..well() }, (200, 200), &["alarm degraded"]),
         (
             "all slots are taken",

@@ -1,14 +1,19 @@
-//! What a worker does at a schedule queue: told what comes, what was answered and what time it is, it says what is to be done
-//! next. Pure.
+//! State machine of the [schedule protocol](super). It takes notices, publish results and the time, and
+//! returns actions. No I/O; times are milliseconds since the Unix epoch.
 //!
 //! ```text
-//!   outside ──first notice──► entering ──own barrier is back──► leading ──2 s──► what is missing is begun
-//!      │ nothing is given to it       │ holds what comes            │ each schedule: fire ─► kept and back ─► fire …
-//!      └── asks again each minute     └── fires nothing yet         └── refused: take the tick back, rest, fire it again
+//! Follower ──first notice──► Candidate ──own barrier arrives──► Leader ──2 s──► starts new schedules
 //! ```
 //!
-//! One worker is given all notices, and nobody tells it that it is the one: it knows when it is given the first. What the
-//! leader before it held comes back in any order, so it asks for a barrier then, and acts once that has come after all the rest.
+//! The broker doesn't announce the active consumer, so a worker learns of its turn from its first notice.
+//! Followers publish a barrier every minute, so that even an empty queue delivers a notice. The previous
+//! leader's notices are redelivered in any order. A candidate therefore only collects notices until its new
+//! barrier arrives behind them.
+//!
+//! For each schedule, the leader fires a run and waits for both the confirm and the firing's delivery. After
+//! a rejection it rolls the firing back, backs off and fires again.
+//!
+//! The tests simulate failures of workers, connections and the broker in random order.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -29,55 +34,55 @@ mod schedule_state;
 pub(crate) use schedule_state::ScheduleRule;
 use schedule_state::{ScheduleState, Step};
 
-/// How long after its barrier a leader still waits for the last firing of a schedule before it begins it.
+/// Time that a new leader waits for late firings before it treats a schedule as new.
 const TAKEOVER_GRACE_MS: u64 = 2_000;
 
-/// How often one who was given nothing asks whether there is anything.
+/// Interval at which followers and candidates publish a barrier.
 const BARRIER_INTERVAL_MS: u64 = 60_000;
 
-/// How long a job rests that is to be repeated, and was refused.
+/// Delay after a failed republish of an unconfirmed job.
 const REPUBLISH_BACKOFF_MS: u64 = 1_000;
 
-/// Something that is to be done.
+/// An action that the caller of [`Leader::poll`] must perform.
 #[derive(Debug, PartialEq)]
 pub(crate) enum LeaderAction {
-    /// To fire a tick.
+    /// Publish the job of a scheduled run together with its firing.
     Fire(Firing),
     PublishNotice(Notice),
-    /// To put a job on its queue that may be there.
+    /// Republish a job that may already be on its queue.
     Republish(UnconfirmedJob),
     Ack(u64),
-    /// To forget the job of a firing: its queue has refused it.
+    /// Drop the saved job of this firing, because the job queue definitely rejected it.
     ForgetRejected(Firing),
-    /// To tell somebody what the schedules are.
+    /// Send the listing to this reply address.
     ReplyWithListing(String, Listing),
-    /// To tell observers that this worker leads now.
+    /// Notify observers that this worker is now the leader.
     NotifyLeadership,
-    /// To warn that the previous leader fired a schedule at another time than this worker would have.
+    /// Warn that the previous leader fired a schedule at a different time than this worker would have.
     WarnZoneMismatch {
         schedule: String,
         fired: u64,
         own: u64,
     },
-    /// To take the place anew.
+    /// End the subscription and subscribe again.
     Resubscribe,
 }
 
-/// What is to be done next: something, or nothing before an instant.
+/// Result of [`Leader::poll`]: an action, or the time at which to poll again.
 #[derive(Debug, PartialEq)]
 pub(crate) enum LeaderPoll {
     Action(LeaderAction),
     WaitUntil(u64),
 }
 
-/// How a worker stands at a schedule queue.
+/// A worker's role at a schedule queue. `since` is the time of the role change or the last periodic barrier.
 enum LeaderRole {
     Follower { since: u64 },
     Candidate { since: u64 },
     Leader { since: u64 },
 }
 
-/// A job that may be on its queue, or not.
+/// A job from a [`Notice::Doubt`], which may or may not have reached its queue.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct UnconfirmedJob {
     tag: u64,
@@ -85,22 +90,23 @@ pub(crate) struct UnconfirmedJob {
     pub(crate) job: Box<Envelope>,
 }
 
+/// Protocol state of one subscription to a schedule queue, in any role.
 pub(crate) struct Leader {
     rules: Arc<[ScheduleRule]>,
-    /// Who this is, for people.
+    /// Display name of this worker.
     name: String,
-    /// How often a notice is told anew, for the broker allows none to be held for ever.
+    /// Interval for republishing a held firing, because the broker limits how long a delivery stays unacked.
     renewal_interval_ms: u64,
-    /// The barrier that is awaited. Each next one is one more.
+    /// Id of the awaited barrier. Incremented on becoming a candidate, so that earlier barriers are ignored.
     barrier: u128,
     role: LeaderRole,
     schedules: BTreeMap<String, ScheduleState>,
     unconfirmed_jobs: Vec<UnconfirmedJob>,
-    /// Where answers are awaited.
+    /// Reply addresses of the unanswered listing requests.
     listing_requests: Vec<String>,
-    /// No job is repeated before.
+    /// Earliest time for the next republish of an unconfirmed job.
     republish_at: u64,
-    /// What the clock said last.
+    /// Latest clock reading, to detect a clock that was set back.
     last_clock_ms: u64,
     actions: VecDeque<LeaderAction>,
 }
@@ -128,7 +134,7 @@ impl Leader {
         matches!(self.role, LeaderRole::Leader { .. })
     }
 
-    /// Takes in what came.
+    /// Handles a notice from the schedule queue.
     pub(crate) fn on_notice(&mut self, (tag, notice): Received, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let LeaderRole::Follower { .. } = self.role {
@@ -161,7 +167,7 @@ impl Leader {
         }
     }
 
-    /// Takes the answer to a firing that was told, or fired.
+    /// Handles the result of publishing a firing, with or without a job.
     pub(crate) fn on_publish_result(&mut self, firing: &Firing, outcome: &Told, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let Some(state) = self.schedules.get_mut(&firing.schedule) {
@@ -173,7 +179,7 @@ impl Leader {
         }
     }
 
-    /// Takes the answer to a job that was repeated.
+    /// Acks the notice of an unconfirmed job if the republish succeeded, and otherwise schedules a retry.
     pub(crate) fn on_republish_result(&mut self, unconfirmed: UnconfirmedJob, outcome: &Told, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let Told::Kept = outcome {
@@ -184,7 +190,7 @@ impl Leader {
         }
     }
 
-    /// Takes that a job could not be made: its tick is over.
+    /// Marks a run as done because its job couldn't be created.
     pub(crate) fn skip_run(&mut self, firing: &Firing) {
         if let Some(state) = self.schedules.get_mut(&firing.schedule) {
             state.next_check_at = 0;
@@ -192,8 +198,8 @@ impl Leader {
         }
     }
 
-    /// What a leader knows when it has lost its place. It tells that to whoever leads next: where somebody has deleted the queue,
-    /// nobody else knows.
+    /// Returns the last firings after a lost subscription; empty unless this worker was the leader. The
+    /// worker publishes them for the next leader, because they are the only copy if the queue was deleted.
     pub(crate) fn into_last_firings(self) -> Vec<Firing> {
         match self.role {
             LeaderRole::Leader { .. } => {
@@ -203,7 +209,7 @@ impl Leader {
         }
     }
 
-    /// What is to be done now. Asked for until there is nothing more.
+    /// Returns the next action. Call it repeatedly until it returns `WaitUntil`.
     pub(crate) fn poll(&mut self, now: u64) -> LeaderPoll {
         self.adjust_for_clock_rollback(now);
         if let Some(action) = self.actions.pop_front() {
@@ -228,7 +234,7 @@ impl Leader {
         }
     }
 
-    /// Where the clock was set back, what was to come within a time still comes within that.
+    /// Shifts all timers if the clock was set back, so that they keep their remaining time.
     fn adjust_for_clock_rollback(&mut self, now: u64) {
         let rollback_ms = self.last_clock_ms.saturating_sub(now);
         self.last_clock_ms = now;
@@ -303,7 +309,7 @@ impl Leader {
         LeaderPoll::WaitUntil(until)
     }
 
-    /// Begins the schedules that were never fired: from now on.
+    /// Starts each configured schedule that has no firing. Its first run is the next one after `now`.
     fn start_new_schedules(&mut self, now: u64) {
         for rule in &*self.rules {
             if !self.schedules.contains_key(&rule.name) {
@@ -320,8 +326,10 @@ impl Leader {
         }
     }
 
-    /// A job whose fate is unknown is repeated, with two exceptions. If its firing was lost as well, its tick was not done, and is
-    /// fired anyway. If it was refused while somebody deleted the schedule queue, it is on its own queue.
+    /// Decides whether to republish an unconfirmed job. Its notice is only acked in two cases:
+    ///
+    /// - The firing was lost too, so the run is fired again anyway.
+    /// - The rejection came from the deletion of the schedule queue, so the job reached its own queue.
     fn resolve_unconfirmed(&self, unconfirmed: UnconfirmedJob) -> LeaderAction {
         match self.schedules.get(&unconfirmed.firing.schedule) {
             Some(state) if state.tick_at_takeover < unconfirmed.firing.tick || state.is_fallback => {

@@ -1,4 +1,4 @@
-//! What the leader knows of one schedule, and what it does next about it. Pure.
+//! The leader's state machine for one schedule. No I/O; times are milliseconds since the Unix epoch.
 
 use crate::{
     Error,
@@ -9,19 +9,20 @@ use crate::{
     },
 };
 
-/// How long a notice that is kept may take to come back. After that it went elsewhere, or somebody purged the queue.
+/// Time limit for the delivery of a confirmed firing. After it, the leader assumes that another worker
+/// received the firing or the queue was purged.
 const NOTICE_DELIVERY_TIMEOUT_MS: u64 = 10_000;
 
-/// How long the last firing of a schedule is kept that no leader knows: longer than any roll-out, and back.
+/// Retention of a firing whose schedule the leaders lack. Longer than any deploy and its rollback.
 const UNKNOWN_SCHEDULE_TTL_MS: u64 = 7 * 86_400_000;
 
-/// A last firing that is so far ahead was told by a clock that was wrong.
+/// Maximum time that a firing may lie in the future. Beyond it, a clock was wrong and the schedule restarts.
 const MAX_CLOCK_SKEW_MS: u64 = 3_600_000;
 
-/// The first pause after a refusal. It doubles up to 32 times that.
+/// Backoff after the first rejection. Doubles with each further rejection, up to 32 times this value.
 const INITIAL_BACKOFF_MS: u64 = 250;
 
-/// A schedule as this worker has it.
+/// A validated schedule from this worker's configuration.
 #[derive(Debug, Clone)]
 pub(crate) struct ScheduleRule {
     pub(crate) name: String,
@@ -30,60 +31,65 @@ pub(crate) struct ScheduleRule {
     pub(crate) catch_up: CatchUp,
 }
 
-/// After so many refusals in a row, some eight seconds, the place is taken anew: RabbitMQ 3.10 goes on to refuse whoever it has refused for
-/// a full quorum queue, also once its limit is lifted, until he comes with another channel.
+/// Number of consecutive rejections (about eight seconds) after which the leader resubscribes. Once a full
+/// quorum queue has rejected a publish, RabbitMQ 3.10 keeps rejecting on that channel even after the limit is
+/// lifted.
 const MAX_REJECTIONS: u32 = 5;
 
 pub(super) struct ScheduleState {
-    /// The last firing, as it was told or heard.
+    /// The latest firing that was published or received.
     pub(super) firing: Firing,
-    /// What it was when this worker began to lead.
+    /// Value of `firing.tick` when this worker became the leader.
     pub(super) tick_at_takeover: u64,
-    /// Whether that is what another remembers, and the schedule queue did not have.
+    /// True if the firing at takeover was a previous leader's fallback, so the schedule queue had lost its
+    /// own.
     pub(super) is_fallback: bool,
     held: Option<HeldNotice>,
     pending: Option<PendingPublish>,
-    /// A firing that was refused, until it is known by whom.
+    /// A rejected firing, kept until it is clear which of the two queues rejected it.
     rejected: Option<Firing>,
-    /// When the last firing must be told again: nobody has it as it is here.
+    /// Time at which to publish `firing` because the schedule queue lacks it. `None` if no update is needed.
     publish_again_at: Option<u64>,
     rejections: u32,
-    /// No tick is fired before.
+    /// Earliest time to fire again after a rejection.
     backoff_until: u64,
-    /// Nothing is to be done before, unless something comes.
+    /// Time of the next call to `step`. Reset by a notice or a publish result.
     pub(super) next_check_at: u64,
 }
 
-/// The notice that is kept from others.
+/// The unacked message with the last firing of this schedule. Only the worker that holds it may fire.
 struct HeldNotice {
     tag: u64,
     firing: Firing,
     since: u64,
 }
 
-/// Something told whose answer or return is awaited.
+/// A published firing that awaits its confirm, its delivery to the leader, or both.
 struct PendingPublish {
     generation: u64,
-    /// What holds if it is refused.
+    /// The firing to restore after a rejection. `None` if the publish has no job.
     rollback_to: Option<Firing>,
     confirmed_at: Option<u64>,
     is_delivered: bool,
 }
 
-/// What is to be done about a schedule.
+/// Next action for one schedule.
 #[derive(Debug, PartialEq)]
 pub(super) enum Step {
+    /// Publish the firing with its job.
     Fire(Firing),
+    /// Publish only the firing.
     Publish(Firing),
-    /// Lets go of it: nobody has known it for long.
+    /// Ack this tag and forget the schedule, which has been unknown for `UNKNOWN_SCHEDULE_TTL_MS`.
     Remove(u64),
-    /// The place is not what it was.
+    /// Subscribe again, because a confirmed firing never arrived or too many publishes were rejected.
     Resubscribe,
+    /// Wait until this time.
     Wait(u64),
 }
 
 impl ScheduleState {
-    /// Of a schedule that begins with this, which is yet to be told.
+    /// Creates the state of a new schedule whose initial firing must still be published.
     pub(super) fn unpublished(firing: Firing) -> Self {
         ScheduleState { is_fallback: false, publish_again_at: Some(0), ..Self::new(firing) }
     }
@@ -103,7 +109,8 @@ impl ScheduleState {
         }
     }
 
-    /// Keeps the notice that holds, and gives the number of the other one.
+    /// Holds the winner of the received and the held firing. Returns the loser's tag to ack, or `None` if
+    /// this is the first notice.
     pub(super) fn on_notice(&mut self, tag: u64, firing: Firing, now: u64) -> Option<u64> {
         if let Some(pending) = &mut self.pending {
             pending.is_delivered |= firing.generation >= pending.generation;
@@ -120,16 +127,18 @@ impl ScheduleState {
         to_ack
     }
 
-    /// The firing that its queue has refused, for the schedule queue has it, or what was told after it.
+    /// Takes the rejected firing if the schedule queue delivered that generation or a later one. Such a
+    /// delivery shows that the rejection came from the job queue.
     pub(super) fn take_rejected_by_job_queue(&mut self, delivered_generation: u64) -> Option<Firing> {
         self.rejected.take_if(|rejected| rejected.generation <= delivered_generation)
     }
 
+    /// Returns true if `firing` was rejected and either queue may be the cause.
     pub(super) fn is_rejection_ambiguous(&self, firing: &Firing) -> bool {
         self.rejected.as_ref() == Some(firing)
     }
 
-    /// Takes the answer to what was told last.
+    /// Handles the result of the pending publish. Ignores results for other generations.
     pub(super) fn on_publish_result(&mut self, generation: u64, outcome: &Told, now: u64) {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.generation == generation) else {
             return;
@@ -140,16 +149,16 @@ impl ScheduleState {
                 self.rejections = if pending.rollback_to.is_some() { 0 } else { self.rejections };
                 self.clear_pending_if_done();
             }
-            // What becomes of it is known where the place is taken anew.
+            // The outcome is resolved after resubscribing.
             Told::InDoubt => {}
             Told::Refused(error) => {
                 let backoff_ms = INITIAL_BACKOFF_MS << self.rejections.min(5);
                 self.rejections += 1;
-                // The schedule queue may have taken it, so that it must hear at once that the tick is not done.
+                // The schedule queue may have stored the firing, so publish a rollback immediately.
                 self.publish_again_at =
                     Some(if pending.rollback_to.is_some() { now } else { now + backoff_ms });
                 self.backoff_until = now + backoff_ms;
-                // Its number is taken: what is told next must hold against it.
+                // Keep the rejected generation, so that the next publish supersedes it.
                 if let Some(PendingPublish {
                     rollback_to: Some(rollback_to), generation, is_delivered, ..
                 }) = self.pending.take()
@@ -164,16 +173,17 @@ impl ScheduleState {
         }
     }
 
-    /// The tick that was to be fired has no job, and counts as done.
+    /// Counts the pending run as done without a job. The next step publishes only its firing.
     pub(super) fn skip_run(&mut self) {
         (self.pending, self.publish_again_at) = (None, Some(0));
     }
 
-    /// What holds as far as anybody knows: a tick whose fate is unknown is not done.
+    /// Returns the firing to pass to the next leader. An unconfirmed run is rolled back, and an ambiguously
+    /// rejected run becomes a fallback.
     pub(super) fn into_last_firing(self) -> Firing {
         if let Some(rejected) = self.rejected {
-            // The schedule queue never gave it back. If it was deleted, that was the refusal, and the job is on its queue; if not,
-            // what it has holds against this.
+            // The firing was never delivered. If the schedule queue was deleted, the deletion caused the
+            // rejection and the job is on its queue. Otherwise the stored firing supersedes this fallback.
             return rejected.into_fallback();
         }
         match self.pending {
@@ -189,7 +199,7 @@ impl ScheduleState {
         }
     }
 
-    /// Takes that the clock was set back by so much.
+    /// Moves all timers back by `by` milliseconds, after the clock was set back.
     pub(super) fn shift_times_back(&mut self, by: u64) {
         let held = self.held.as_mut().map(|held| &mut held.since);
         let confirmed_at = self.pending.as_mut().and_then(|pending| pending.confirmed_at.as_mut());
@@ -202,6 +212,8 @@ impl ScheduleState {
         self.next_check_at = 0;
     }
 
+    /// Returns the next action. `rule` is `None` if this worker lacks the schedule; `by` is the worker's
+    /// name.
     pub(super) fn step(
         &mut self,
         rule: Option<&ScheduleRule>,
@@ -239,17 +251,18 @@ impl ScheduleState {
         }
     }
 
-    /// Returns the time up to which no scheduled run is missing. A previous leader with other time zone data may have
-    /// fired the next run of this worker already.
+    /// Returns the time up to which no scheduled run is missing. A previous leader with other time zone data
+    /// may have fired the next run of this worker already.
     pub(super) fn done_until(&self, rule: &ScheduleRule) -> u64 {
         if self.was_fired(rule) { rule.recurrence.tick_fired_at(self.firing.tick) } else { self.firing.tick }
     }
 
-    /// Returns true if the last firing was one of this rule. `by` is empty if the schedule has not fired under its present rule.
+    /// Returns true if the schedule has fired under `rule`.
     fn was_fired(&self, rule: &ScheduleRule) -> bool {
         !self.firing.by.is_empty() && self.firing.rule == rule.text
     }
 
+    /// Renews the firing of a schedule that this worker lacks, until its retention ends.
     fn step_without_rule(&mut self, now: u64, renew_at: u64) -> Step {
         let since = *self.firing.unknown_since.get_or_insert(now);
         match &self.held {

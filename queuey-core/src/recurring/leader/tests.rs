@@ -25,7 +25,7 @@ fn refused() -> Told {
     Told::Refused(Error::Refused { queue: "q".into() })
 }
 
-/// What a worker has published that the broker has not answered yet.
+/// A publish that awaits its confirm.
 enum Sent {
     Fired(Firing),
     Told(Notice),
@@ -36,7 +36,7 @@ struct Worker {
     leader: Leader,
     sent: VecDeque<Sent>,
     answers: VecDeque<(Sent, Told)>,
-    /// What was refused, while nobody knows by which queue.
+    /// Rejected firings for which either queue may be the cause.
     refused: Vec<Firing>,
 }
 
@@ -56,21 +56,20 @@ impl Worker {
     }
 }
 
-/// A queue, its schedule queue and the workers there, as far as the protocol relies on them. Everything happens in an order that is
-/// drawn.
+/// Simulation of a job queue, its schedule queue and their workers. Events happen in random order.
 struct World {
     rng: Rng,
     now: u64,
     rules: Arc<[ScheduleRule]>,
     workers: Vec<Worker>,
     ready: VecDeque<Notice>,
-    /// What the first worker holds: it alone is given notices.
+    /// Unacked notices of the first worker, which is the active consumer.
     held: BTreeMap<u64, Notice>,
     next_number: u64,
-    /// How often each tick was fired, by its schedule.
+    /// Number of enqueued jobs by schedule and due time.
     fired: BTreeMap<(String, u64), u32>,
     is_full: bool,
-    /// Ticks that were refused, and not taken back when their leader went.
+    /// Runs that may be missing: they were rejected, and their leader was lost before the rollback.
     forgiven: Vec<(String, u64)>,
     refused: Vec<(String, u64)>,
     cuts: u32,
@@ -101,7 +100,7 @@ impl World {
         self.workers.push(Worker { leader, sent, answers: VecDeque::new(), refused: vec![] });
     }
 
-    /// The broker takes what was sent first.
+    /// Lets the broker process the worker's oldest publish.
     fn take(&mut self, worker: usize) {
         let Some(sent) = self.workers[worker].sent.pop_front() else { return };
         let told = self.apply(&sent, true, true);
@@ -137,7 +136,8 @@ impl World {
         Told::Kept
     }
 
-    /// The broker ends a place: a part of what was sent has arrived, and what was held comes back in any order.
+    /// Ends a worker's subscription. Some of its publishes arrive, and its notices are requeued in random
+    /// order.
     fn lose(&mut self, worker: usize) -> Worker {
         for _ in 0..self.rng.usize(0..3) {
             self.take(worker);
@@ -156,7 +156,7 @@ impl World {
         lost
     }
 
-    /// The process lives on and takes a place again; what it has no answer to is in doubt.
+    /// Resubscribes a worker, which publishes its last firings and its unconfirmed jobs.
     fn comes_back(&mut self, lost: Worker) {
         let unanswered = lost.answers.into_iter().map(|(sent, _)| sent).chain(lost.sent);
         let mut unsure: Vec<Firing> = unanswered
@@ -173,7 +173,7 @@ impl World {
         self.joins(known.chain(doubts).collect());
     }
 
-    /// Somebody deletes the schedule queue. What is fired meanwhile is refused, though the other queue takes it.
+    /// Deletes the schedule queue. Publishes in flight may be rejected although the job queue stores them.
     fn loses_its_schedules(&mut self) {
         self.ready.clear();
         self.held.clear();
@@ -194,13 +194,13 @@ impl World {
         }
     }
 
-    /// What is to be repeated may have been, and is in doubt once more.
+    /// Allows one more duplicate for each held `Doubt`, because its job may have been republished already.
     fn count_doubts(&mut self) {
         self.cuts +=
             self.held.values().map(|notice| u32::from(matches!(notice, Notice::Doubt { .. }))).sum::<u32>();
     }
 
-    /// Everything that was under way is kept here, or there, or both, or lost.
+    /// Crashes the broker. A publish in flight reaches either queue, both or neither.
     fn broker_crashes(&mut self) {
         let workers: Vec<Worker> = std::mem::take(&mut self.workers);
         for mut lost in workers {
@@ -226,7 +226,7 @@ impl World {
         }
     }
 
-    /// A worker hears an answer, or does the next thing.
+    /// Lets a worker handle a publish result or perform its next action.
     fn works(&mut self, worker: usize) {
         let now = self.now;
         if self.workers[worker].hears(now) {
@@ -260,7 +260,7 @@ impl World {
             if self.workers.is_empty() {
                 self.joins(vec![]);
             }
-            // The others have little to do.
+            // Prefer the leader, because followers have little to do.
             let worker = if self.rng.u8(0..8) > 0 { 0 } else { self.rng.usize(0..self.workers.len()) };
             match self.rng.u8(0..10) {
                 0..=2 => self.deliver(),
@@ -271,7 +271,7 @@ impl World {
         }
     }
 
-    /// Everything that is under way comes to its end, and a worker is left in peace for a while.
+    /// Runs without failures for long enough that pending work completes.
     fn settles(&mut self) {
         self.is_full = false;
         for _ in 0..3_000 {
@@ -308,7 +308,7 @@ fn whatever_dies_no_tick_is_missed_and_none_doubles_without_a_cut() {
                 4 if with_cuts => world.broker_crashes(),
                 3 | 4 if with_refusals => world.is_full = !world.is_full,
                 3 | 4 if with_deletions => {
-                    // Who knows the last firings lives until they have been told.
+                    // The worker with the last firings must survive until it has republished them.
                     world.settles();
                     while world.workers.first().is_none_or(|leader| leader.sent.is_empty()) {
                         world.lives(1);
@@ -344,11 +344,11 @@ fn a_clock_that_is_set_back_stops_no_schedule() {
         let mut world = World::new(seed, vec![rule("a", 100, Missed::All)]);
         world.joins(vec![]);
         world.settles();
-        // It was two hours ahead when the worker began.
+        // The clock was two hours ahead when the worker started.
         world.now -= 7_200_000;
         world.fired.clear();
         world.settles();
-        // One from before may have been on its way.
+        // A run from before the clock change may have been in flight.
         let ticks = world.ticks_of("a").into_iter().map(|(tick, _)| tick);
         let last = ticks.filter(|tick| *tick <= world.now).max();
         assert!(last.is_some_and(|last| last + 1_000 > world.now), "{last:?}");
@@ -360,7 +360,8 @@ const HOUR: u64 = 3_600_000;
 /// Time of a daily report in the time zone data of the leader.
 const DUE: u64 = 100 * 24 * HOUR + 2 * HOUR + HOUR / 2;
 
-/// Makes a worker the leader at `now`, after another one fired last at `tick`. Returns the warnings and the ticks of 30 hours.
+/// Makes a worker the leader at `now`, with the last firing at `tick`. Returns the warnings and the fired
+/// runs up to 30 hours after `DUE`.
 fn daily_report(missed: Missed, tick: u64, mut now: u64) -> (Vec<(u64, u64)>, Vec<u64>) {
     let recurrence = Recurrence::cron("30 2 * * *", "UTC").unwrap();
     let text = recurrence.text();
@@ -397,7 +398,7 @@ fn daily_report(missed: Missed, tick: u64, mut now: u64) -> (Vec<(u64, u64)>, Ve
     (warnings, ticks)
 }
 
-/// The country gave up summer time, and the leader before did not know yet.
+/// The country abolished summer time, and the previous leader had outdated time zone data.
 #[test]
 fn a_daily_schedule_is_fired_once_by_leaders_with_different_time_zone_data() {
     let (warnings, ticks) = daily_report(Missed::Latest, DUE - HOUR, DUE - HOUR / 2);
@@ -408,10 +409,10 @@ fn a_daily_schedule_is_fired_once_by_leaders_with_different_time_zone_data() {
 #[test]
 fn a_tick_that_the_leader_before_would_have_fired_later_is_not_skipped() {
     let (day, hour) = (24 * HOUR, HOUR);
-    // With its data the leader before fires an hour later, and the lead changes between the two times.
+    // The previous leader would fire an hour later, and the leader changes between the two times.
     let late = daily_report(Missed::Skip, DUE - day + hour, DUE + hour / 2);
     assert_eq!(late.1, [DUE, DUE + day]);
-    // With the same data no worker was there in time.
+    // With equal time zone data, the run counts as missed.
     let missed = daily_report(Missed::Skip, DUE - day, DUE + hour / 2);
     assert_eq!(missed.1, [DUE + day]);
 }

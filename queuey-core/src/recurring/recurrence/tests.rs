@@ -10,7 +10,7 @@ fn ms(text: &str) -> u64 {
     u64::try_from(text.parse::<Timestamp>().unwrap().as_millisecond()).unwrap()
 }
 
-/// The ticks of a day in a zone, as its clocks show them.
+/// Returns the due times of one day in the zone's local time.
 fn day(expression: &str, zone: &str, date: &str) -> Vec<String> {
     let rule = Recurrence::cron(expression, zone).unwrap();
     let start = date.parse::<civil::Date>().unwrap().in_tz(zone).unwrap();
@@ -27,7 +27,7 @@ fn day(expression: &str, zone: &str, date: &str) -> Vec<String> {
     found
 }
 
-/// The table of the guide.
+/// Checks the table of clock changes in the guide.
 #[test]
 fn clocks_that_are_changed_neither_double_nor_lose_a_tick() {
     for (zone, date, expression, expected) in [
@@ -81,8 +81,8 @@ fn clocks_that_are_changed_neither_double_nor_lose_a_tick() {
     assert_eq!(rule.next_after(ms("2011-12-29T12:30:00Z")), Some(ms("2011-12-30T12:30:00Z")));
 }
 
-/// Another library, with its own reading of the same rules, over a year of four zones. It lets a time that is missing come at
-/// the end of the gap, where it is shifted here; all else is the same.
+/// The only expected difference: `croner` moves a skipped local time to the end of the gap, whereas queuey
+/// shifts it by the gap's length.
 #[test]
 fn a_year_of_four_zones_is_that_of_another_library() {
     let expressions = [
@@ -157,7 +157,7 @@ proptest! {
         let mut last = start;
         for tick in ticks(&rule, start).take(30) {
             prop_assert!(tick > last);
-            // Whoever asks from anywhere between two ticks is told of the second.
+            // Every instant between two runs yields the later run.
             let asked = last + between % (tick - last);
             prop_assert_eq!(rule.next_after(asked), Some(tick));
             last = tick;
