@@ -325,7 +325,7 @@ struct Panicked(String);
 
 /// A run reached its timeout. `gave_up` is true if the handler requested a requeue shortly before.
 #[derive(Debug, thiserror::Error)]
-#[error("{} {limit:?}", if *gave_up { "stopped unfinished at its time limit of" } else { "timed out after" })]
+#[error("{} {limit:?}", if *gave_up { "handed back unfinished at its time limit of" } else { "timed out after" })]
 struct TimedOut {
     limit: Duration,
     gave_up: bool,
