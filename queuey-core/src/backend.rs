@@ -1,12 +1,12 @@
 //! The interface between the runtime and a broker, and helpers for implementing it.
 //!
-//! A backend implements [`Backend`] and [`Delivery`]. The helpers give all backends the same rules and errors:
+//! A backend implements [`Backend`] and [`Delivery`]. These helpers provide shared rules and errors:
 //!
 //! | task | helpers |
 //! |---|---|
 //! | parse an address | [`trim_address`] |
 //! | validate queues before declaring them | [`validate_queues`] |
-//! | name the auxiliary queues of a queue | [`QueueSuffixes`], [`SCHEDULE_QUEUE_SUFFIX`], [`PAUSE_MARKER_SUFFIX`] |
+//! | name auxiliary queues | [`QueueSuffixes`], [`SCHEDULE_QUEUE_SUFFIX`], [`PAUSE_MARKER_SUFFIX`] |
 //! | report a queue that exists with other arguments | [`queue_mismatch_error`], [`Difference`] |
 //! | read the clock that envelopes use | [`now_ms`] |
 //! | log an error with its sources | [`format_error_chain`] |
@@ -158,7 +158,7 @@ pub trait Backend: Send + Sync + 'static {
     /// [`Error::AccessRefused`], [`Error::QueueMismatch`], or a connection error. The default always fails.
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         let _ = queues;
-        Box::pin(async { Err(Error::backend("this backend keeps no schedules")) })
+        Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
     }
 
     /// Subscribes to the schedule queue of `queue`, which makes the worker eligible as its schedule leader.
@@ -168,7 +168,7 @@ pub trait Backend: Send + Sync + 'static {
     /// [`Error::UnknownQueue`], or a connection error. The default always fails.
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         let _ = queue;
-        Box::pin(async { Err(Error::backend("this backend keeps no schedules")) })
+        Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
     }
 
     /// Lists the schedules of a queue with their last and next runs, and the current leader.
@@ -188,7 +188,7 @@ pub trait Backend: Send + Sync + 'static {
     /// A connection error. The default always fails.
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
         let _ = queue;
-        Box::pin(async { Err(Error::backend("this backend keeps no schedules")) })
+        Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
     }
 
     /// Declares the [control log](crate::control) named `log`. Idempotent.
@@ -202,7 +202,7 @@ pub trait Backend: Send + Sync + 'static {
     /// permanent. The default always fails.
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
         let _ = log;
-        Box::pin(async { Err(Error::backend("this backend keeps no control log")) })
+        Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
     }
 
     /// Subscribes to a control log, starting at its oldest message.
@@ -212,7 +212,7 @@ pub trait Backend: Send + Sync + 'static {
     /// As [`prepare_control`](Self::prepare_control).
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         let _ = log;
-        Box::pin(async { Err(Error::backend("this backend keeps no control log")) })
+        Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
     }
 
     /// Returns true if `queue` has a pause marker, which pauses workers that have no control log. The default

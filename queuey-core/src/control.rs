@@ -205,7 +205,10 @@ impl Member {
         };
         match timeout(CONTROL_LOG_TIMEOUT, changing).await {
             Ok(changed) => changed,
-            Err(_) => Err(Error::backend("the broker has taken the change, and does not give it back")),
+            Err(_) => Err(Error::backend(format!(
+                "timed out waiting for the change in the control log `{}`; check whether it took effect",
+                self.name
+            ))),
         }
     }
 

@@ -88,7 +88,7 @@ impl GuardedPropagator {
     fn catch_panic<T>(&self, call: impl FnOnce(&dyn Propagator) -> T) -> Option<T> {
         let result = std::panic::catch_unwind(AssertUnwindSafe(|| call(&*self.propagator)));
         if result.is_err() && !self.has_panicked.swap(true, Relaxed) {
-            error!("a propagator panicked: gone on without it; this is said once");
+            error!("a propagator panicked; the job continues without a trace; further panics are not logged");
         }
         result.ok()
     }

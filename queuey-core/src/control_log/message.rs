@@ -69,7 +69,7 @@ impl Message {
 
     /// Serializes the message as JSON.
     pub fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("it is always JSON: {error}"))
+        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
     }
 
     /// Parses a message. Returns `None` for invalid input, which any client of the broker could publish.
@@ -131,7 +131,7 @@ impl WorkerReport {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("it is always JSON: {error}"))
+        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
     }
 }
 

@@ -159,20 +159,20 @@ fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
             since,
             &format!("it should have shut down within {}", format_short(limit)),
         ),
-        Phase::Draining(since, _) => finding(Severity::NotReady, since, "it shuts down"),
+        Phase::Draining(since, _) => finding(Severity::NotReady, since, "it is shutting down"),
         Phase::Ended(since, ExitReason::Finished) => finding(Severity::NotLive, since, "it has ended"),
         Phase::Ended(since, ExitReason::Panicked) => finding(Severity::NotLive, since, "it panicked"),
         Phase::Ended(since, ExitReason::Dropped) => {
             finding(Severity::NotLive, since, "its future was dropped")
         }
         Phase::Working { is_stopping: true, .. } => {
-            finding(Severity::NotReady, Duration::ZERO, "it shuts down")
+            finding(Severity::NotReady, Duration::ZERO, "it is shutting down")
         }
         Phase::Working { .. } => match panicked.filter(|since| *since < PANIC_REPORT_WINDOW) {
             Some(since) => finding(
                 Severity::Degraded,
                 since,
-                "a task of it panicked: the job went back to its queue, and the others go on",
+                "a task panicked; its job was requeued, and other jobs are unaffected",
             ),
             None => Finding::ok("worker"),
         },
@@ -185,7 +185,7 @@ fn check_dispatcher(phase: Phase) -> Finding {
             "dispatcher",
             Severity::NotLive,
             heartbeat_age,
-            "it does not come round: something blocks its thread",
+            "unresponsive; look for code that blocks its thread",
         ),
         _ => Finding::ok("dispatcher"),
     }
@@ -197,14 +197,14 @@ fn check_connection(connection: &ConnectionStatus) -> Finding {
         ConnectionStatus::Up => Finding::ok("connection"),
         ConnectionStatus::Unknown => Finding {
             since: None,
-            ..finding(Severity::Degraded, Duration::ZERO, "not known: the backend does not tell at once")
+            ..finding(Severity::Degraded, Duration::ZERO, "unknown: the backend did not report its state immediately")
         },
         ConnectionStatus::Reconnecting { since, attempts, reason } => {
             let severity = if *since < RECONNECT_GRACE { Severity::Degraded } else { Severity::NotReady };
             let detail = match attempts {
                 // The connection may still be open, with an unresponsive broker.
                 0 => reason.clone(),
-                _ => format!("reconnecting, dialled {attempts} times: {reason}"),
+                _ => format!("reconnecting, attempt {attempts}: {reason}"),
             };
             finding(severity, *since, &detail)
         }
@@ -221,7 +221,7 @@ fn check_alarm(blocked: Option<&(Duration, String)>) -> Finding {
             ALARM_CHECK,
             Severity::Degraded,
             *since,
-            &format!("the broker takes no messages: {why}"),
+            &format!("the broker blocks publishers: {why}"),
         ),
         None => Finding::ok(ALARM_CHECK),
     }

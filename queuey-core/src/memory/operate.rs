@@ -95,7 +95,7 @@ impl Shared {
                 None => Err(Error::InUse { queue: name.to_owned() }),
             },
             ResolvedQueue::Jobs(_) => Err(Error::backend(format!(
-                "the memory backend shows `{name}` by `pending`, and can't be read"
+                "cannot browse job queue `{name}` on the memory backend; use `MemoryBackend::pending`"
             ))),
         }
     }
@@ -199,7 +199,7 @@ impl Operate for MemoryBackend {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let mut job = Envelope::from_bytes(&message.body)
-                .map_err(|why| Error::backend(format!("only jobs can wait here: {why}")))?;
+                .map_err(|why| Error::backend(format!("the memory backend can only delay jobs: {why}")))?;
             job.queue.clone_from(&queue.name);
             self.0.publish(&job, Some(deferral_delay(delay)))
         })

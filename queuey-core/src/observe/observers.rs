@@ -49,7 +49,7 @@ impl Observers {
         for GuardedObserver { observer, has_panicked } in self.all() {
             let result = std::panic::catch_unwind(AssertUnwindSafe(|| observer.observe(observation)));
             if result.is_err() && !has_panicked.swap(true, Relaxed) {
-                error!("an observer panicked: gone on without it; this is said once");
+                error!("an observer panicked and missed an event; its further panics are not logged");
             }
         }
     }

@@ -38,7 +38,7 @@ impl Recurrence {
         let cron = Cron::parse(expression).map_err(|mistake| format!("`{expression}`: {mistake}"))?;
         // The bundled data have every zone that the derive macro accepts, even if the system's data lack it.
         let found = TimeZone::get(zone).or_else(|_| TimeZoneDatabase::bundled().get(zone)).map_err(|_| {
-            format!("there is no time zone `{zone}`: it has a name such as `Europe/Berlin` or `UTC`")
+            format!("there is no time zone `{zone}`: use an IANA name such as `Europe/Berlin` or `UTC`")
         })?;
         let words: Vec<&str> = expression.split_whitespace().collect();
         Ok(Recurrence::Cron {

@@ -30,7 +30,7 @@ const MAX_NAME_BYTES: usize = 255;
 /// # Ok::<(), queuey::Error>(())
 /// ```
 #[derive(Debug, Clone)]
-#[must_use = "a schedule does nothing until a worker is given it"]
+#[must_use = "a schedule does nothing until it is passed to a worker"]
 pub struct Schedule {
     when: Trigger,
     zone: Option<String>,
@@ -114,14 +114,14 @@ impl Schedule {
             (Trigger::Cron(expression), zone) => {
                 Recurrence::cron(expression, zone.as_deref().unwrap_or("UTC"))?
             }
-            (Trigger::Every(_), Some(_)) => return Err("`every` knows no zone: leave it out".to_owned()),
+            (Trigger::Every(_), Some(_)) => return Err("`every` has no time zone: remove `zone`".to_owned()),
             (Trigger::Every(time), None) => match u64::try_from(time.as_millis()) {
                 Ok(ms @ 1..) => Recurrence::Every(ms),
-                _ => return Err(format!("nothing can come round every {time:?}")),
+                _ => return Err(format!("the interval {time:?} is out of range: the minimum is 1ms")),
             },
         };
         if self.missed == Missed::Skip && self.catch_up.is_some() {
-            return Err("what is skipped is not caught up with: leave out `catch_up`".to_owned());
+            return Err("skipped runs are never caught up: leave out `catch_up`".to_owned());
         }
         if self.name.iter().any(|name| name.trim().is_empty() || name.len() > MAX_NAME_BYTES) {
             return Err(format!("its name must have 1 to {MAX_NAME_BYTES} bytes"));

@@ -32,7 +32,7 @@ type EnvelopeFactory = Arc<dyn Fn(Tick) -> Result<Envelope> + Send + Sync>;
 
 /// A schedule with the function that creates its jobs. Pass it to
 /// [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
-#[must_use = "a schedule does nothing until a worker is given it"]
+#[must_use = "a schedule does nothing until it is passed to a worker"]
 pub struct JobSchedule<J> {
     schedule: Schedule,
     make: EnvelopeFactory,
@@ -76,7 +76,7 @@ impl ScheduledJob {
     /// Fails if `make` panics, or the job can't be serialized, is invalid or is too large.
     pub(crate) fn envelope(&self, firing: &Firing) -> Result<Envelope> {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(Tick::new(firing.tick))));
-        let mut envelope = made.unwrap_or_else(|_| Err(Error::backend("making it panicked")))?;
+        let mut envelope = made.unwrap_or_else(|_| Err(Error::backend("the function that creates the job panicked")))?;
         envelope.job_id = Uuid::new_v5(
             &JOB_ID_NAMESPACE,
             format!("{}\n{}\n{}", self.queue, firing.schedule, firing.tick).as_bytes(),

@@ -207,14 +207,14 @@ fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
     assert!(strict.live && !strict.ready);
     let alarm = strict.checks.iter().find(|check| check.name == ALARM_CHECK).unwrap();
     assert_eq!((alarm.state, alarm.since), (CheckState::Failed, Some(SystemTime::UNIX_EPOCH + seconds(7))));
-    assert_eq!(alarm.detail, "the broker takes no messages: because");
+    assert_eq!(alarm.detail, "the broker blocks publishers: because");
     let well = evaluate(&well(), SystemTime::UNIX_EPOCH);
     assert_eq!(well.clone().unready_when_blocked(), well);
 }
 
 #[test]
 fn a_connection_that_is_open_is_not_said_to_be_dialled() {
-    for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, dialled 3 times: refused")] {
+    for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, attempt 3: refused")] {
         let facts =
             connected(ConnectionStatus::Reconnecting { since: NOW, attempts, reason: "refused".into() });
         let health = evaluate(&facts, SystemTime::UNIX_EPOCH);

@@ -240,7 +240,7 @@ impl World {
                 sent.push_back(Sent::Repeated(unconfirmed));
             }
             LeaderPoll::Action(LeaderAction::Ack(number)) => {
-                assert!(worker > 0 || self.held.remove(&number).is_some(), "let go of {number} twice");
+                assert!(worker > 0 || self.held.remove(&number).is_some(), "acked {number} twice");
             }
             LeaderPoll::Action(LeaderAction::ForgetRejected(firing)) => {
                 refused.retain(|refused| *refused != firing);
@@ -250,7 +250,7 @@ impl World {
                 | LeaderAction::ReplyWithListing(..)
                 | LeaderAction::WarnZoneMismatch { .. },
             ) => {}
-            LeaderPoll::Action(LeaderAction::Resubscribe) => panic!("a place was given up that was good"),
+            LeaderPoll::Action(LeaderAction::Resubscribe) => panic!("resubscribed without need"),
             LeaderPoll::WaitUntil(until) => assert!(until > now),
         }
     }
