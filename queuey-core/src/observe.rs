@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_held_tells_what_for() {
+    fn the_operation_of_a_delayed_job_is_inferred_from_its_envelope() {
         let table = [
             ((1, 0, 0), 10, Operation::Schedule),
             ((1, 0, 3), 10, Operation::Schedule),

@@ -133,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_queue_is_paused_exactly_while_anybody_wants_it(
+        fn a_queue_is_paused_exactly_while_any_pause_is_active(
             wants in prop::array::uniform3(pause()), now in 0..120_u64,
         ) {
             let mut requests = PauseRequests::default();

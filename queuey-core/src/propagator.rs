@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_costs_the_trace_and_not_the_job() {
+    fn a_panicking_propagator_only_loses_the_trace() {
         let propagation = Propagation::new(Arc::new(Panics));
         let mut jobs = [Envelope::raw("job", "q", Default::default())];
         assert!(propagation.enqueue(&mut jobs).is_none());

@@ -141,7 +141,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_message_is_the_state_and_a_wish_beside_it() {
+    fn a_message_serializes_its_state_and_request() {
         let table = [
             (Message::of(ControlState::default()), r#"{"v":1,"rev":0,"paused":{}}"#),
             (
@@ -168,7 +168,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_garbage_makes_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..80), text in ".{0,80}") {
+        fn parsing_an_invalid_message_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..80), text in ".{0,80}") {
             let _ = (Message::from_bytes(&bytes), Message::from_bytes(text.as_bytes()));
         }
     }

@@ -151,7 +151,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_state_is_read_as_it_is_written_with_what_later_versions_say() {
+    fn a_state_preserves_unknown_fields() {
         let text =
             r#"{"v":1,"rev":7,"paused":{"myapp.emails":{"until_ms":5,"by":"ana@host","why":"w"}},"new":[1]}"#;
         let state: ControlState = serde_json::from_str(text).unwrap();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_the_log_is_among_those_that_each_queue_leads_to() {
+    fn the_log_name_can_be_derived_from_each_queue() {
         for (queues, name) in [
             (vec!["a.b"], "a.control"),
             (vec!["a.b.x", "a.b.y"], "a.b.control"),
@@ -189,7 +189,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn who_reads_all_of_it_knows_what_those_know_who_were_there(
+        fn all_readers_of_a_log_reach_the_same_state(
             steps in prop::collection::vec((change(), 0..3_usize, any::<bool>()), 0..40), late in 0..40_usize,
         ) {
             // Three clients write. Each is up to date or one message behind.
@@ -215,7 +215,7 @@ mod tests {
         }
 
         #[test]
-        fn only_what_was_changed_or_is_over_is_another(change in change(), before in change(), now in 0..60_u64) {
+        fn a_change_keeps_other_active_pauses(change in change(), before in change(), now in 0..60_u64) {
             let state = ControlState::default().changed(&before, "", 0);
             let next = state.changed(&change, "", now);
             for queue in ["a", "b"].into_iter().filter(|queue| !change.queues().contains(&(*queue).to_owned())) {

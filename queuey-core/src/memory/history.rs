@@ -107,7 +107,7 @@ mod tests {
     use crate::queue::QueueConfig;
 
     #[test]
-    fn what_is_remembered_is_bounded_in_number_and_in_bytes() {
+    fn the_history_is_bounded_in_entries_and_bytes() {
         let queue = Arc::new(MemoryQueue::new(QueueConfig::new("q")));
         let history = AckHistory::default();
         let record = |bytes: usize, count: usize| {

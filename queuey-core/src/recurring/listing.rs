@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_reads_a_firing_knows_when_it_comes_round() {
+    fn the_next_run_is_computed_from_a_firing() {
         let firing = |generation, tick, rule: &str| Firing {
             schedule: "report".into(),
             tick,

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_missed_is_made_up_for_as_asked() {
+    fn missed_runs_are_caught_up_according_to_the_policy() {
         let minute = 60_000;
         for (missed, within, last, now, expected) in [
             // In time.
@@ -133,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_are_the_last_hundred_in_order(every in 1..5_000_u64, last in 0..100_000_u64, ahead in 0..1_000_000_u64) {
+        fn all_fires_the_last_100_in_order(every in 1..5_000_u64, last in 0..100_000_u64, ahead in 0..1_000_000_u64) {
             let now = last + ahead;
             let (ticks, _) = fired(Missed::All, None, every, last, now);
             let first = (last / every + 1).max((now / every + 1).saturating_sub(100));

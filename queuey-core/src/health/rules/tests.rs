@@ -71,7 +71,7 @@ fn told(facts: &HealthFacts) -> (u16, u16, Vec<String>) {
 }
 
 #[test]
-fn every_row_of_the_table_has_its_codes() {
+fn each_condition_has_its_documented_status_codes() {
     let working = |heartbeat_age, is_stopping| in_phase(Phase::Working { heartbeat_age, is_stopping });
     let ended = |end| in_phase(Phase::Ended(NOW, end));
     let rows: Vec<Row> = vec![
@@ -197,7 +197,7 @@ fn every_row_of_the_table_has_its_codes() {
 }
 
 #[test]
-fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
+fn health_without_a_worker_depends_only_on_the_backend() {
     let alone = |connection, blocked| HealthFacts { worker: None, connection, blocked };
     assert_eq!(told(&alone(ConnectionStatus::Up, None)), (200, 200, vec![]));
     assert_eq!(told(&alone(ConnectionStatus::Closed(NOW), None)).1, 503);
@@ -213,7 +213,7 @@ fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
 }
 
 #[test]
-fn a_connection_that_is_open_is_not_said_to_be_dialled() {
+fn reconnecting_is_reported_only_after_the_first_attempt() {
     for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, attempt 3: refused")] {
         let facts =
             connected(ConnectionStatus::Reconnecting { since: NOW, attempts, reason: "refused".into() });

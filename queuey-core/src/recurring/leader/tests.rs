@@ -287,7 +287,7 @@ impl World {
 }
 
 #[test]
-fn whatever_dies_no_tick_is_missed_and_none_doubles_without_a_cut() {
+fn crashes_lose_no_run_and_duplicate_only_unconfirmed_runs() {
     for seed in 0..80 {
         let every = 100;
         let mut world =
@@ -407,7 +407,7 @@ fn a_daily_schedule_is_fired_once_by_leaders_with_different_time_zone_data() {
 }
 
 #[test]
-fn a_tick_that_the_leader_before_would_have_fired_later_is_not_skipped() {
+fn a_run_that_the_previous_leader_would_have_fired_later_is_not_skipped() {
     let (day, hour) = (24 * HOUR, HOUR);
     // The previous leader would fire an hour later, and the leader changes between the two times.
     let late = daily_report(Missed::Skip, DUE - day + hour, DUE + hour / 2);

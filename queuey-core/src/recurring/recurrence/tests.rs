@@ -29,7 +29,7 @@ fn day(expression: &str, zone: &str, date: &str) -> Vec<String> {
 
 /// Checks the table of clock changes in the guide.
 #[test]
-fn clocks_that_are_changed_neither_double_nor_lose_a_tick() {
+fn clock_changes_neither_duplicate_nor_lose_a_run() {
     for (zone, date, expression, expected) in [
         // An hour is missing.
         ("Europe/Berlin", "2026-03-29", "30 2 * * *", vec!["03:30+02:00"]),
@@ -84,7 +84,7 @@ fn clocks_that_are_changed_neither_double_nor_lose_a_tick() {
 /// The only expected difference: `croner` moves a skipped local time to the end of the gap, whereas queuey
 /// shifts it by the gap's length.
 #[test]
-fn a_year_of_four_zones_is_that_of_another_library() {
+fn due_times_match_croner_for_a_year_in_four_zones() {
     let expressions = [
         "30 2 * * *",
         "0 * * * *",
@@ -124,7 +124,7 @@ fn ticks(rule: &Recurrence, after: u64) -> impl Iterator<Item = u64> {
 }
 
 #[test]
-fn every_so_often_is_counted_from_the_epoch() {
+fn intervals_are_counted_from_the_epoch() {
     let rule = Recurrence::Every(900_000);
     assert_eq!(rule.next_after(ms("2026-01-01T10:00:00Z")), Some(ms("2026-01-01T10:15:00Z")));
     assert_eq!(rule.next_after(ms("2026-01-01T10:14:59.999Z")), Some(ms("2026-01-01T10:15:00Z")));
@@ -133,7 +133,7 @@ fn every_so_often_is_counted_from_the_epoch() {
 }
 
 #[test]
-fn what_can_t_be_read_says_why() {
+fn an_invalid_expression_or_zone_is_named_in_the_error() {
     for (expression, zone, why) in [
         ("61 * * * *", "UTC", "`61 * * * *`: `61` is no minute"),
         ("* * * * *", "Europe/Berlln", "there is no time zone `Europe/Berlln`"),
