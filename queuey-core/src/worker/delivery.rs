@@ -21,13 +21,15 @@ use crate::{
     worker::{backlog::redelivery::Admission, settings::ConsumedQueue, slot_guard::SlotGuard},
 };
 
-/// How many times its prefetch of a queue may be being settled, beside what waits and runs.
+/// Maximum number of deliveries that may be settling outside a queue's prefetch, as a multiple of the
+/// prefetch.
 const MAX_SETTLING_FACTOR: usize = 3;
 
 /// One delivery on its way through the worker.
 ///
-/// The consumer creates the execution, and the executor sets `handler` and `admission`. It then waits in the backlog as
-/// `Execution<Pending>`. With a slot it becomes `Execution<Started>`, which the pipeline runs and settles.
+/// The consumer creates the execution, and the executor sets `handler` and `admission`. It then waits in the
+/// backlog as `Execution<Pending>`. With a slot it becomes `Execution<Started>`, which the pipeline runs and
+/// settles.
 pub(crate) struct Execution<S = Pending> {
     pub(crate) delivery: Box<dyn Delivery>,
     /// Index of the queue in `Settings::queues`.
@@ -65,17 +67,18 @@ impl Execution {
 
 /// State of a running job, shared between its task, its `JobContext` and the executor.
 ///
-/// The delivery is kept here while the handler runs. A handler that blocks its thread can't be aborted, but a shutdown
-/// can still take its delivery and requeue it.
+/// The delivery is kept here while the handler runs. A handler that blocks its thread can't be aborted, but a
+/// shutdown can still take its delivery and requeue it. The handler's result is then ignored: only the task
+/// that takes the delivery settles it.
 pub(crate) struct InFlight {
     pub(crate) job_id: Uuid,
     pub(crate) queue: usize,
     shutdown: Arc<Cancellation>,
     delivery: Mutex<Option<Box<dyn Delivery>>>,
-    /// When its run began, where somebody wants to know.
+    /// Start time of the attempt. Set only if the worker has an observer or follows control messages.
     started_at: OnceLock<Instant>,
     has_ended: AtomicBool,
-    /// Wakes those who wait for the end.
+    /// Wakes the tasks that wait for the attempt to end.
     end: Notify,
 }
 
@@ -86,40 +89,42 @@ impl InFlight {
         InFlight { job_id, queue, shutdown, delivery, started_at, has_ended, end }
     }
 
+    /// Stores the delivery for the duration of the attempt.
     pub(crate) fn hold(&self, delivery: Box<dyn Delivery>) {
         *self.lock() = Some(delivery);
     }
 
-    /// Looks at it, if it is still there.
+    /// Calls `inspect` with the delivery, if the delivery is stored here.
     pub(crate) fn inspect(&self, inspect: impl FnOnce(&dyn Delivery)) {
         if let Some(delivery) = &*self.lock() {
             inspect(&**delivery);
         }
     }
 
-    /// Takes it for settling, or to hand it back. `None` where it was taken already, or where its job does not run yet.
+    /// Takes the delivery to settle it. Returns `None` if it was already taken, or if the attempt has yet to
+    /// start.
     pub(crate) fn take(&self) -> Option<Box<dyn Delivery>> {
         self.lock().take()
     }
 
-    /// The run begins; with the time, where somebody wants to know how long it takes.
+    /// Records the start time of the attempt. `now` is `None` if attempts are untimed.
     pub(crate) fn mark_started(&self, now: Option<Instant>) {
         if let Some(now) = now {
             let _ = self.started_at.set(now);
         }
     }
 
-    /// How long it has run, where it has and somebody wants to know.
+    /// Returns the time since the attempt started, or `None` if no start time was recorded.
     pub(crate) fn run_time(&self) -> Option<Duration> {
         self.started_at.get().map(Instant::elapsed)
     }
 
-    /// The same of a run that is not over yet.
+    /// Returns [`run_time`](Self::run_time) while the attempt runs, and `None` after it has ended.
     pub(crate) fn active_run_time(&self) -> Option<Duration> {
         self.run_time().filter(|_| !self.has_ended.load(SeqCst))
     }
 
-    /// The run is over, however it came to its end.
+    /// Records that the attempt has ended or was aborted, and wakes the tasks that wait for that.
     pub(crate) fn mark_ended(&self) {
         self.has_ended.store(true, SeqCst);
         self.end.notify_waiters();
@@ -146,7 +151,7 @@ impl CancelSource for InFlight {
         Box::pin(async move {
             let end = self.end.notified();
             tokio::pin!(end);
-            // Listens before it looks, so that an end in between is not missed.
+            // Register before checking the flag, so that a notification in between is not missed.
             end.as_mut().enable();
             if !self.has_ended.load(SeqCst) {
                 end.await;
@@ -155,16 +160,17 @@ impl CancelSource for InFlight {
     }
 }
 
-/// How many deliveries of a queue wait and run, and how many are being settled. A backend bounds that too; this holds for
-/// those that don't.
+/// Limit on the unsettled deliveries of one queue. It enforces the prefetch even if the backend doesn't.
 pub(crate) struct Prefetch {
     pub(crate) limit: usize,
+    /// Number of permits that count against `limit`.
     in_flight: AtomicUsize,
+    /// Number of settling deliveries that no longer count against `limit`.
     settling: AtomicUsize,
     waker: AtomicWaker,
 }
 
-/// A place in a queue's prefetch; given back when it is dropped.
+/// Permit for one unsettled delivery of a queue; released on drop.
 pub(crate) struct PrefetchPermit {
     prefetch: Arc<Prefetch>,
     is_settling: bool,
@@ -180,11 +186,12 @@ impl Prefetch {
         })
     }
 
+    /// Returns `Ready` if the queue is below its limit.
     pub(crate) fn poll_free(&self, cx: &Context<'_>) -> Poll<()> {
         let full = || self.in_flight.load(SeqCst) >= self.limit;
         if full() {
             self.waker.register(cx.waker());
-            // A ticket may have been given back in between.
+            // A permit may have been released before the waker was registered.
             if full() {
                 return Poll::Pending;
             }
@@ -206,8 +213,8 @@ impl Prefetch {
 }
 
 impl PrefetchPermit {
-    /// The delivery is being settled. It leaves its place to another, as far as there is room for that: what can't be settled
-    /// now must not keep the others from coming in.
+    /// Stops counting this delivery against the prefetch, so that a slow settlement doesn't block new
+    /// deliveries. Does nothing if the queue has reached the limit set by [`MAX_SETTLING_FACTOR`].
     pub(crate) fn begin_settling(&mut self) {
         if self.prefetch.settling.fetch_add(1, SeqCst) < self.prefetch.limit * MAX_SETTLING_FACTOR {
             self.is_settling = true;

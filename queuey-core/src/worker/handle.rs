@@ -11,56 +11,72 @@ use crate::{
     worker::{report::RunReport, settings::read_counters, shared::WorkerShared, stats::Stats},
 };
 
-/// Stops a worker and tells how it stands, from anywhere. Cheap to clone.
+/// Handle to stop, pause and inspect a worker from any task. Cheap to clone.
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// async fn stop(handle: queuey::WorkerHandle) {
+///     handle.shutdown();
+///     handle.ended().await;
+///     println!("{} jobs succeeded", handle.stats().succeeded);
+/// }
+/// ```
 #[derive(Clone)]
 pub struct WorkerHandle(pub(crate) Arc<WorkerShared>);
 
 impl WorkerHandle {
-    /// Begins the shutdown: no new job starts, running ones may finish. Repeating it changes nothing.
+    /// Begins a graceful shutdown: no new job starts, and running jobs may finish. Further calls have no
+    /// effect.
     pub fn shutdown(&self) {
         self.0.shutdown.cancel();
     }
 
-    /// Whether the shutdown has begun.
+    /// Returns `true` if the shutdown has begun.
     pub fn is_shutdown(&self) -> bool {
         self.0.shutdown.is_cancelled()
     }
 
-    /// Pauses a queue in this worker until somebody [resumes](Self::resume) it: its consumer ends, running jobs finish, and jobs wait
-    /// on their queue. They can be enqueued, and are held, as ever. What has not started goes back, with its counters unchanged.
+    /// Pauses a queue in this worker until [`resume`](Self::resume) is called.
     ///
-    /// Repeating it changes nothing. For all workers there is [`control`](crate::WorkerBuilder::control).
+    /// The worker cancels the queue's consumer and lets running jobs finish. Jobs that were received but have
+    /// not started return to the queue with their counters unchanged. Jobs can still be enqueued and delayed.
+    ///
+    /// Further calls have no effect. To pause a queue in all workers, see
+    /// [`control`](crate::WorkerBuilder::control).
     ///
     /// # Errors
     ///
-    /// [`Error::NotConsumed`] for a queue that the worker does not consume.
+    /// [`Error::NotConsumed`] if the worker does not consume the queue.
     pub fn pause(&self, queue: impl QueueName) -> Result<()> {
         self.set_pause(queue.queue_name(), Some(Pause::new("the application", "")))
     }
 
-    /// [`pause`](Self::pause) for a time. What has not started stays in the worker where that is less than a quarter of the time in
-    /// which the broker wants a delivery acknowledged (7m 30s by default).
+    /// [Pauses](Self::pause) a queue in this worker for `time`.
+    ///
+    /// If `time` is less than a quarter of the queue's `ack_timeout`, received jobs wait in the worker
+    /// instead of returning to the queue. That quarter is 7m 30s by default.
     ///
     /// # Errors
     ///
-    /// As [`pause`](Self::pause).
+    /// [`Error::NotConsumed`] if the worker does not consume the queue.
     pub fn pause_for(&self, queue: impl QueueName, time: Duration) -> Result<()> {
         let until = clock::now_ms().saturating_add(clock::millis(time));
         self.set_pause(queue.queue_name(), Some(Pause::new("the application", "").until_ms(until)))
     }
 
-    /// Goes on with a queue that was paused here, or because a job met a rate limit. Who paused it for all workers resumes it for all.
+    /// Resumes a queue that was paused through a handle, or by a rate-limited job of this worker. A pause for
+    /// all workers stays in effect.
     ///
     /// # Errors
     ///
-    /// As [`pause`](Self::pause).
+    /// [`Error::NotConsumed`] if the worker does not consume the queue.
     pub fn resume(&self, queue: impl QueueName) -> Result<()> {
         let index = self.queue_index(queue.queue_name())?;
         self.0.pauses.set(index, PauseSource::RateLimit, None);
         self.set_pause(queue.queue_name(), None)
     }
 
-    /// The queues of this worker that are paused, whoever has paused them.
+    /// Returns the paused queues of this worker by name, including those paused by rate limits and operators.
     pub fn paused(&self) -> BTreeMap<&'static str, Pause> {
         self.0.pauses.by_name(&self.0.settings.queues)
     }
@@ -78,26 +94,28 @@ impl WorkerHandle {
         })
     }
 
-    /// What the worker has done so far.
+    /// Returns a snapshot of the worker's counters.
     pub fn stats(&self) -> Stats {
         let mut stats = read_counters(&self.0.settings.queues);
         stats.paused = self.paused().into_keys().collect();
         stats
     }
 
-    /// How the worker stands, for a probe: answered from memory, so it can be asked at any rate.
+    /// Returns the worker's health, for liveness and readiness probes. It does no I/O, so it can be called
+    /// often.
     pub fn health(&self) -> WorkerHealth {
         self.0.health.check()
     }
 
-    /// Resolves when the run is over, however it came to its end. It waits for one that has not begun, and for ever where the
-    /// worker was dropped before it ran.
+    /// Waits until [`run`](crate::Worker::run) has returned, panicked or been dropped.
+    ///
+    /// It can be called before the worker runs. It never resolves if the worker is dropped before it runs.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
         self.0.health.liveness.ended.cancelled()
     }
 
-    /// What the worker has left behind, once its run has come to an end: also where that end is an error, which
-    /// [`run`](crate::Worker::run) gives instead. `None` before, and after a run that was dropped.
+    /// Returns the report of the shutdown, even if [`run`](crate::Worker::run) returned an error. Returns
+    /// `None` until the worker has drained, and if the future of `run` was dropped before that.
     pub fn report(&self) -> Option<RunReport> {
         self.0.report.get().cloned()
     }

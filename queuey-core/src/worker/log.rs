@@ -1,7 +1,7 @@
-//! How the log tells which job a line is about.
+//! Macro for log lines about a job.
 
-/// Writes a warning or an error about a job. The line says itself which one: the span around it, being of level INFO, is
-/// not there in a log of warnings.
+/// Logs a warning or an error with the job's id, type, queue and attempt as fields. The job's span has these
+/// fields too, but its level is INFO, so a log that is filtered to warnings omits it.
 macro_rules! log {
     ($level:ident, $subject:expr, $($rest:tt)+) => {{
         let $crate::observe::Subject { job_id, job_type, queue, attempt } = $subject;

@@ -1,4 +1,8 @@
-//! The worker: deliveries come in, jobs run, deliveries are settled.
+//! The worker: receives deliveries, runs their jobs, and settles the deliveries.
+//!
+//! A delivery passes through `receive`, `backlog`, `run` and `settle`. To *settle* is to ack or requeue a
+//! delivery; a retry, a deferral or a dead letter is published before the ack. A delivery is *lost* if it can
+//! no longer be settled, for example because its channel closed. The broker then redelivers it.
 
 use std::{fmt, future::Future, marker::PhantomData, sync::Arc};
 
@@ -57,7 +61,8 @@ pub use report::RunReport;
 pub use run::attempt::run_with_timeout;
 pub use stats::{Counts, Stats};
 
-/// Consumes the queues of a set and runs its jobs. Built by [`Worker::builder`], ended by its [`WorkerHandle`].
+/// Consumer of a queue set that runs its jobs. Built with [`Worker::builder`] and stopped with a
+/// [`WorkerHandle`].
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -109,13 +114,14 @@ pub struct Worker<Q, B: Backend + ?Sized = dyn Backend> {
 }
 
 impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
-    /// What stops the worker and tells how it stands. It works before [`run`](Self::run) and after.
+    /// Returns a handle to stop, pause and inspect the worker. It works before, during and after
+    /// [`run`](Self::run).
     pub fn handle(&self) -> WorkerHandle {
         WorkerHandle(self.shared.clone())
     }
 
-    /// The retry policy of a job in this worker, after all overrides; `None` where it has no handler here. A handler may have
-    /// [another one](crate::JobHandler::retry_policy) for a single job.
+    /// Returns the retry policy of `J` after all overrides, or `None` if this worker has no handler for `J`.
+    /// The handler may still choose [another policy](crate::JobHandler::retry_policy) for an individual job.
     pub fn retry_policy_for<J>(&self) -> Option<&RetryPolicy>
     where
         J: Job,
@@ -124,23 +130,26 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
         self.shared.settings.registry.find(J::NAME).map(|registered| &registered.policy)
     }
 
-    /// Runs jobs until [`WorkerHandle::shutdown`], then drains within the `shutdown_timeout`: deliveries that have not
-    /// started are handed back, running jobs see [`cancelled()`](crate::JobContext::cancelled) and may finish, and what
-    /// still runs at the deadline is aborted and handed back.
+    /// Runs jobs until [`WorkerHandle::shutdown`] is called, then drains within the `shutdown_timeout`.
+    ///
+    /// The drain requeues deliveries that have not started. Running jobs see
+    /// [`cancelled()`](crate::JobContext::cancelled) and may finish. Jobs that still run at the deadline are
+    /// aborted and requeued.
     ///
     /// # Errors
     ///
-    /// What [`Backend::consume`] gives; [`Error::ConsumerStopped`], or what its consumer gave, when a queue can't be
-    /// consumed any more. What was running is drained first.
+    /// - The error of [`Backend::consume`] if the worker can't subscribe to a queue.
+    /// - The consumer's error if a consumer fails, or [`Error::ConsumerStopped`] if it ends. The worker
+    ///   drains first.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future aborts what runs; every delivery in hand goes back to its queue.
+    /// Dropping the future aborts running jobs and requeues all unacknowledged deliveries.
     pub async fn run(self) -> Result<RunReport> {
         run(self.backend, self.shared).await
     }
 
-    /// [`run`](Self::run), with the shutdown begun when `stop` resolves.
+    /// Runs the worker like [`run`](Self::run), and begins the shutdown when `stop` resolves.
     ///
     /// # Errors
     ///
@@ -150,12 +159,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
         run_until_stopped(self.run(), stop, handle).await
     }
 
-    /// Runs the worker until SIGINT or SIGTERM (Ctrl-C on Windows) begins its shutdown. Another signal, at least a
-    /// second later, stops the worker at once: running jobs are aborted and requeued.
+    /// Runs the worker until SIGINT or SIGTERM (Ctrl-C on Windows) begins its shutdown. Another signal, at
+    /// least a second later, stops the worker at once: running jobs are aborted and requeued.
     ///
     /// # Errors
     ///
-    /// See [`run`](Self::run); [`Error::Backend`] where the process can't listen to signals.
+    /// The errors of [`run`](Self::run), and [`Error::Backend`] if the signal handlers can't be installed.
     pub async fn run_until_signal(self) -> Result<RunReport> {
         run_until_signal(self.backend, self.shared).await
     }
@@ -200,7 +209,7 @@ fn run_until_signal(
     })
 }
 
-/// A run, told to those who observe whatever becomes of it.
+/// Guard that reports `Running` to the observers when it is created, and `Stopped` on drop.
 struct RunObserver<'a>(&'a WorkerShared);
 
 impl<'a> RunObserver<'a> {
@@ -216,7 +225,7 @@ impl Drop for RunObserver<'_> {
     }
 }
 
-/// Subscribes, works and drains.
+/// Subscribes to the queues, runs jobs until a shutdown or a consumer failure, and drains.
 async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Result<()>, RunReport) {
     let mut executor = Executor::new(shared.clone());
     let _observer = RunObserver::begin(shared);
@@ -239,7 +248,7 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     shared.health.liveness.set_stage(RunStage::Working);
     let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules);
     let stopped = main_loop(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
-    // A worker that has lost a consumer comes to its end like any other.
+    // A consumer failure also leads to a graceful shutdown.
     shared.shutdown.cancel();
     shared.health.liveness.set_stage(RunStage::Draining);
     let report = drain(&**backend, shared, consumers, executor).await;
@@ -263,7 +272,7 @@ async fn main_loop(
     while !shared.shutdown.is_cancelled() {
         reconciler.reconcile(backend, consumers, executor)?;
         executor.start_ready();
-        // Where everything is ready at once, others of the runtime still have their turn.
+        // Yield to other tasks now and then, even if a branch below is always ready.
         tokio::task::coop::consume_budget().await;
         tokio::select! {
             biased;
@@ -271,7 +280,7 @@ async fn main_loop(
             () = executor.wait_for_progress() => {}
             () = reconciler.wait_for_change() => {}
             () = consumers.next_batch(&mut batch) => executor.accept_all(&mut batch)?,
-            // An idle worker comes round, too.
+            // Wake an idle loop, so that it records a heartbeat for the liveness check.
             () = &mut heartbeat => heartbeat.set(next_heartbeat()),
         }
     }

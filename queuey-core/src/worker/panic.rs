@@ -2,12 +2,12 @@
 
 use std::{any::Any, panic::AssertUnwindSafe};
 
-/// Runs `f`; a panic becomes its message.
+/// Runs `f`. Returns the panic message as the error if `f` panics.
 pub(crate) fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, String> {
     std::panic::catch_unwind(AssertUnwindSafe(f)).map_err(panic_message)
 }
 
-/// The message of a panic.
+/// Returns the text of a panic payload, or a placeholder if the payload is not a string.
 pub(crate) fn panic_message(panic: Box<dyn Any + Send>) -> String {
     let panic = match panic.downcast::<&'static str>() {
         Ok(text) => return (*text).to_owned(),

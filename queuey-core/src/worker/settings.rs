@@ -1,4 +1,5 @@
-//! Settings of a worker: everything that `build()` has resolved, and that stays the same while the worker runs.
+//! Settings of a worker: everything that `build()` has resolved, and that stays the same while the worker
+//! runs.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -18,7 +19,7 @@ use crate::{
 /// RabbitMQ's default limit on how long a delivery may stay unacknowledged.
 pub(crate) const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-/// From here on a quorum queue takes a priority for a high one.
+/// Lowest priority that a quorum queue treats as high.
 const MIN_HIGH_QUORUM_PRIORITY: u8 = 5;
 
 /// Resolved and checked settings of a worker.
@@ -47,7 +48,7 @@ pub(crate) struct ConsumedQueue {
     pub(crate) name: &'static str,
     pub(crate) config: QueueConfig,
     pub(crate) counters: Counters,
-    /// Who hears of this queue, and of its jobs without a handler.
+    /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
 }
 
@@ -57,13 +58,13 @@ impl ConsumedQueue {
         ConsumedQueue { name, config, counters: Counters::default(), observers }
     }
 
-    /// Tells what is about no job that has a handler.
+    /// Reports an event to the queue's counters and observers. Events of a job go through `DeliveryContext`.
     pub(crate) fn notify(&self, observation: &Observation<'_>) {
         self.counters.observe(observation);
         self.observers.tell(observation);
     }
 
-    /// Tells that a delivery has come.
+    /// Reports a received delivery to the observers, with its lateness if it comes from a delay.
     pub(crate) fn notify_delivered(&self, delivery: &dyn Delivery) {
         if self.observers.is_empty() {
             return;
@@ -73,12 +74,13 @@ impl ConsumedQueue {
         self.notify(&Observation::Delivered { queue: self.name, late });
     }
 
-    /// How long a delivery may wait unstarted before it is handed back: half of the broker's limit.
+    /// Returns the maximum time that a delivery may wait in the backlog: half of the ack timeout.
     pub(crate) fn max_pending_time(&self) -> Duration {
         self.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT) / 2
     }
 
-    /// What the priority of a job means among those that wait for this queue, as it does on the broker.
+    /// Maps a job's priority to the level that the broker uses: 0 or 1 on a quorum queue, otherwise at most
+    /// `max_priority`.
     pub(crate) fn effective_priority(&self, priority: u8) -> u8 {
         match self.config.kind {
             QueueKind::Quorum => u8::from(priority >= MIN_HIGH_QUORUM_PRIORITY),

@@ -22,7 +22,8 @@ use crate::{
 
 /// Settings and shutdown signals of a worker, and the state of each topic.
 ///
-/// A topic (`pause`, `schedules`, `control`, `health`) holds only the parts that it needs, and never this struct.
+/// A topic (`pause`, `schedules`, `control`, `health`) holds only the parts that it needs, and never this
+/// struct.
 pub(crate) struct WorkerShared {
     pub(crate) settings: Arc<Settings>,
     pub(crate) pauses: Arc<Pauses>,
@@ -68,7 +69,8 @@ impl WorkerShared {
         }
     }
 
-    /// Waits until the broker has received all settlements. Errors are ignored: the broker then redelivers those jobs.
+    /// Waits until the broker has received all settlements. Errors are ignored: the broker then redelivers
+    /// those jobs.
     pub(crate) fn flush(&self) -> BoxFuture<'static, ()> {
         let Some(backend) = self.health.liveness.backend.upgrade() else { return Box::pin(async {}) };
         let configs: Vec<QueueConfig> =

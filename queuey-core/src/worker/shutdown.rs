@@ -1,4 +1,4 @@
-//! How a worker comes to its end: signals in, one deadline for all of it, a report out.
+//! Graceful shutdown: stop signals, the drain with its deadline, and closing the backend.
 
 use std::{future::Future, io, time::Duration};
 
@@ -15,21 +15,22 @@ use crate::{
     },
 };
 
-/// How long each step past the deadline may take: the aborted jobs to be gone, and their deliveries to be handed back.
+/// Time limit for each of two steps after the deadline: joining aborted jobs, and requeuing their deliveries.
 const ABORT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long the backend may take past the deadline to bring through what was settled: what is not will be run again. With the
-/// other steps it is a second in all.
+/// Minimum time that the backend gets to flush settlements, even after the deadline. Jobs with unflushed
+/// settlements run again. All steps after the deadline add up to at most one second.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Time after a stop signal in which further signals belong to the same request: wrappers and process groups deliver
-/// one stop as two signals.
+/// Time after a stop signal in which further signals belong to the same request: wrappers and process groups
+/// deliver one stop as two signals.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// Time limit for closing a backend, so that a shutdown takes one second more than its own limit at most.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Brings everything to its end within the plan's `shutdown_timeout`, give or take the steps past it.
+/// Cancels the consumers, requeues the backlog, waits for running jobs, and flushes the settlements. Jobs are
+/// aborted after `shutdown_timeout`, or on a forced stop.
 pub(crate) async fn drain(
     backend: &dyn Backend,
     shared: &WorkerShared,
@@ -37,7 +38,7 @@ pub(crate) async fn drain(
     mut executor: Executor,
 ) -> RunReport {
     let deadline = clock::deadline_after(shared.settings.shutdown_timeout);
-    // The consumers end first, so that nothing that is handed back comes straight in again.
+    // Cancel the consumers first; otherwise they would receive the requeued deliveries again.
     drop(consumers);
     executor.requeue_pending();
     info!("worker shuts down");
@@ -54,7 +55,7 @@ pub(crate) async fn drain(
     if !report.aborted.is_empty() {
         warn!(aborted = ?report.aborted, "jobs cut off: handed back");
     }
-    // Past the deadline, or told to stop at once, there is still a moment for what was handed back to be sent.
+    // Even after the deadline or a forced stop, the requeues need a moment to reach the broker.
     let latest = deadline.max(Instant::now() + FLUSH_TIMEOUT);
     tokio::select! {
         biased;
@@ -64,12 +65,13 @@ pub(crate) async fn drain(
     report
 }
 
-/// Resolves a moment after the worker was told to stop at once.
+/// Resolves [`ABORT_TIMEOUT`] after it sees a forced stop.
 async fn forced_stop_deadline(shared: &WorkerShared) {
     shared.stop_now.cancelled().await;
     tokio::time::sleep(ABORT_TIMEOUT).await;
 }
 
+/// Waits until the broker has received all settlements, or until `deadline`. Failures are logged.
 async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) {
     let flushed = tokio::time::timeout_at(deadline, async {
         for queue in &shared.settings.queues {
@@ -87,7 +89,7 @@ async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) 
     }
 }
 
-/// Closes the backend, where the plan says so.
+/// Closes the backend if `close_backend_on_shutdown` is set. Failures are logged.
 pub(crate) async fn close_backend(backend: &dyn Backend, shared: &WorkerShared) {
     if !shared.settings.close_backend {
         return;
@@ -154,7 +156,7 @@ pub(crate) async fn next_stop_request(signals: &mut StopSignals, first: Instant)
     }
 }
 
-/// Runs `run` to its end; `stop` begins the shutdown.
+/// Awaits `run`, and begins the shutdown if `stop` resolves first.
 pub(crate) async fn run_until_stopped<T>(
     run: impl Future<Output = T>,
     stop: impl Future<Output = ()>,

@@ -1,4 +1,4 @@
-//! What a job holds of the crew, and gives back whatever becomes of it: its slot, and at last its runner.
+//! The guard of a job's slot, and the queue through which jobs report back to the executor.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,51 +7,52 @@ use uuid::Uuid;
 
 use crate::worker::{backlog::slots::Slot, report::RunReport};
 
-/// Holds a slot; given back when it is dropped.
+/// Guard that returns a job's slot to the executor on drop.
 pub(crate) struct SlotGuard {
     slot: Option<Slot>,
     completions: Arc<CompletionQueue>,
 }
 
-/// How a job came to its end, and whether the worker had been told to stop by then.
+/// Result of the pipeline for one delivery.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PipelineResult {
     pub(crate) disposition: Disposition,
+    /// True if the shutdown had begun when the pipeline ended.
     pub(crate) during_shutdown: bool,
 }
 
-/// What became of a delivery that was started.
+/// Final state of a delivery that got a slot, for the shutdown report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Disposition {
-    /// It was settled, or lost while that was tried.
+    /// The delivery was settled, or lost before its settlement completed.
     Finished,
-    /// It went back to its queue without a run.
+    /// The delivery was requeued, republished or lost before its job ran.
     Returned,
-    /// It had nothing in hand, or what it came to is void.
+    /// A shutdown took the delivery while the job ran, so the job's result is ignored.
     Aborted,
 }
 
-/// What came back, until the crew looks at it: never more than three things for each job.
+/// Completions that the executor has yet to process. It is bounded, because a job adds at most three.
 #[derive(Default)]
 pub(crate) struct CompletionQueue {
     pending: Mutex<Vec<Completion>>,
     notify: Notify,
 }
 
-/// What came back.
+/// Event that a job's task sends to the executor.
 pub(crate) enum Completion {
-    /// That there will be no copy of this job of this queue, which runs as it is: its slot comes later.
+    /// Republishing failed for this job id and queue index. The original delivery runs and keeps its slot.
     NotRepublished(Uuid, usize),
-    /// What ran in it has ended, or never began.
+    /// The slot is free: its job has ended or never ran.
     Released(Slot),
-    /// The redelivery that took it was replaced by a copy.
+    /// The redelivery in this slot was replaced by a copy.
     Republished(Slot),
-    /// The runner with this number is done with its job; `None` where it is gone, for it was cut off, or panicked.
+    /// The runner with this index is done with its job. `None` if its task was aborted or panicked.
     RunnerDone(usize, Option<PipelineResult>),
 }
 
 impl PipelineResult {
-    /// Counts what was in hand when the worker was told to stop.
+    /// Counts a finished or returned delivery in the report, if it ended during the shutdown.
     pub(crate) fn add_to(self, report: &mut RunReport) {
         match self.disposition {
             Disposition::Finished if self.during_shutdown => report.finished += 1,
@@ -66,19 +67,19 @@ impl SlotGuard {
         SlotGuard { slot: Some(slot), completions: completions.clone() }
     }
 
-    /// Whether nothing else runs: this job may be the one that kills its worker.
+    /// Returns `true` if the job started in isolation, as a suspected poison job.
     pub(crate) fn is_isolated(&self) -> bool {
         self.slot.as_ref().is_some_and(Slot::is_isolated)
     }
 
-    /// Says that no copy can be made, and keeps the slot for a run.
+    /// Reports that republishing failed. The guard keeps the slot to run the original delivery.
     pub(crate) fn not_republished(&self) {
         if let Some(slot) = &self.slot {
             self.completions.push(Completion::NotRepublished(slot.job_id, slot.queue));
         }
     }
 
-    /// Gives the slot back after a copy was made.
+    /// Returns the slot to the executor, and reports that a copy replaced the redelivery.
     pub(crate) fn republished(mut self) {
         if let Some(slot) = self.slot.take() {
             self.completions.push(Completion::Republished(slot));
@@ -100,12 +101,12 @@ impl CompletionQueue {
         self.notify.notify_one();
     }
 
-    /// Moves all that came back into `into`, which is empty.
+    /// Moves all completions into `into`, which must be empty.
     pub(crate) fn take(&self, into: &mut Vec<Completion>) {
         std::mem::swap(&mut *self.pending.lock().unwrap_or_else(PoisonError::into_inner), into);
     }
 
-    /// Resolves once something came back since the last time.
+    /// Waits for a push. Returns at once if there was one since the previous wait.
     pub(crate) async fn notified(&self) {
         self.notify.notified().await;
     }

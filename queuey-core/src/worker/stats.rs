@@ -1,4 +1,7 @@
-//! What a worker has done so far, in numbers.
+//! Counters of a worker.
+//!
+//! Each queue has its own atomic counters, so any task can read them without stopping the executor. A
+//! snapshot reads them one by one, and so does not represent a single instant.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,13 +16,13 @@ use crate::{
     observe::{JobOutcome, Observation},
 };
 
-/// What a worker has done since it was built: over all queues (the fields of [`Counts`]), and per queue.
+/// Snapshot of a worker's counters since it was built. Dereferences to the [`Counts`] of all queues together.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Over all queues.
+    /// Totals over all queues.
     pub total: Counts,
-    /// Per queue, by its name.
+    /// Counts of each queue, by queue name.
     pub queues: BTreeMap<&'static str, Counts>,
     /// The queues that are paused.
     pub paused: BTreeSet<&'static str>,
@@ -33,39 +36,42 @@ impl Deref for Stats {
     }
 }
 
-/// What was done with the deliveries of a queue.
+/// Job counts of one queue, or of all queues together.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Counts {
-    /// Runs that began.
+    /// Attempts that started.
     pub started: u64,
-    /// Jobs that were done.
+    /// Jobs that succeeded.
     pub succeeded: u64,
-    /// Failed attempts that were scheduled again.
+    /// Failed attempts for which a retry was scheduled.
     pub retried: u64,
-    /// Deferrals.
+    /// Times that a job was deferred.
     pub deferred: u64,
-    /// Jobs not worth keeping.
+    /// Jobs that their handler discarded.
     pub discarded: u64,
-    /// Jobs given up on, by cause.
+    /// Dead letters, by cause.
     pub dead: BTreeMap<&'static str, u64>,
-    /// Messages that were no jobs.
+    /// Messages that could not be parsed as a job.
     pub malformed: u64,
-    /// Deliveries handed back: by their handler, unstarted, or cut off by a shutdown.
+    /// Deliveries that were requeued: by their handler, before they started, or by a shutdown.
     pub requeued: u64,
-    /// Redeliveries that a copy has taken the place of, which counts that they came back.
+    /// Redeliveries that were republished with a higher redelivery count.
     pub redelivered: u64,
-    /// Deliveries that were lost before they could be settled; the broker hands them out again.
+    /// Deliveries that were lost before they could be settled. The broker redelivers them.
     pub settle_failures: u64,
     /// Jobs that run at this moment.
     pub in_flight: u64,
-    /// How long the last job to begin could have run before it did; over all queues, the longest of them. `None` before the first,
-    /// and in a worker without an observer and without [`control`](crate::WorkerBuilder::control), which does not measure it.
+    /// Time that the last measured job waited between becoming due and starting. The total is the maximum
+    /// over all queues.
+    ///
+    /// `None` before the first measurement. Only a worker with an observer or with
+    /// [`control`](crate::WorkerBuilder::control) measures latency.
     pub latency: Option<Duration>,
 }
 
 impl Counts {
-    /// Jobs given up on, whatever the cause.
+    /// Returns the number of dead letters of all causes.
     pub fn dead_total(&self) -> u64 {
         self.dead.values().sum()
     }
@@ -88,7 +94,7 @@ impl Counts {
     }
 }
 
-/// The running numbers of one queue.
+/// Live counters of one queue.
 #[derive(Default)]
 pub(crate) struct Counters {
     started: AtomicU64,
@@ -101,13 +107,13 @@ pub(crate) struct Counters {
     requeued: AtomicU64,
     redelivered: AtomicU64,
     settle_failures: AtomicU64,
-    /// How long the last job to begin has waited, in milliseconds and one more: 0 is nobody knows.
+    /// Last measured latency in milliseconds, plus one. Zero means that none was measured.
     latency_ms_plus_one: AtomicU64,
     dead: [AtomicU64; DeadLetterCause::ALL.len()],
 }
 
 impl Counters {
-    /// Counts what has happened: the numbers are what all observers are told, and nothing else.
+    /// Counts an observation. Counters change only here, so they always agree with the observers.
     pub(crate) fn observe(&self, observation: &Observation<'_>) {
         match observation {
             Observation::Started { waited, .. } => {
@@ -164,6 +170,7 @@ fn increment(counter: &AtomicU64) {
     counter.fetch_add(1, Relaxed);
 }
 
+/// Reads the counters of each queue and sums them. `Stats::paused` stays empty.
 pub(crate) fn snapshot<'a>(queues: impl Iterator<Item = (&'static str, &'a Counters)>) -> Stats {
     let mut stats = Stats::default();
     for (name, counters) in queues {

@@ -1,63 +1,65 @@
-//! Whose turn it is while suspects wait: theirs, one at a time and alone, or that of all others. Pure.
+//! Alternates between suspects (suspected poison jobs), which run one at a time in isolation, and ordinary
+//! jobs.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long a suspect waits for what runs to end.
+/// Maximum time that a suspect waits for the running jobs to finish.
 pub(crate) const ISOLATION_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long one that runs alone has the worker to itself. What kills a worker mostly does so at once; what hangs, and came
-/// back for that, would hold up everything for ever.
+/// Maximum time that a suspect runs in isolation. A poison job usually crashes its worker at once, but a job
+/// that was redelivered because it hangs would block the worker forever.
 const MAX_ISOLATION: Duration = Duration::from_secs(5 * 60);
 
-/// After a wait in vain, how long suspects don't wait: what they would wait for still runs.
+/// Time after a timed-out wait during which suspects start without waiting, because the long jobs still run.
 const WAIT_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 
-/// How often suspects that wait are looked at: they may have been lost.
+/// Interval at which waiting suspects are checked for lost deliveries.
 const LOST_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The turns of a worker.
+/// State machine that decides whether ordinary jobs or a suspect may start.
 #[derive(Debug)]
 pub(crate) struct IsolationTurns {
-    /// What the others have in one turn.
+    /// Quota at the start of each ordinary turn.
     full_quota: StartQuota,
     turn: Turn,
-    /// Since when the others have waited for the suspect that runs alone.
+    /// Time at which the isolated suspect began to block ordinary jobs, including its wait.
     ordinary_blocked_since: Option<Instant>,
-    /// Until when it has the worker to itself.
+    /// Deadline of the current isolation. `None` if no job is isolated.
     isolated_until: Option<Instant>,
-    /// Until when the others have as much time as that took.
+    /// Time until which fresh jobs may exceed their quota, to make up for the time that they were blocked.
     ordinary_turn_until: Option<Instant>,
-    /// Until when no suspect waits, because a wait was in vain.
+    /// End of the [`WAIT_COOLDOWN`] after a timed-out wait.
     cooldown_until: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Turn {
-    /// So many of the others may still start.
+    /// Ordinary jobs may start, up to the remaining quota.
     Ordinary(StartQuota),
-    /// A suspect waits for what runs to end.
+    /// A suspect waits for the running jobs to finish.
     Suspect { since: Instant, next_poll: Instant },
 }
 
-/// How many of the others may still start in their turn, where its time is over.
+/// Number of ordinary jobs that may still start before a suspect gets its turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StartQuota {
-    /// Of those that were never handed out before.
+    /// Starts left for jobs that were never redelivered.
     pub(crate) fresh: usize,
-    /// Of those that were. They go ahead of the suspects, lest one takes them down with it once more.
+    /// Starts left for redelivered jobs. They go before suspects, because another crash would raise their
+    /// count.
     pub(crate) redelivered: usize,
 }
 
-/// What a suspect whose turn it is may do.
+/// State of a suspect's wait for the running jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IsolationWait {
-    /// It waits for what runs.
+    /// The suspect keeps waiting.
     Pending,
-    /// It is run beside that.
+    /// An earlier wait timed out recently, so the suspect starts without isolation.
     Skipped,
-    /// As `Skipped`, for the first time: worth a warning.
+    /// This wait has just timed out. The suspect starts without isolation, and the executor logs a warning.
     TimedOut,
 }
 
@@ -73,12 +75,11 @@ impl IsolationTurns {
         }
     }
 
-    /// Whether it is the turn of the others.
     pub(crate) fn is_ordinary_turn(&self) -> bool {
         matches!(self.turn, Turn::Ordinary(_))
     }
 
-    /// Whether one more of the others may start in their turn.
+    /// Returns `true` if the current turn lets one more ordinary job of this kind start.
     pub(crate) fn ordinary_may_start(&self, redelivered: bool, now: Instant) -> bool {
         match self.turn {
             Turn::Ordinary(quota) if redelivered => quota.redelivered > 0,
@@ -89,7 +90,7 @@ impl IsolationTurns {
         }
     }
 
-    /// One of the others started.
+    /// Counts a start against the quota. Does nothing during a suspect's turn.
     pub(crate) fn ordinary_started(&mut self, redelivered: bool) {
         if let Turn::Ordinary(quota) = &mut self.turn {
             let quota = if redelivered { &mut quota.redelivered } else { &mut quota.fresh };
@@ -97,12 +98,12 @@ impl IsolationTurns {
         }
     }
 
-    /// The others have a whole turn again, for no suspect may start, or one was started beside them.
+    /// Gives ordinary jobs a turn with a full quota.
     pub(crate) fn begin_ordinary_turn(&mut self) {
         self.turn = Turn::Ordinary(self.full_quota);
     }
 
-    /// A suspect starts alone. The others have a whole turn after it.
+    /// Records that a suspect started in isolation. Ordinary jobs get the next turn.
     pub(crate) fn isolation_started(&mut self, now: Instant) {
         self.ordinary_blocked_since = match self.turn {
             Turn::Suspect { since, .. } => Some(since),
@@ -112,7 +113,8 @@ impl IsolationTurns {
         self.begin_ordinary_turn();
     }
 
-    /// What ran alone has ended, or is not alone any more. The others have as long as they waited for it.
+    /// Records that the isolation ended or expired. Ordinary jobs may then start for as long as they were
+    /// blocked.
     pub(crate) fn isolation_ended(&mut self, now: Instant) {
         self.isolated_until = None;
         if let Some(since) = self.ordinary_blocked_since.take() {
@@ -120,7 +122,7 @@ impl IsolationTurns {
         }
     }
 
-    /// Whether what runs alone has had the worker to itself for long enough.
+    /// Returns `true` if a job has been isolated for [`MAX_ISOLATION`].
     pub(crate) fn is_isolation_expired(&self, now: Instant) -> bool {
         self.isolated_until.is_some_and(|until| until <= now)
     }
@@ -129,12 +131,13 @@ impl IsolationTurns {
         self.turn = Turn::Suspect { since: now, next_poll: now + LOST_POLL_INTERVAL };
     }
 
-    /// What has been waited for in vain has ended.
+    /// Makes suspects wait for isolation again. Called when all running jobs have finished.
     pub(crate) fn end_cooldown(&mut self) {
         self.cooldown_until = None;
     }
 
-    /// How much longer a suspect whose turn it is waits for what runs.
+    /// Decides whether a suspect keeps waiting for the running jobs. Begins the cooldown if the wait has
+    /// timed out.
     pub(crate) fn check_wait(&mut self, now: Instant) -> IsolationWait {
         if self.cooldown_until.is_some_and(|until| now < until) {
             return IsolationWait::Skipped;
@@ -148,7 +151,7 @@ impl IsolationTurns {
         }
     }
 
-    /// Whether it is time to look at the suspects that wait.
+    /// Returns `true` if a check for lost suspects is due, and then schedules the next check.
     pub(crate) fn take_due_poll(&mut self, now: Instant) -> bool {
         match &mut self.turn {
             Turn::Suspect { next_poll, .. } if *next_poll <= now => {
@@ -159,7 +162,8 @@ impl IsolationTurns {
         }
     }
 
-    /// When there is something to do again.
+    /// Returns the time of the next poll or the isolation's deadline, whichever is first. `None` if there is
+    /// neither.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let next_poll = match self.turn {
             Turn::Suspect { next_poll, .. } => Some(next_poll),
@@ -213,7 +217,7 @@ mod tests {
         assert_eq!(both(&turns, at(0)), (false, false));
         turns.begin_suspect_turn(at(0));
         assert_eq!((both(&turns, at(0)), turns.is_ordinary_turn()), ((false, false), false));
-        // It waited for three seconds, and ran for two.
+        // The suspect waits for three seconds and runs for two.
         turns.isolation_started(at(3));
         assert_eq!(turns.deadline(), Some(at(303)));
         assert!(turns.is_isolation_expired(at(303)) && !turns.is_isolation_expired(at(302)));

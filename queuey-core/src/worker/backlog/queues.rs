@@ -1,5 +1,7 @@
-//! Deliveries that were received and wait for their turn: fair between queues; within each, copies of redeliveries first,
-//! then by priority, then in order; and past those whose handler is at its own limit. Pure.
+//! Storage and order of the deliveries that wait for a slot.
+//!
+//! Queues are served round-robin. Within a queue, awaited copies of redeliveries go first, then higher
+//! priorities, then earlier arrivals. Suspects (suspected poison jobs) wait in a separate list.
 
 use std::{cmp::Reverse, collections::VecDeque};
 
@@ -8,71 +10,72 @@ use uuid::Uuid;
 
 use crate::worker::backlog::redelivery::PoisonRisk;
 
-/// The waiting room. `T` is what waits.
+/// Waiting deliveries of all queues. `T` is the delivery.
 pub(crate) struct Backlog<T> {
     queues: Vec<QueueBacklog<T>>,
-    /// The queues of which others than suspects wait, next turn first.
+    /// Indexes of the queues with waiting ordinary jobs, in serving order.
     round_robin: VecDeque<usize>,
-    /// The queues of which suspects wait, next turn first.
+    /// Indexes of the queues with waiting suspects, in serving order.
     suspect_round_robin: VecDeque<usize>,
     next_sequence: u64,
-    /// Nothing that waits is overdue before this.
+    /// Lower bound on the `overdue_at` of all entries.
     next_overdue: Option<Instant>,
-    /// No queue has rested for long enough before this.
+    /// Lower bound on the `throttled_until` of all queues.
     next_throttle_end: Option<Instant>,
 }
 
-/// One queue.
+/// Waiting deliveries of one queue.
 struct QueueBacklog<T> {
-    /// Each in the order of arrival.
+    /// Ordinary jobs by lane, each lane in order of arrival.
     lanes: Vec<(Lane, VecDeque<Entry<T>>)>,
-    /// How many wait in the lanes.
+    /// Total number of entries in `lanes`.
     lane_entries: usize,
-    /// In the order of arrival.
+    /// Suspected poison jobs, in order of arrival.
     suspects: VecDeque<Entry<T>>,
-    /// Nothing of it starts until it is opened.
     is_paused: bool,
-    /// Nothing of it starts before this.
+    /// Time until which the queue's `rate` keeps its jobs from starting.
     throttled_until: Option<Instant>,
 }
 
-/// What is the same of those that wait in one row.
+/// Key of a group of deliveries that the scheduler treats alike, so that it only has to check the oldest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lane {
-    /// Their handler's own limit.
+    /// Index of the handler's concurrency limit. `None` if the handler has no limit.
     pub(crate) limit_index: Option<usize>,
     rank: Rank,
-    /// Whether they were handed out before.
+    /// True if the jobs were redelivered at least once.
     pub(crate) redelivered: bool,
 }
 
-/// What goes before what on one queue.
+/// Sort key within a queue. The lowest rank starts first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    /// False for awaited copies of redeliveries, so that they sort first.
     behind_republished: bool,
     priority: Reverse<u8>,
 }
 
-/// One that waits.
+/// A delivery in the backlog.
 pub(crate) struct Entry<T> {
+    /// Position in the order of arrival.
     sequence: u64,
     pub(crate) arrival: Arrival,
     pub(crate) item: T,
 }
 
-/// What is to be known of a delivery that arrives.
+/// Properties of a received delivery that the scheduler needs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Arrival {
     pub(crate) job_id: Uuid,
     pub(crate) queue: usize,
-    /// Its handler's own limit.
+    /// Index of the handler's concurrency limit. `None` if the handler has no limit.
     pub(crate) limit_index: Option<usize>,
-    /// The priority it came with, 0 on a queue that has none.
+    /// Effective priority; 0 on a queue without priorities.
     pub(crate) priority: u8,
     pub(crate) poison_risk: PoisonRisk,
-    /// Whether it will be replaced by a copy when it starts.
+    /// True if the delivery will be replaced by a copy when it gets a slot.
     pub(crate) needs_republish: bool,
-    /// When it has waited too long.
+    /// Time at which the delivery is requeued if it still waits.
     pub(crate) overdue_at: Instant,
 }
 
@@ -95,7 +98,7 @@ impl<T> Backlog<T> {
         }
     }
 
-    /// Seats one; before all others that wait on its queue, where it is `goes_first`.
+    /// Adds a delivery. With `goes_first`, an ordinary job ranks above all priorities of its queue.
     pub(crate) fn push(&mut self, arrival: Arrival, goes_first: bool, item: T) {
         self.next_overdue =
             Some(self.next_overdue.map_or(arrival.overdue_at, |from| from.min(arrival.overdue_at)));
@@ -118,7 +121,8 @@ impl<T> Backlog<T> {
         }
     }
 
-    /// The next one of the queue whose turn it is, among those that `may_start`.
+    /// Removes the next ordinary job from the lanes that `may_start` accepts. Skips paused and throttled
+    /// queues. Returns `None` if no job qualifies.
     pub(crate) fn pop(&mut self, may_start: impl Fn(&Lane) -> bool) -> Option<Entry<T>> {
         for _ in 0..self.round_robin.len() {
             let index = self.round_robin.pop_front()?;
@@ -134,8 +138,10 @@ impl<T> Backlog<T> {
         None
     }
 
-    /// The next suspect of the queue whose turn it is, among those that `may_start`; first what is a copy already, for what
-    /// is copied while that waits may be counted with it.
+    /// Removes the next suspect that `may_start` accepts. Skips paused and throttled queues.
+    ///
+    /// Suspects that are already counted go first. Otherwise several copies would wait at once, and one crash
+    /// would raise the count of them all.
     pub(crate) fn pop_suspect(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
         for _ in 0..self.suspect_round_robin.len() {
             let index = self.suspect_round_robin.pop_front()?;
@@ -157,25 +163,25 @@ impl<T> Backlog<T> {
         None
     }
 
-    /// Whether a suspect waits that `may_start`.
+    /// Returns `true` if [`pop_suspect`](Self::pop_suspect) would return an entry.
     pub(crate) fn has_suspect(&self, may_start: impl Fn(&Arrival) -> bool) -> bool {
         let queues = self.suspect_round_robin.iter().map(|queue| &self.queues[*queue]);
         let suspects = queues.filter(|queue| queue.can_start()).flat_map(|queue| &queue.suspects);
         suspects.map(|entry| &entry.arrival).any(may_start)
     }
 
-    /// Whether suspects wait for a queue to have rested.
+    /// Returns `true` if a suspect waits in a queue that is throttled but not paused.
     pub(crate) fn has_throttled_suspects(&self) -> bool {
         let mut queues = self.suspect_round_robin.iter().map(|queue| &self.queues[*queue]);
         queues.any(|queue| !queue.is_paused && queue.throttled_until.is_some())
     }
 
-    /// How many suspects of a queue wait.
+    /// Returns the number of waiting suspects of a queue.
     pub(crate) fn suspect_count(&self, queue: usize) -> usize {
         self.queues[queue].suspects.len()
     }
 
-    /// Keeps a queue from starting anything, or lets it go on. What waits for it waits on.
+    /// Pauses or resumes a queue. Its deliveries stay in the backlog.
     pub(crate) fn set_paused(&mut self, queue: usize, is_paused: bool) {
         self.queues[queue].is_paused = is_paused;
     }
@@ -184,18 +190,18 @@ impl<T> Backlog<T> {
         self.queues[queue].is_paused
     }
 
-    /// Keeps a queue from starting anything for a while.
+    /// Keeps the jobs of a queue from starting before `until`.
     pub(crate) fn throttle(&mut self, queue: usize, until: Instant) {
         self.queues[queue].throttled_until = Some(until);
         self.next_throttle_end = Some(self.next_throttle_end.map_or(until, |from| from.min(until)));
     }
 
-    /// When a queue has rested for long enough.
+    /// Returns the earliest time at which a throttle may end. `None` if no queue is throttled.
     pub(crate) fn next_throttle_end(&self) -> Option<Instant> {
         self.next_throttle_end
     }
 
-    /// Lets the queues go on that have rested.
+    /// Removes the throttles that have ended.
     pub(crate) fn expire_throttles(&mut self, now: Instant) {
         if self.next_throttle_end.is_none_or(|from| from > now) {
             return;
@@ -206,7 +212,7 @@ impl<T> Backlog<T> {
         self.next_throttle_end = self.queues.iter().filter_map(|queue| queue.throttled_until).min();
     }
 
-    /// Takes out the suspects that are `is_lost`.
+    /// Drops the suspects for which `is_lost` returns `true`.
     pub(crate) fn drop_suspects(&mut self, is_lost: impl Fn(&T) -> bool) {
         for queue in &mut self.queues {
             queue.suspects.retain(|entry| !is_lost(&entry.item));
@@ -214,12 +220,13 @@ impl<T> Backlog<T> {
         self.refresh_indexes();
     }
 
-    /// Nothing that waits has waited too long before this; a bound, which costs nothing to ask for.
+    /// Returns a cached lower bound on the time at which an entry becomes overdue. `None` implies an empty
+    /// backlog.
     pub(crate) fn next_overdue(&self) -> Option<Instant> {
         self.next_overdue
     }
 
-    /// Takes out all that waits for a queue of which one has waited too long: queue by queue, in the order of arrival.
+    /// Empties each queue that has an overdue entry. Returns one group per queue, in order of arrival.
     pub(crate) fn take_overdue(&mut self, now: Instant) -> Vec<Vec<Entry<T>>> {
         if self.next_overdue.is_none_or(|from| from > now) {
             return Vec::new();
@@ -231,14 +238,14 @@ impl<T> Backlog<T> {
         taken
     }
 
-    /// Takes out all that waits for a queue, in the order of arrival.
+    /// Removes and returns all entries of a queue, in order of arrival.
     pub(crate) fn take(&mut self, queue: usize) -> Vec<Entry<T>> {
         let taken = self.queues[queue].clear();
         self.refresh_indexes();
         taken
     }
 
-    /// Takes out everything: queue by queue, in the order of arrival.
+    /// Removes all entries. Returns one group per non-empty queue, in order of arrival.
     pub(crate) fn clear(&mut self) -> Vec<Vec<Entry<T>>> {
         let taken =
             self.queues.iter_mut().map(QueueBacklog::clear).filter(|entries| !entries.is_empty()).collect();
@@ -246,6 +253,7 @@ impl<T> Backlog<T> {
         taken
     }
 
+    /// Updates the round-robin lists and `next_overdue` after entries were removed.
     fn refresh_indexes(&mut self) {
         let queues = &self.queues;
         self.round_robin.retain(|index| queues[*index].lane_entries > 0);
@@ -255,7 +263,7 @@ impl<T> Backlog<T> {
 }
 
 impl Lane {
-    /// Whether these are copies that this worker waits for.
+    /// Returns `true` if the lane holds copies that this worker republished to the front of their queue.
     pub(crate) fn is_awaited_copy(&self) -> bool {
         !self.rank.behind_republished
     }
@@ -266,9 +274,10 @@ impl<T> QueueBacklog<T> {
         !self.is_paused && self.throttled_until.is_none()
     }
 
+    /// Returns the entries of a lane, and creates the lane if it is missing.
     fn lane(&mut self, wanted: Lane) -> &mut VecDeque<Entry<T>> {
         let at = self.lanes.iter().position(|(lane, _)| *lane == wanted).unwrap_or_else(|| {
-            // Few are in use at a time, whatever priorities there are.
+            // Drop empty lanes to keep the search short: few priorities are in use at a time.
             self.lanes.retain(|(_, entries)| !entries.is_empty());
             self.lanes.push((wanted, VecDeque::new()));
             self.lanes.len() - 1
@@ -276,7 +285,7 @@ impl<T> QueueBacklog<T> {
         &mut self.lanes[at].1
     }
 
-    /// The first by rank and number among the lanes that may start.
+    /// Removes the oldest entry of the lowest rank from the lanes that `may_start` accepts.
     fn take(&mut self, may_start: impl Fn(&Lane) -> bool) -> Option<Entry<T>> {
         let startable = self.lanes.iter_mut().filter(|(lane, _)| may_start(lane));
         let heads =
@@ -349,7 +358,6 @@ mod tests {
 
     #[test]
     fn a_copy_and_then_the_higher_priority_overtake_their_own_queue_only() {
-        // W08
         let mut backlog = Backlog::new(2);
         backlog.push(arrival(0), false, "a1");
         backlog.push(arrival(1), false, "b1");
@@ -407,7 +415,8 @@ mod tests {
 
     #[test]
     fn all_of_a_queue_go_back_in_order_once_its_head_is_overdue() {
-        // W05, W10: a suspect is seen behind one of another queue that is due later.
+        // The overdue suspect is found although a suspect of another queue, with a later deadline, arrived
+        // first.
         let mut backlog = Backlog::new(3);
         let now = Instant::now();
         backlog.push(suspect(1), false, "late");

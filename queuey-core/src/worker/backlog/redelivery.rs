@@ -1,5 +1,20 @@
-//! What a delivery that was handed out before is owed: a count that survives the worker, an end, and no neighbours to
-//! take down. Pure.
+//! Counts redeliveries, so that a poison job (a job that crashes its worker) ends as a dead letter.
+//!
+//! A classic queue only flags a message as redelivered. The count must survive a crash, so it is stored in
+//! the envelope before the job runs:
+//!
+//! 1. When a flagged delivery gets a slot, the worker publishes a *copy* with `redeliveries + 1` and acks the
+//!    original. The copy has the queue's top priority, so that the job keeps its position. On a queue without
+//!    priorities it goes to the back. If the publish fails, the original runs uncounted.
+//! 2. From half of the queue's `redelivery_limit`, and at least two redeliveries, the job is a *suspect*. The
+//!    scheduler isolates it, because a crash also raises the count of the worker's other deliveries.
+//! 3. Above the limit, the job becomes a dead letter with the cause `redelivered`.
+//!
+//! A delivery that a shutdown requeued is flagged too, and counts once. A retry or a deferral resets the
+//! count. On a queue without a limit, jobs are neither copied nor isolated.
+//!
+//! A quorum queue counts by itself, so step 1 is skipped. Up to RabbitMQ 4.0 it counts every delivery that
+//! returns to the queue. RabbitMQ 4.3 and the memory backend leave out explicit requeues.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -7,50 +22,50 @@ use uuid::Uuid;
 
 use crate::backend::Delivery;
 
-/// How many hand-backs of its own a worker remembers.
+/// Maximum number of job ids in [`OwnRequeues`].
 const MAX_OWN_REQUEUES: usize = 4096;
 
-/// How often a job has been handed out without being settled before it may run alone: the first time may have been a
-/// deploy.
+/// Minimum redelivery count at which a job is isolated. A single redelivery may be caused by a deploy.
 const MIN_ISOLATION_THRESHOLD: u32 = 2;
 
-/// How a delivery that is about to start goes on.
+/// Action to take when a delivery gets a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// It runs.
+    /// Run the job.
     Run,
-    /// A copy with a higher count takes its place, so that a crash is not forgotten.
+    /// Replace the delivery by a copy with a higher redelivery count, so that the count survives a crash.
     Republish,
-    /// It came back this often, which is more than its limit.
+    /// Dead-letter the job, because its redelivery `count` exceeds the limit.
     GiveUp { count: u32 },
 }
 
-/// How much a delivery is suspected of being the job that kills its workers.
+/// Degree to which a job is suspected of crashing workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PoisonRisk {
-    /// It was never handed out before.
+    /// The redelivery count is zero.
     None,
-    /// It was, and so may others that were beside it.
+    /// The job was redelivered, possibly because of another job, and needs no isolation.
     Redelivered,
-    /// So often that it runs alone.
+    /// The job was redelivered so often that it runs in isolation.
     Suspect,
 }
 
-/// What a delivery is owed, decided once when it arrives.
+/// Decision, made on arrival, whether a delivery runs, is republished or is given up, and whether it is
+/// isolated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RedeliveryDecision {
     pub(crate) admission: Admission,
     pub(crate) poison_risk: PoisonRisk,
 }
 
-/// How often a job came back unsettled, as far as that is written down: as the broker counts for this message, and as the envelope
-/// says of those before.
+/// Returns the recorded redeliveries of a job: the envelope's count plus the broker's count for this message.
 pub(crate) fn redelivery_count(delivery: &dyn Delivery) -> u32 {
     delivery.envelope().redeliveries.saturating_add(delivery.delivery_count().unwrap_or(0))
 }
 
 impl RedeliveryDecision {
-    /// Decides by the queue's `redelivery_limit`. A hand-back `is_own_requeue` is no redelivery: nothing ran.
+    /// Decides by the queue's `redelivery_limit`. With `is_own_requeue`, the redelivered flag is ignored,
+    /// because the job never ran.
     pub(crate) fn new(delivery: &dyn Delivery, limit: Option<u32>, is_own_requeue: bool) -> Self {
         let redelivered = delivery.redelivered() && !is_own_requeue;
         let is_uncounted = redelivered && delivery.delivery_count().is_none();
@@ -61,7 +76,7 @@ impl RedeliveryDecision {
             _ => Admission::Run,
         };
         let poison_risk = match limit {
-            // Past the limit it does not run at all.
+            // A job above the limit never runs, so it needs no isolation.
             Some(limit) if count <= limit && count >= isolation_threshold(limit) => PoisonRisk::Suspect,
             _ if count > 0 => PoisonRisk::Redelivered,
             _ => PoisonRisk::None,
@@ -70,13 +85,13 @@ impl RedeliveryDecision {
     }
 }
 
-/// From half of the limit on a job runs alone.
+/// Returns the redelivery count from which a job is isolated: half of the limit, and at least two.
 fn isolation_threshold(limit: u32) -> u32 {
     limit.div_ceil(2).max(MIN_ISOLATION_THRESHOLD)
 }
 
-/// What this worker handed back unstarted: it comes back flagged as redelivered, though nothing has happened to it. The
-/// oldest are forgotten.
+/// Ids of the jobs that this worker requeued unstarted. The broker flags them as redelivered although they
+/// never ran. The oldest ids are evicted.
 #[derive(Debug, Default)]
 pub(crate) struct OwnRequeues {
     jobs: HashSet<Uuid>,
@@ -96,8 +111,8 @@ impl OwnRequeues {
         }
     }
 
-    /// Whether this redelivery is one of them. It counts for one return only: what another worker makes of the job is
-    /// not known here.
+    /// Forgets the job, and returns `true` if it was remembered and is flagged as redelivered. An entry
+    /// applies only once, because a later redelivery may come from another worker's crash.
     pub(crate) fn take(&mut self, delivery: &dyn Delivery) -> bool {
         if self.jobs.is_empty() || !self.jobs.remove(&delivery.envelope().job_id) {
             return false;
@@ -141,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_redelivery_is_copied_isolated_from_half_its_limit_and_ended_past_it() {
-        // W03: the first redelivery makes no suspect, whatever the limit.
+        // The first redelivery never makes a job a suspect, whatever the limit.
         use Admission::{GiveUp, Republish, Run};
         use PoisonRisk::{None as Not, Redelivered, Suspect};
         let table = [
@@ -165,7 +180,7 @@ mod tests {
             (0, true, Some(5), Some(20), Run, Redelivered),
             (0, true, Some(10), Some(20), Run, Suspect),
             (0, true, Some(21), Some(20), GiveUp { count: 21 }, Redelivered),
-            // A copy took the place of one that the broker had counted.
+            // The envelope of a copy carries the broker's count of the original.
             (3, false, Some(0), Some(20), Run, Redelivered),
             (5, true, Some(16), Some(20), GiveUp { count: 21 }, Redelivered),
             (u32::MAX, true, None, Some(u32::MAX), Republish, Suspect),

@@ -1,34 +1,36 @@
-//! The copies of redeliveries that are under way: a suspect waits for them, lest it take down the worker while they wait
-//! for their turn and be counted with it. Pure.
+//! Tracks copies of redeliveries from their publish to their arrival.
+//!
+//! A suspected poison job waits for these copies. If it crashed the worker while they were in the backlog,
+//! their redelivery counts would rise too.
 
 use std::{collections::HashMap, time::Duration};
 
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// How long a copy is waited for once it was published; another worker may get it.
+/// Maximum time to wait for a published copy. Another worker may receive it.
 pub(crate) const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How many are known at once. What is made past that is not waited for.
+/// Maximum number of tracked copies. The scheduler doesn't wait for further copies.
 const MAX_TRACKED: usize = 1024;
 
-/// The copies that this worker made, and that have not come yet.
+/// Copies that this worker republishes and has yet to receive, by job id.
 #[derive(Debug, Default)]
 pub(crate) struct RepublishTracker(HashMap<Uuid, ExpectedCopy>);
 
 #[derive(Debug, Clone, Copy)]
 struct ExpectedCopy {
     queue: usize,
-    /// Whether it comes before all that waits on its queue.
+    /// True if the copy goes to the front of its queue.
     comes_first: bool,
-    /// Whether it will run alone.
+    /// True if the job is a suspected poison job.
     is_suspect: bool,
-    /// Until when it is waited for; `None` while it is being published.
+    /// End of the wait for the copy. `None` while the copy is being published.
     deadline: Option<Instant>,
 }
 
 impl RepublishTracker {
-    /// A redelivery is about to be replaced by its copy. The copy may come before that is known.
+    /// Starts tracking a copy. Called before the publish, because the copy may arrive before its confirm.
     pub(crate) fn on_publish_started(
         &mut self,
         job_id: Uuid,
@@ -41,26 +43,27 @@ impl RepublishTracker {
         }
     }
 
-    /// The copy was published.
+    /// Starts the timeout of a copy whose publish was confirmed.
     pub(crate) fn on_published(&mut self, job_id: Uuid, now: Instant) {
         if let Some(copy) = self.0.get_mut(&job_id) {
             copy.deadline = Some(now + REPUBLISH_TIMEOUT);
         }
     }
 
-    /// There will be no copy after all.
+    /// Stops tracking a job's copy, unless it was published.
     pub(crate) fn cancel_unpublished(&mut self, job_id: Uuid) {
         if !self.0.is_empty() && self.0.get(&job_id).is_some_and(|copy| copy.deadline.is_none()) {
             self.0.remove(&job_id);
         }
     }
 
-    /// Whether the copy of a job is being published: its redelivery is not settled.
+    /// Returns `true` while the job's copy is being published, and the original is therefore unsettled.
     pub(crate) fn is_publishing(&self, job_id: Uuid) -> bool {
         !self.0.is_empty() && self.0.get(&job_id).is_some_and(|copy| copy.deadline.is_none())
     }
 
-    /// Whether what arrived is such a copy, and comes before all that waits on its queue.
+    /// Stops tracking a job that arrived. Returns `true` if it is a tracked copy that goes to the front of
+    /// its queue.
     pub(crate) fn on_arrival(&mut self, job_id: Uuid) -> bool {
         !self.0.is_empty() && self.0.remove(&job_id).is_some_and(|copy| copy.comes_first)
     }
@@ -70,22 +73,22 @@ impl RepublishTracker {
         self.0.get(&job_id).is_some_and(|copy| copy.comes_first)
     }
 
-    /// Whether any is about to come, so that no suspect starts.
+    /// Returns `true` if a copy is expected from the front of any queue. Isolation waits for such copies.
     pub(crate) fn expects_copy_at_front(&self) -> bool {
         self.0.values().any(|copy| copy.comes_first)
     }
 
-    /// The queues to whose back the copy of a suspect is on its way.
+    /// Returns the queue index of each expected copy of a suspect that goes to the back of its queue.
     pub(crate) fn queues_with_suspect_copy_at_back(&self) -> impl Iterator<Item = usize> {
         self.0.values().filter(|copy| copy.is_suspect && !copy.comes_first).map(|copy| copy.queue)
     }
 
-    /// Forgets those that were waited for in vain.
+    /// Stops tracking the copies whose deadline has passed.
     pub(crate) fn expire(&mut self, now: Instant) {
         self.0.retain(|_, copy| copy.deadline.is_none_or(|deadline| deadline > now));
     }
 
-    /// When the next is waited for in vain.
+    /// Returns the earliest deadline, or `None` if no published copy is expected.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.0.values().filter_map(|copy| copy.deadline).min()
     }

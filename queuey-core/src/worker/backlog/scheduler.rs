@@ -1,7 +1,37 @@
-//! Which delivery starts next, and with what beside it. Pure: time is an argument, and the tasks around it carry out.
+//! Chooses the delivery that starts next. The scheduler does no I/O; the executor acts on its decisions.
 //!
 //! Events come in through [`push`](Scheduler::push) and the `on_*` methods. The executor then calls
-//! [`next`](Scheduler::next) until it returns `None`, and sets its timer to [`deadline`](Scheduler::deadline).
+//! [`next`](Scheduler::next) until it returns `None`, and sets its timer to
+//! [`deadline`](Scheduler::deadline).
+//!
+//! # Start order
+//!
+//! A *suspect* is a suspected poison job, and a *copy* is a redelivery that was republished with a higher
+//! count: see [`redelivery`](super::redelivery). Paused and throttled queues are always skipped.
+//!
+//! 1. A copy with a reserved slot starts in that slot. Nothing else starts during the reservation.
+//! 2. Nothing starts if all slots are taken or a job runs in isolation.
+//! 3. If no suspect is ready, the next ordinary job starts. Queues are served round-robin. Within a queue,
+//!    copies go first, then higher priorities, then earlier arrivals. Jobs whose handler is at its limit are
+//!    skipped.
+//! 4. Otherwise ordinary jobs and suspects take turns. Ordinary jobs get one start per slot, and at least as
+//!    much time as the last suspect blocked them. Redelivered ordinary jobs have a quota of their own. Then
+//!    one suspect waits for the running jobs and the expected copies, and starts in isolation.
+//!
+//! A suspect that has waited for a minute starts without isolation. So do the suspects of the next five
+//! minutes, unless the worker becomes idle. An isolation ends after five minutes, because the job may hang.
+//!
+//! # Waiting for copies
+//!
+//! A crash raises the redelivery count of every copy in the backlog, which can turn healthy jobs into dead
+//! letters. A suspect therefore lets expected copies run first, and its slot is reserved for its own copy.
+//!
+//! On a queue without priorities the copy goes to the back, so no slot is reserved. Only the other suspects
+//! of that queue wait for the copy, for at most two seconds, and only if they leave room in the prefetch.
+//!
+//! # Overdue deliveries
+//!
+//! If a delivery has waited for half of the ack timeout, the whole backlog of its queue is requeued in order.
 
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -14,24 +44,24 @@ use crate::worker::backlog::{
     slots::{Slot, Slots},
 };
 
-/// Owns what waits, the slots, and whose turn it is. `T` is a delivery.
+/// State machine that assigns slots to waiting deliveries. `T` is the delivery.
 pub(crate) struct Scheduler<T> {
     queues: Vec<QueueProperties>,
     backlog: Backlog<T>,
     slots: Slots,
     turns: IsolationTurns,
     republishes: RepublishTracker,
-    /// Copies that came before their redeliveries were settled. Started at once, they could take down the worker with both
-    /// on the queue, and there would be one more each time.
+    /// Copies that arrived before their originals were acked. They are held back, because a crash at that
+    /// point would leave both messages on the queue, and each further crash would add a duplicate.
     early_copies: Vec<(Arrival, T)>,
     reserved: Option<ReservedSlot>,
 }
 
-/// What it has to know of a queue.
+/// Settings of a queue that affect scheduling.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QueueProperties {
     pub(crate) prefetch: usize,
-    /// Whether the copy of a redelivery comes before all that waits on it: it has priorities.
+    /// True if the queue has priorities, so that the copy of a redelivery goes to its front.
     pub(crate) copies_come_first: bool,
 }
 
@@ -39,20 +69,23 @@ pub(crate) struct QueueProperties {
 #[derive(Debug)]
 pub(crate) struct SlotGrant {
     pub(crate) slot: Slot,
-    /// True if a suspected poison job starts without isolation because its wait for the running jobs has just timed out.
+    /// True if a suspected poison job starts without isolation because its wait for the running jobs has just
+    /// timed out.
     pub(crate) wait_timed_out: bool,
 }
 
-/// The slot of a suspect, kept until its copy has come: what would start in between would be counted with it.
+/// Slot of an isolated suspect, kept until its copy arrives. Jobs that started in between could crash with
+/// it.
 struct ReservedSlot {
     slot: Slot,
     until: Instant,
 }
 
 impl<T> Scheduler<T> {
-    /// `concurrency` jobs at once, and of each limited handler as many as `limits` says.
+    /// Creates a scheduler with `concurrency` slots. `limits` has the concurrency of each handler that sets
+    /// one.
     pub(crate) fn new(concurrency: usize, limits: &[usize], queues: Vec<QueueProperties>) -> Self {
-        // As many as can be in the worker at once.
+        // The quota for redelivered jobs covers all deliveries that the worker can hold at once.
         let redelivered = queues.iter().map(|queue| queue.prefetch).fold(0, usize::saturating_add);
         Scheduler {
             backlog: Backlog::new(queues.len()),
@@ -65,7 +98,7 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// A delivery came in; it waits for its turn.
+    /// Adds a received delivery. A copy is held back while its original is unsettled.
     pub(crate) fn push(&mut self, arrival: Arrival, item: T) {
         if self.republishes.is_publishing(arrival.job_id) {
             self.early_copies.push((arrival, item));
@@ -75,7 +108,7 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// A redelivery is settled, or was run: its copy, where that has come already, waits like all others.
+    /// Moves the held-back copies of a job into the backlog.
     fn accept_early_copies(&mut self, job_id: Uuid) {
         while let Some(at) = self.early_copies.iter().position(|(arrival, _)| arrival.job_id == job_id) {
             let (arrival, item) = self.early_copies.swap_remove(at);
@@ -84,19 +117,20 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// A run has ended, or never was.
+    /// Frees the slot of a job that has ended or never ran.
     pub(crate) fn on_released(&mut self, slot: Slot, now: Instant) {
         self.accept_early_copies(slot.job_id);
         self.republishes.cancel_unpublished(slot.job_id);
         self.release_slot(slot, now);
     }
 
-    /// A redelivery runs without a copy: nobody has to wait for one.
+    /// Stops waiting for a copy whose publish failed.
     pub(crate) fn on_not_republished(&mut self, job_id: Uuid) {
         self.republishes.cancel_unpublished(job_id);
     }
 
-    /// A redelivery was replaced by its copy.
+    /// Records that a copy replaced a redelivery. Reserves the slot if the job is isolated and its copy goes
+    /// to the front of the queue; otherwise frees the slot.
     pub(crate) fn on_republished(&mut self, slot: Slot, now: Instant) {
         self.accept_early_copies(slot.job_id);
         self.republishes.on_published(slot.job_id, now);
@@ -114,8 +148,8 @@ impl<T> Scheduler<T> {
         self.slots.release(slot);
     }
 
-    /// Time has passed. Gives what has waited too long and goes back, with all that waits for the same queue: queue by
-    /// queue, in order.
+    /// Expires waits for copies and drops lost suspects. Returns the deliveries to requeue: the whole backlog
+    /// of each queue with an overdue delivery, in order of arrival.
     #[must_use]
     pub(crate) fn on_timer(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Vec<Vec<T>> {
         self.republishes.expire(now);
@@ -128,7 +162,8 @@ impl<T> Scheduler<T> {
         into_items(self.backlog.take_overdue(now))
     }
 
-    /// Lets others start beside a job that has run alone for long enough, and tells which one it is.
+    /// Ends an isolation that has reached its time limit, and returns the id of the job. Returns `None` if no
+    /// running job has been isolated for that long.
     pub(crate) fn end_long_isolation(&mut self, now: Instant) -> Option<Uuid> {
         if !self.turns.is_isolation_expired(now) {
             return None;
@@ -138,7 +173,7 @@ impl<T> Scheduler<T> {
         self.slots.end_isolation()
     }
 
-    /// When it is to be told the time again.
+    /// Returns the time at which the executor must call the scheduler again. `None` if no timer is needed.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let reserved = self.reserved.as_ref().map(|reserved| reserved.until);
         let republishes = self.backlog.has_suspect(|_| true).then(|| self.republishes.deadline()).flatten();
@@ -146,7 +181,7 @@ impl<T> Scheduler<T> {
         backlog.into_iter().chain([reserved, republishes, self.turns.deadline()]).flatten().min()
     }
 
-    /// Keeps a queue from starting anything, or lets it go on.
+    /// Pauses or resumes a queue. Its deliveries stay in the backlog.
     pub(crate) fn set_paused(&mut self, queue: usize, is_paused: bool) {
         self.backlog.set_paused(queue, is_paused);
     }
@@ -155,12 +190,12 @@ impl<T> Scheduler<T> {
         self.backlog.is_paused(queue)
     }
 
-    /// Keeps a queue from starting anything before `until`.
+    /// Keeps the jobs of a queue from starting before `until`.
     pub(crate) fn throttle(&mut self, queue: usize, until: Instant) {
         self.backlog.throttle(queue, until);
     }
 
-    /// Takes out all that waits for a queue, in order.
+    /// Removes the waiting deliveries of a queue: held-back copies first, then the rest in order of arrival.
     pub(crate) fn take(&mut self, queue: usize) -> Vec<T> {
         let (early_copies, others) =
             self.early_copies.drain(..).partition(|(arrival, _)| arrival.queue == queue);
@@ -170,7 +205,8 @@ impl<T> Scheduler<T> {
         early_copies.into_iter().map(|(_, item)| item).chain(waiting).collect()
     }
 
-    /// Takes out all that waits: queue by queue, in order.
+    /// Removes all waiting deliveries. Each returned group is non-empty, from one queue, and in order of
+    /// arrival.
     pub(crate) fn clear(&mut self) -> Vec<Vec<T>> {
         let early_copies = self.early_copies.drain(..).map(|(_, item)| vec![item]);
         let mut all: Vec<Vec<T>> = early_copies.collect();
@@ -178,7 +214,8 @@ impl<T> Scheduler<T> {
         all
     }
 
-    /// What starts next. What is lost is dropped instead: the broker hands it out again anyway.
+    /// Returns the next delivery to start with its slot, or `None` if nothing may start now. Drops the lost
+    /// deliveries that it comes across, because the broker redelivers them.
     pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
         self.backlog.expire_throttles(now);
         if let Some(start) = self.next_reserved(now, &is_lost) {
@@ -193,7 +230,7 @@ impl<T> Scheduler<T> {
         None
     }
 
-    /// The copy for which a slot is kept.
+    /// Grants the reserved slot to its copy, if the copy is ready. Frees the slot if the copy is lost.
     fn next_reserved(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
         let job_id = self.reserved.as_ref()?.slot.job_id;
         let entry = self.backlog.pop_suspect(|arrival| arrival.job_id == job_id)?;
@@ -211,10 +248,11 @@ impl<T> Scheduler<T> {
         }
     }
 
+    /// Removes the next ordinary job or suspect from the backlog, according to the turn.
     fn choose(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
         let awaiting_copy = self.queues_awaiting_copy();
         if !self.backlog.has_suspect(|arrival| !awaiting_copy.contains(&arrival.queue)) {
-            // Those of a queue that rests have their turn once it goes on, and the others what is left of theirs.
+            // Keep the remaining quota while suspects are throttled; a refill would starve them.
             if !(self.turns.is_ordinary_turn() && self.backlog.has_throttled_suspects()) {
                 self.turns.begin_ordinary_turn();
             }
@@ -223,18 +261,19 @@ impl<T> Scheduler<T> {
         self.next_ordinary_in_turn(now).or_else(|| self.next_suspect(now, &awaiting_copy))
     }
 
-    /// The queues whose suspects wait until the copy of one of them comes round: copied all at once, they would be counted
-    /// all at once. They don't wait where they would fill the prefetch, for then nothing comes round.
+    /// Returns the queues whose suspects wait for another suspect's copy. If all were copied at once, one
+    /// crash would raise the count of them all. A queue whose suspects fill the prefetch is left out, because
+    /// the copy could never arrive.
     fn queues_awaiting_copy(&self) -> Vec<usize> {
         let has_free_prefetch =
             |queue: &usize| self.backlog.suspect_count(*queue) < self.queues[*queue].prefetch;
         self.republishes.queues_with_suspect_copy_at_back().filter(has_free_prefetch).collect()
     }
 
-    /// The next of the others while suspects wait.
+    /// Removes the next ordinary job that the current turn allows while suspects wait.
     fn next_ordinary_in_turn(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
         if !self.turns.is_ordinary_turn() {
-            // The copies that were made in the turn of the others belong to it.
+            // Copies that were published during the ordinary turn still belong to that turn.
             return self.next_ordinary(Lane::is_awaited_copy);
         }
         let redelivered = self.turns.ordinary_may_start(true, now);
@@ -248,6 +287,8 @@ impl<T> Scheduler<T> {
         Some((entry, StartMode::Ordinary))
     }
 
+    /// Begins or continues the suspects' turn, and removes the next suspect. Returns `None` while it has to
+    /// wait. Falls back to an ordinary job if handler limits block all suspects.
     fn next_suspect(&mut self, now: Instant, awaiting_copy: &[usize]) -> Option<(Entry<T>, StartMode)> {
         if self.turns.is_ordinary_turn() {
             self.turns.begin_suspect_turn(now);
@@ -260,16 +301,16 @@ impl<T> Scheduler<T> {
         if let Some(entry) = self.backlog.pop_suspect(may_start) {
             return Some((entry, mode));
         }
-        // The handlers of all that wait are at their limits.
+        // The handlers of all ready suspects are at their limits.
         self.turns.begin_ordinary_turn();
         self.next_ordinary_in_turn(now)
     }
 
-    /// Alone, or beside what has been waited for in vain, or not yet.
+    /// Decides whether the next suspect starts with or without isolation. Returns `None` if it has to wait.
     fn suspect_start_mode(&mut self, now: Instant) -> Option<StartMode> {
         if self.slots.is_idle() {
             self.turns.end_cooldown();
-            // A copy that comes while it runs would be counted with it.
+            // A crash would raise the count of a copy that arrives while the suspect runs.
             return (!self.republishes.expects_copy_at_front()).then_some(StartMode::Isolated);
         }
         match self.turns.check_wait(now) {
@@ -279,6 +320,7 @@ impl<T> Scheduler<T> {
         }
     }
 
+    /// Acquires a slot for an entry, updates the turn, and tracks the copy if one will be published.
     fn start(
         &mut self,
         Entry { arrival, item, .. }: Entry<T>,
@@ -313,14 +355,15 @@ impl<T> Scheduler<T> {
     }
 }
 
-/// How a delivery starts.
+/// Isolation with which a delivery starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StartMode {
-    /// Beside others.
+    /// An ordinary job, which runs concurrently with others.
     Ordinary,
-    /// A suspect, with nothing beside it.
+    /// A suspect that runs as the worker's only job.
     Isolated,
-    /// A suspect, beside what it has waited for in vain, now or lately.
+    /// A suspect that runs concurrently with others, because its own wait (`wait_timed_out`) or a recent one
+    /// timed out.
     SuspectWithoutIsolation { wait_timed_out: bool },
 }
 

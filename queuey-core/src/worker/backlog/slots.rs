@@ -1,13 +1,13 @@
-//! How many jobs run at once: in all, per limited handler, and one alone. Pure.
+//! Concurrency limits: for the worker, for each handler, and during an isolation.
 
 use uuid::Uuid;
 
-/// How many slots are taken, and of which kind.
+/// Counts of the slots in use, with their limits.
 #[derive(Debug)]
 pub(crate) struct Slots {
     max: usize,
     running: usize,
-    /// The job beside which nothing starts.
+    /// Id of the job that runs in isolation. No other job starts while this is set.
     isolated: Option<Uuid>,
     limits: Vec<HandlerLimit>,
 }
@@ -18,7 +18,7 @@ struct HandlerLimit {
     running: usize,
 }
 
-/// A place to run one job. It comes back to the scheduler, whatever becomes of the run.
+/// Permit to run one job. It must be returned to the scheduler however the job ends.
 #[derive(Debug)]
 #[must_use = "a slot that does not come back is lost to the worker"]
 pub(crate) struct Slot {
@@ -29,18 +29,18 @@ pub(crate) struct Slot {
 }
 
 impl Slots {
-    /// `max` in all, and as many as `limits` says for each limited handler.
+    /// Creates `max` slots. `limits` has the concurrency of each handler that sets one.
     pub(crate) fn new(max: usize, limits: &[usize]) -> Self {
         let limits = limits.iter().map(|max| HandlerLimit { max: *max, running: 0 }).collect();
         Slots { max, running: 0, isolated: None, limits }
     }
 
-    /// Whether one more may run, as far as its handler does not matter.
+    /// Returns `true` if a slot is free and no job is isolated. Ignores handler limits.
     pub(crate) fn has_free(&self) -> bool {
         self.running < self.max && self.isolated.is_none()
     }
 
-    /// Whether a limited handler may run one more.
+    /// Returns `true` if the handler is below its concurrency limit or has none.
     pub(crate) fn handler_has_free(&self, limit_index: Option<usize>) -> bool {
         limit_index.is_none_or(|limit_index| self.limits[limit_index].running < self.limits[limit_index].max)
     }
@@ -49,7 +49,7 @@ impl Slots {
         self.running == 0
     }
 
-    /// Takes a slot. Whether there is one was asked before.
+    /// Takes a slot. The caller must have checked `has_free` and `handler_has_free`.
     pub(crate) fn acquire(
         &mut self,
         job_id: Uuid,
@@ -67,7 +67,7 @@ impl Slots {
         Slot { job_id, queue, limit_index, isolated }
     }
 
-    /// Takes a slot back.
+    /// Frees a slot, and ends the isolation if the slot was isolated.
     #[expect(clippy::needless_pass_by_value, reason = "a slot that was given back is gone")]
     pub(crate) fn release(&mut self, slot: Slot) {
         self.running -= 1;
@@ -79,19 +79,19 @@ impl Slots {
         }
     }
 
-    /// Whether nothing starts beside what has this slot.
+    /// Returns `true` if the slot was acquired in isolation and the isolation still lasts.
     pub(crate) fn is_still_isolated(&self, slot: &Slot) -> bool {
         slot.isolated && self.isolated.is_some()
     }
 
-    /// Others may start beside the job that runs alone.
+    /// Lets other jobs start again. Returns the id of the isolated job, if there was one.
     pub(crate) fn end_isolation(&mut self) -> Option<Uuid> {
         self.isolated.take()
     }
 }
 
 impl Slot {
-    /// Whether it was taken while nothing ran, for one that runs alone.
+    /// Returns `true` if the slot was acquired in isolation, even if the isolation has since expired.
     pub(crate) fn is_isolated(&self) -> bool {
         self.isolated
     }

@@ -1,4 +1,4 @@
-//! Bounds within which a worker could do nothing: found when it is built. Pure.
+//! Checks of limits and retry delays in `build()`.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::{
     worker::{handlers::registry::Registry, settings::ConsumedQueue},
 };
 
-/// Refuses policies with waits that no backend can keep.
+/// Adds an error for each retry policy whose longest delay exceeds [`MAX_DELAY`].
 pub(crate) fn check_retry_delays(
     queues: &[ConsumedQueue],
     registry: &Registry,
@@ -25,7 +25,7 @@ pub(crate) fn check_retry_delays(
     }
 }
 
-/// Refuses bounds that would let nothing run.
+/// Adds an error for each concurrency or timeout of zero.
 pub(crate) fn check_nonzero_limits(
     registry: &Registry,
     concurrency: Option<usize>,

@@ -1,4 +1,4 @@
-//! Collects what a worker is made of, checks all of it at once, declares, builds.
+//! The builder of a worker: collects and validates the settings, and declares the queues.
 
 use std::{fmt, marker::PhantomData, panic::Location, path::PathBuf, sync::Arc, time::Duration};
 
@@ -28,13 +28,14 @@ mod prepare;
 mod options;
 
 impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
-    /// Begins to build a worker on a backend.
+    /// Returns a builder for a worker that uses `backend`.
     pub fn builder(backend: Arc<B>) -> WorkerBuilder<Q, B> {
         WorkerBuilder::new(backend)
     }
 }
 
-/// Collects handlers and settings; [`build`](Self::build) checks them, all at once.
+/// Builder of a [`Worker`], whose documentation has an example. [`build`](Self::build) validates the handlers
+/// and settings, and reports all errors together.
 #[must_use = "a worker is made by `build()`"]
 pub struct WorkerBuilder<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<B>,
@@ -47,8 +48,10 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         WorkerBuilder { backend, queues: None, options: WorkerOptions::default() }
     }
 
-    /// Adds the handler of a job. Two for one job are an error of [`build`](Self::build) that names both places; a
-    /// discovered one is left aside for it, which is how a test puts a fake in its place.
+    /// Adds the handler of a job.
+    ///
+    /// If two handlers are added for one job, [`build`](Self::build) fails with both source locations. An
+    /// added handler replaces a discovered one, so a test can substitute a fake.
     #[track_caller]
     pub fn handler<H>(mut self, handler: H) -> Self
     where
@@ -60,27 +63,29 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Adds every function with `#[handler]` for jobs of this queue set that is linked into the program. Two for one
-    /// job are an error of [`build`](Self::build).
+    /// Adds every `#[handler]` function in the program whose job belongs to this queue set.
     ///
-    /// The linker sees a crate of handlers only where it is named once in the program, as in `use my_jobs as _;`.
-    /// Where none is found at all, that is a warning.
+    /// [`build`](Self::build) fails if two functions handle one job, and logs a warning if it finds none. The
+    /// linker includes a crate of handlers only if the program refers to it, as in `use my_jobs as _;`.
     pub fn discover_handlers(mut self) -> Self {
         self.options.discover_handlers = true;
         self
     }
 
-    /// Gives a value to the discovered handlers that take it as `State<T>`: each run gets a clone. A value that no
-    /// one gave, and two of one type, are errors of [`build`](Self::build).
+    /// Provides a value for the discovered handlers that take `State<T>`. Each attempt gets a clone.
+    ///
+    /// [`build`](Self::build) fails if a required value is missing, or if two values have the same type.
     #[track_caller]
     pub fn state<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
         self.options.errors.extend(self.options.states.insert(value, Location::caller().into()).err());
         self
     }
 
-    /// Adds a schedule of a job, whose payload may depend on the time. Those that a job has by itself need no call.
+    /// Adds a schedule for a job whose payload may depend on the time. Schedules that are declared on a job
+    /// type are added automatically.
     ///
-    /// All workers of a queue should have the same schedules: one of them fires, and another one when that has gone.
+    /// Give all workers of a queue the same schedules: one worker fires them, and another takes over when it
+    /// stops.
     #[track_caller]
     pub fn schedule<J>(mut self, schedule: JobSchedule<J>) -> Self
     where
@@ -91,33 +96,36 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Consumes, and declares, only these queues. Default: all of the set.
+    /// Restricts the queues that the worker declares and consumes. Default: all queues of the set.
     pub fn queues(mut self, queues: &[Q]) -> Self {
         self.queues = Some(queues.to_vec());
         self
     }
 
-    /// How many jobs run at once in this process, shared fairly between the queues. Default: the sum of the prefetches
-    /// of the consumed queues.
+    /// Sets the maximum number of jobs that this worker runs at once, shared fairly between its queues. It
+    /// must be above zero. Default: the sum of the prefetches of the consumed queues.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.options.concurrency = Some(jobs);
         self
     }
 
-    /// Bounds one run, where neither the handler nor the job does. Default: no bound.
+    /// Sets the time limit of an attempt, unless the handler or the job sets its own. It must be above zero.
+    /// Default: no limit.
     pub fn job_timeout(mut self, limit: Duration) -> Self {
         self.options.job_timeout = Some(limit);
         self
     }
 
-    /// Replaces the retry policy of a queue's jobs in this process, those with a policy of their own included.
+    /// Overrides the retry policy of all jobs of a queue in this worker, including jobs with their own
+    /// policy.
     pub fn retry_override(mut self, queue: Q, policy: RetryPolicy) -> Self {
         self.options.queue_overrides.insert(queue.name(), policy);
         self
     }
 
-    /// Replaces the retry policy of a job in this process; it beats [`retry_override`](Self::retry_override), and only
-    /// a handler's own [`retry_policy`](JobHandler::retry_policy) beats it.
+    /// Overrides the retry policy of a job in this worker. It takes precedence over
+    /// [`retry_override`](Self::retry_override), but not over the handler's
+    /// [`retry_policy`](JobHandler::retry_policy).
     pub fn job_retry_override<J>(mut self, policy: RetryPolicy) -> Self
     where
         J: Job,
@@ -127,7 +135,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Sets who hears of dead letters and of messages that are no jobs. Default: only the log.
+    /// Sets the hook that is called for dead letters and malformed messages. Default: none; they are still
+    /// logged.
     pub fn on_dead_letter(mut self, hook: impl DeadLetterHook) -> Self {
         self.options.hook = Some(Box::new(hook));
         self
@@ -139,76 +148,84 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Adds an observer of all that this worker does. Default: none but [`WorkerHandle::stats`](crate::WorkerHandle::stats).
+    /// Adds an observer of this worker's events. Default: none.
+    /// [`WorkerHandle::stats`](crate::WorkerHandle::stats) works without an observer.
     pub fn observer(mut self, observer: impl Observer) -> Self {
         self.options.observers = self.options.observers.with(observer);
         self
     }
 
-    /// Ties the runs of this worker to the traces that their jobs were enqueued in. It is told of them as an
-    /// [observer](Self::observer) too. Default: none, and the context of a job is carried on unread.
+    /// Sets the propagator that links each attempt to the trace in which its job was enqueued. The propagator
+    /// is also added as an [observer](Self::observer). Default: none; a job's trace context is passed on
+    /// unchanged.
     pub fn propagator(mut self, propagator: impl Propagator) -> Self {
         let propagator = Arc::new(propagator);
         self.options.propagation = Propagation::new(propagator.clone());
         self.observer(propagator)
     }
 
-    /// How long a shutdown may take in all. Default: 25 s, for container platforms kill a process after 30 s.
+    /// Sets the time that running jobs get to finish in a shutdown. Cleanup may take one more second.
+    /// Default: 25 s, because container platforms kill a process after 30 s.
     pub fn shutdown_timeout(mut self, limit: Duration) -> Self {
         self.options.shutdown_timeout = limit;
         self
     }
 
-    /// Whether the end of the worker closes the backend too. Default: false, for others may use it.
+    /// Sets whether the worker closes the backend when it stops. Default: `false`, because the backend may be
+    /// shared.
     pub fn close_backend_on_shutdown(mut self, close: bool) -> Self {
         self.options.close_backend = close;
         self
     }
 
-    /// Sets a file that is touched every 5 s while the worker [is live](crate::WorkerHealth::live), also while it
-    /// starts and drains. The liveness probe of a container without a port can check the file's age.
+    /// Sets a file that is touched every 5 s while the worker [is live](crate::WorkerHealth::live), also
+    /// while it starts and drains. The liveness probe of a container without a port can check the file's age.
     ///
-    /// [`build`](Self::build) creates the file if it is missing, and fails if the file can't be written. The folder
-    /// must exist. A later failure is logged once. The file stays when the worker ends. Default: none.
+    /// [`build`](Self::build) creates the file if it is missing, and fails if the file can't be written. The
+    /// folder must exist. A later failure is logged once. The file stays when the worker ends. Default: none.
     pub fn heartbeat_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.options.heartbeat_file = Some(path.into());
         self
     }
 
-    /// Whether this worker does what all workers of its queue set are told: `queuey queue pause` pauses a queue in each of them, and a
-    /// [rate limit](crate::JobError::rate_limited) that one meets holds for all. Default: false.
+    /// Sets whether this worker follows the control messages of its queue set. Default: `false`.
     ///
-    /// It takes one more queue on the broker, a stream called after what the names of the queues have in common: `myapp.control`.
-    /// Where that can't be had, a warning says so, and every ten seconds the worker looks whether there is a queue `{queue}.paused`.
+    /// With control messages, `queuey queue pause` pauses a queue in all workers, and so does a job that hits
+    /// a [rate limit](crate::JobError::rate_limited).
+    ///
+    /// The messages need a stream on the broker, named after the common prefix of the queues:
+    /// `myapp.control`. If the stream can't be declared, the worker logs a warning. It then checks every ten
+    /// seconds whether a queue `{queue}.paused` exists, and doesn't share rate limits.
     pub fn control(mut self, control: bool) -> Self {
         self.options.control = control;
         self
     }
 
-    /// Sets how long a job without a handler in this worker waits for a worker that has one, as during a deploy.
+    /// Sets how long a job without a handler in this worker waits for a worker that has one, as during a
+    /// deploy.
     ///
-    /// The job is deferred with growing delays, which uses up neither attempts nor deferrals. After `limit` it becomes
-    /// a dead letter. A zero limit makes it a dead letter at once, and so does a queue for which this worker has no
-    /// handler at all. Default: 15 minutes.
+    /// The job is deferred with growing delays, which uses up neither attempts nor deferrals. After `limit`
+    /// it becomes a dead letter. A zero limit makes it a dead letter at once, and so does a queue for which
+    /// this worker has no handler at all. Default: 15 minutes.
     pub fn wait_for_handler(mut self, limit: Duration) -> Self {
         self.options.handler_wait = limit;
         self
     }
 
-    /// Makes it an error of [`build`](Self::build) when a known job of a consumed queue has no handler. Without it,
-    /// that is a warning.
+    /// Makes [`build`](Self::build) fail if a known job of a consumed queue has no handler. By default, it
+    /// logs a warning.
     pub fn require_all_handlers(mut self) -> Self {
         self.options.require_all_handlers = true;
         self
     }
 
-    /// Checks everything, declares the queues, makes sure that their jobs can wait, resolves the policies, and warns in
-    /// the log of what will hurt.
+    /// Validates the settings, declares the queues, prepares delays and schedules, and returns the worker.
+    /// Logs a warning for each risky setting.
     ///
     /// # Errors
     ///
-    /// - [`Error::NoHandler`](crate::Error::NoHandler) without any handler
-    /// - [`Error::Build`](crate::Error::Build) with every mistake
+    /// - [`Error::NoHandler`](crate::Error::NoHandler) if no handler was added and discovery is off
+    /// - [`Error::Build`](crate::Error::Build) with all configuration errors
     /// - [`Error::InvalidQueue`](crate::Error::InvalidQueue) if a queue has the name of the [control
     ///   log](Self::control)
     /// - the errors of [`Backend::declare`], [`Backend::prepare_holds`] and [`Backend::prepare_schedules`]

@@ -51,7 +51,7 @@ const DEFAULT_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 /// Longer than most deploys take.
 const DEFAULT_HANDLER_WAIT: Duration = Duration::from_secs(15 * 60);
 
-/// The queue set of a worker as values.
+/// Description of a worker's queue set, without its type parameter.
 pub(super) struct ErasedQueueSet {
     id: TypeId,
     /// All queues of the set, consumed or not.
@@ -79,7 +79,7 @@ pub(super) struct WorkerOptions {
     pub(super) discover_handlers: bool,
     pub(super) states: States,
     pub(super) scheduled: Vec<ScheduledJob>,
-    /// Mistakes in the calls so far. `build()` finds the others.
+    /// Errors found during the builder calls. `build()` adds the rest.
     pub(super) errors: Vec<BuildError>,
     pub(super) concurrency: Option<usize>,
     pub(super) job_timeout: Option<Duration>,
@@ -157,7 +157,7 @@ impl WorkerOptions {
                 return Err(Error::Build(errors));
             }
             let log = if self.control { Some(control_log_name(&set.names)?) } else { None };
-            // Logged only without mistakes, because a mistake may be the reason for a missing handler.
+            // Logged only after validation, because a build error may be the reason for a missing handler.
             unhandled.iter().for_each(|missing| {
                 warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
             });
@@ -233,7 +233,7 @@ impl WorkerOptions {
 /// Time limit of the first write of the heartbeat file.
 const HEARTBEAT_FILE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Writes the heartbeat file for the first time. Returns `None` if there is no such file, or if it could be written.
+/// Touches the heartbeat file for the first time. Returns `None` on success, or if no file is configured.
 async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
     let path = path?;
     let task_path = path.clone();
@@ -242,7 +242,7 @@ async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
     touched.err().map(|source| BuildError::HeartbeatFile { path, source })
 }
 
-/// Returns the name of the control log of a set.
+/// Returns the name of the control log of a set. Fails if one of its queues has that name.
 fn control_log_name(queues: &[&'static str]) -> Result<String> {
     let name = control_name(queues.iter().copied());
     if queues.contains(&name.as_str()) {
@@ -252,9 +252,9 @@ fn control_log_name(queues: &[&'static str]) -> Result<String> {
     Ok(name)
 }
 
-/// Returns the known jobs of the consumed queues that have no handler. A job whose handler lacks a `State` is left out,
-/// because that is a mistake of its own. `discoverable` contains the places of the functions that only `discover_handlers`
-/// would register.
+/// Returns an error for each known job of a consumed queue that has no handler. Skips jobs whose handler
+/// lacks a `State`, which is reported separately. `discoverable` has the source locations of the functions
+/// that `discover_handlers` would register.
 fn missing_handlers(
     set: TypeId,
     queues: &[ConsumedQueue],

@@ -1,4 +1,4 @@
-//! What a worker needs on its broker, before it can begin.
+//! Broker setup before a worker starts.
 
 use crate::{
     backend::Backend,
@@ -7,7 +7,7 @@ use crate::{
     worker::{handlers::registry::Registry, schedules::table::QueueSchedules, settings::ConsumedQueue},
 };
 
-/// Declares the queues, and makes sure that their jobs can wait and their schedules be kept.
+/// Declares the queues, and prepares the broker for their schedules and delayed jobs.
 pub(super) async fn prepare_broker(
     backend: &dyn Backend,
     queues: &[ConsumedQueue],
@@ -21,7 +21,8 @@ pub(super) async fn prepare_broker(
         let scheduled: Vec<_> = schedules.iter().map(|one| configs[one.queue].clone()).collect();
         backend.prepare_schedules(&scheduled).await?;
     }
-    // A handler can defer its job and retry it after a time, whatever the policy says; without one all is dead letters.
+    // Any handler can delay its job, whatever the retry policy. A queue without handlers needs no delays,
+    // because all its jobs become dead letters.
     configs.retain(|config| registry.iter().any(|handler| handler.queue == config.name));
     backend.prepare_holds(&configs).await
 }

@@ -1,4 +1,4 @@
-//! What will hurt in a worker that can be built all the same: said in the log, once.
+//! Warnings that `build()` logs for valid but risky settings.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Warns of everything that is known before the first job comes.
+/// Logs all warnings that follow from the settings. `overrides` has the retry overrides by queue name.
 pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     warn_of_unused_settings(settings, overrides);
     warn_of_expiry(settings);
@@ -25,7 +25,7 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
     }
 }
 
-/// Warns of what was said of queues that this worker does not consume.
+/// Warns of handlers and retry overrides for queues that this worker does not consume.
 fn warn_of_unused_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     let consumed = |name: &str| settings.queues.iter().any(|queue| queue.name == name);
     for handler in settings.registry.iter().filter(|handler| !consumed(handler.queue)) {
@@ -40,6 +40,7 @@ fn warn_of_unused_settings(settings: &Settings, overrides: &HashMap<&'static str
     }
 }
 
+/// Warns of queues whose `message_ttl` discards jobs without dead-lettering them.
 fn warn_of_expiry(settings: &Settings) {
     for queue in &settings.queues {
         let is_kept = queue.config.dead_letter_expired || queue.config.kind == QueueKind::Quorum;
@@ -53,7 +54,7 @@ fn warn_of_expiry(settings: &Settings) {
     }
 }
 
-/// Warns of runs that the broker may not wait for: a prefetched delivery waits for those before it.
+/// Warns if a delivery could exceed the ack timeout, counting its wait behind other prefetched jobs.
 fn warn_of_timeouts(settings: &Settings) {
     let longest = settings.registry.iter().filter_map(|handler| handler.timeout).max();
     let Some(longest) = longest else { return };
@@ -72,7 +73,7 @@ fn warn_of_timeouts(settings: &Settings) {
     }
 }
 
-/// Warns of queues whose jobs are never tried again because nobody said anything of it.
+/// Warns of queues in which no handled job has a retry policy.
 fn warn_of_missing_retries(settings: &Settings) {
     let lacks_policy = |queue: &&ConsumedQueue| {
         let mut policies = handlers(settings, queue).map(|handler| &handler.policy).peekable();
@@ -87,8 +88,8 @@ fn warn_of_missing_retries(settings: &Settings) {
     }
 }
 
-/// Warns of a handler whose jobs can fill the prefetch of their queue while they wait for one another: nothing else of that
-/// queue comes in then.
+/// Warns of handlers whose concurrency is below the prefetch of a shared queue. Their waiting jobs can fill
+/// the prefetch and block the queue's other jobs.
 fn warn_of_limited_handlers(settings: &Settings, queue: &ConsumedQueue) {
     let prefetch = usize::from(queue.config.prefetch);
     let has_others = handlers(settings, queue).nth(1).is_some();

@@ -1,4 +1,4 @@
-//! Where a worker hears of what all are told.
+//! Declares the control log, the stream that carries control messages to all workers.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use crate::{
     error::{Error, format_error_chain},
 };
 
-/// How long the broker may take to make the log before the worker goes on.
+/// Maximum time that `build()` waits for the control log to be declared.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How a worker hears of what all are told.
+/// Name of a worker's control log, and the worker's id in it.
 #[derive(Debug)]
 pub(crate) struct ControlLog {
-    /// Which worker it is.
+    /// Random id by which control messages address this worker.
     pub(crate) worker_id: String,
-    /// The control log; `None` where there can't be one, and markers tell which queues are paused.
+    /// Name of the log. `None` if it can't be declared; the worker then polls for marker queues.
     pub(crate) name: Option<String>,
 }
 
@@ -27,8 +27,10 @@ impl ControlLog {
         ControlLog { worker_id: format!("{:08x}", fastrand::u32(..)), name }
     }
 
-    /// Makes the control log of a set, where there can be one. Of one that is only away for now, as each is for a moment after the
-    /// broker's crash, the worker hears once it is back.
+    /// Declares the control log. After a permanent error, logs a warning and falls back to marker queues.
+    ///
+    /// After a timeout or a transient error the listener joins the log later. Every stream is unavailable for
+    /// a moment after a broker crash.
     pub(crate) async fn prepare(backend: &dyn Backend, log: String) -> Self {
         match timeout(CONTROL_LOG_TIMEOUT, backend.prepare_control(&log)).await {
             Err(_)

@@ -1,4 +1,7 @@
-//! Does what all workers are told together, for as long as this one runs.
+//! The task that applies control messages to this worker and publishes its rate limits.
+//!
+//! The listener reads the current pauses before the worker consumes. It keeps the last known state when it
+//! rejoins, so that a deleted log can be restored. [`crate::control`] implements the protocol.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,16 +21,16 @@ use crate::{
     worker::control::state::Control,
 };
 
-/// How long a worker waits to know what is paused before it begins all the same.
+/// Maximum time that a starting worker waits to learn which queues are paused.
 const INITIAL_STATE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause before a lost place is taken again, and the longest one.
+/// First and longest delay before rejoining the control log.
 const REJOIN_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(10));
 
-/// How often markers are looked for.
+/// Interval between checks for the marker queues `{queue}.paused`.
 const MARKER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The task that hears. It ends with the run.
+/// Handle of the listener task. Aborts the task on drop.
 pub(crate) struct ListenerTask(JoinHandle<()>);
 
 impl Drop for ListenerTask {
@@ -36,7 +39,8 @@ impl Drop for ListenerTask {
     }
 }
 
-/// Begins to hear, and waits until it is known what is paused: of that nothing is to start.
+/// Spawns the listener and waits for the initial state, so that no job of a paused queue starts. Stops
+/// waiting on shutdown or after [`INITIAL_STATE_TIMEOUT`].
 pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Control>) -> ListenerTask {
     let (ready, is_ready) = oneshot::channel();
     let task = ListenerTask(match &control.log.name {
@@ -51,7 +55,8 @@ pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Con
     task
 }
 
-/// Hears the control log, and joins it again whenever the place is lost.
+/// Follows the control log, and rejoins with backoff when the subscription ends. Signals `ready` after the
+/// first join.
 async fn follow_log(
     backend: Arc<dyn Backend>,
     control: Arc<Control>,
@@ -83,7 +88,7 @@ async fn follow_log(
     }
 }
 
-/// Looks for markers, where there can be no log.
+/// Pauses each queue while its marker queue exists. This is the fallback for a worker without a control log.
 async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: oneshot::Sender<()>) {
     let (mut ready, mut state) = (Some(ready), ControlState::default());
     // Queues whose marker can't be checked. Each gets one warning until a check succeeds.
@@ -118,18 +123,18 @@ async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: o
     }
 }
 
-/// A worker that hears.
+/// One subscription to the control log, whose messages it applies to this worker.
 struct ControlListener<'a> {
     control: &'a Control,
     member: Member,
-    /// The queues that jobs of this worker want to be paused everywhere, until that is known to all.
+    /// Rate-limit pauses of this worker that the shared state doesn't cover yet, by queue name.
     pending_rate_limits: BTreeMap<&'static str, Pause>,
-    /// The revision that would have it so. One is told at a time.
+    /// Revision of the last published change. The next change waits until the log has reached this revision.
     published_revision: u64,
 }
 
 impl ControlListener<'_> {
-    /// Hears until the place is lost, and gives what held then.
+    /// Handles messages and shares rate limits until the subscription ends. Returns the last known state.
     async fn listen(mut self) -> ControlState {
         loop {
             self.publish_rate_limit().await;
@@ -146,7 +151,8 @@ impl ControlListener<'_> {
         }
     }
 
-    /// Tells the others of a limit that holds for them as well. Where somebody else was first with his own, it is told again.
+    /// Publishes one pending rate limit. It stays pending, so it is published again if a concurrent change
+    /// wins. A failed publish discards all pending limits.
     async fn publish_rate_limit(&mut self) {
         let (state, now) = (self.member.state(), clock::now_ms());
         self.pending_rate_limits.retain(|queue, pause| pause.lasts(now) && !state.covers(queue, pause));

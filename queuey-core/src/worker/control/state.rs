@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// How long the worker may take to say how long its jobs have run.
+/// Maximum time to wait for the main loop to report the run time of its oldest job.
 const RUN_TIME_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Control log of a worker, and the state that its messages act on.
@@ -40,10 +40,11 @@ impl Control {
         Control { log, settings, pauses, schedules, shutdown }
     }
 
-    /// Pauses what is to be paused now, and was not before.
+    /// Applies the difference between two control states: pauses, changes or resumes each affected queue.
     pub(super) fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
         for (index, queue) in self.settings.queues.iter().enumerate() {
-            // Who takes the place of a queue consumes it as well, and what is told of it is meant for both.
+            // A queue is consumed together with the old queue that it drains, so a pause of either applies to
+            // both.
             let longest_pause = |state: &ControlState| {
                 let names = [Some(queue.name), queue.config.drains.as_deref()].into_iter().flatten();
                 let pauses = names.filter_map(|name| state.paused.get(name));
@@ -54,13 +55,14 @@ impl Control {
                 continue;
             }
             self.pauses.set(index, PauseSource::Control, new.clone());
-            // Somebody has resumed it for all, and so for the one whose job had met the limit.
+            // An early resume for all workers also lifts this worker's own rate-limit pause.
             if new.is_none() && old.is_some_and(|old| old.lasts(clock::now_ms())) {
                 self.pauses.set(index, PauseSource::RateLimit, None);
             }
         }
     }
 
+    /// Builds this worker's reply to a report request.
     pub(super) async fn worker_report(&self) -> WorkerReport {
         let oldest = timeout(RUN_TIME_QUERY_TIMEOUT, self.pauses.longest_run_time()).await.ok().flatten();
         let stats = read_counters(&self.settings.queues);
@@ -89,7 +91,7 @@ impl Control {
     }
 }
 
-/// The name of this machine.
+/// Returns the host name, or an empty string if it can't be read.
 pub fn hostname() -> String {
     hostname::get().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -1,4 +1,4 @@
-//! Functions with `#[handler]`, which a worker finds by itself.
+//! Discovery of the `#[handler]` functions that are linked into the program.
 
 use std::{
     any::TypeId,
@@ -20,7 +20,7 @@ use crate::{
     worker::handlers::registry::RegisteredHandler,
 };
 
-/// What `#[handler]` leaves behind for workers to find: that the function exists, where, and how it is made a handler.
+/// Record that `#[handler]` emits for a function: its source location, and the constructor of its handler.
 #[derive(Debug)]
 pub struct HandlerRegistration {
     origin: Origin,
@@ -28,10 +28,10 @@ pub struct HandlerRegistration {
 }
 
 impl HandlerRegistration {
-    /// Describes the function with this path, written at this place. `make` asks for what the function takes, then
-    /// hands it over.
+    /// Creates the record for the function with this path and source location. `make` requests the function's
+    /// arguments from the builder, then passes the function to it.
     ///
-    /// The types are those of the function and inferred, so that the expansion names none of them a second time.
+    /// All types are inferred from the function, so that the macro's expansion doesn't repeat them.
     pub const fn new(
         function: &'static str,
         file: &'static str,
@@ -44,20 +44,20 @@ impl HandlerRegistration {
 
 inventory::collect!(HandlerRegistration);
 
-/// What a function takes, as far as it is there.
+/// Builder that resolves the arguments and options of a `#[handler]` function.
 pub struct HandlerBuilder<'a> {
     /// The queue set of the worker.
     set: TypeId,
     states: &'a States,
     origin: Origin,
-    /// The types of the states that are not there.
+    /// Type names of the `State` values that the function needs and the worker lacks.
     missing: Vec<&'static str>,
     timeout: Option<Duration>,
     concurrency: Option<usize>,
 }
 
 impl HandlerBuilder<'_> {
-    /// Where an argument comes from.
+    /// Returns the source of an argument's values. A missing `State` is recorded for `build()` to report.
     pub fn arg<A: HandlerArg>(&mut self) -> Source<A> {
         A::source(self.states).unwrap_or_else(|state| {
             self.missing.push(state);
@@ -65,25 +65,25 @@ impl HandlerBuilder<'_> {
         })
     }
 
-    /// Bounds one run.
+    /// Sets the time limit of an attempt.
     pub fn timeout(&mut self, limit: Duration) -> &mut Self {
         self.timeout = Some(limit);
         self
     }
 
-    /// Bounds how many of the function's jobs run at once.
+    /// Sets the maximum number of the function's jobs that run at once.
     pub fn concurrency(&mut self, most: usize) -> &mut Self {
         self.concurrency = Some(most);
         self
     }
 
-    /// Hands over the function.
+    /// Creates the handler that calls `run`. The result is empty if the job belongs to another queue set.
     pub fn handler<J, F>(&mut self, run: F) -> DiscoveredHandler
     where
         J: Job,
         F: Fn(J, JobContext) -> BoxFuture<'static, JobResult> + Send + Sync + 'static,
     {
-        // A foreign set is not asked for its configuration, which may come from anywhere.
+        // Avoid calling `config()` of another set: it is application code that this worker doesn't need.
         if TypeId::of::<J::Queue>() != self.set {
             return DiscoveredHandler(None);
         }
@@ -94,17 +94,17 @@ impl HandlerBuilder<'_> {
     }
 }
 
-/// A function as a handler, if its job is of the worker's set.
+/// Handler made from a `#[handler]` function. Empty if its job belongs to another queue set.
 pub struct DiscoveredHandler(Option<RegisteredHandler>);
 
-/// A handler, which may run if nothing is missing.
+/// A discovered handler, with an error for each `State` that it lacks.
 struct Candidate {
     handler: RegisteredHandler,
     missing: Vec<BuildError>,
 }
 
 impl Candidate {
-    /// The functions for jobs of a queue set that are linked into the program, in the order of the source.
+    /// Returns all linked handlers of a queue set, sorted by file and line.
     fn all(set: TypeId, states: &States) -> Vec<Candidate> {
         let linked = inventory::iter::<HandlerRegistration>();
         let mut candidates: Vec<Candidate> =
@@ -116,6 +116,7 @@ impl Candidate {
         candidates
     }
 
+    /// Builds the handler of a registration. Returns `None` if its job belongs to another queue set.
     fn new(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
         let origin = registration.origin;
         let mut builder =
@@ -132,15 +133,15 @@ impl Candidate {
     }
 }
 
-/// Where the functions are that a worker for this queue set would find, by the names of their jobs.
+/// Returns the source locations of a queue set's `#[handler]` functions, by job name.
 pub(crate) fn discoverable_origins(set: TypeId) -> HashMap<&'static str, Origin> {
     let candidates = Candidate::all(set, &States::default()).into_iter();
     candidates.map(|candidate| (candidate.handler.job, candidate.handler.origin)).collect()
 }
 
-/// The functions that handle jobs of this queue set, but for jobs which have a handler among `added`.
+/// Returns the discovered handlers of a queue set, except for jobs that have a handler in `added`.
 ///
-/// One that lacks a state is a mistake where its queue is consumed; a worker of other queues does without it.
+/// A handler that lacks a `State` is left out. That is an error only if the worker consumes its queue.
 pub(crate) fn discover(
     set: TypeId,
     added: &[RegisteredHandler],
@@ -159,6 +160,8 @@ pub(crate) fn discover(
     one_handler_per_job(candidates, is_consumed, errors)
 }
 
+/// Keeps the first handler of each job if it has all its states. Adds errors for duplicates, and for missing
+/// states on consumed queues.
 fn one_handler_per_job(
     candidates: impl Iterator<Item = Candidate>,
     is_consumed: &dyn Fn(&str) -> bool,

@@ -1,4 +1,4 @@
-//! One job name, one type: a payload is never read as another type than it was written as.
+//! Checks that each job name belongs to one type, so that a payload is never decoded as the wrong type.
 
 use std::{any::TypeId, collections::HashMap};
 
@@ -10,7 +10,7 @@ use crate::{
     worker::handlers::registry::Registry,
 };
 
-/// A job type of the set, and where the program speaks of it.
+/// A job type of the queue set, with the source location of its declaration or its handler.
 #[derive(Clone, Copy)]
 struct KnownJob {
     job: &'static str,
@@ -18,9 +18,9 @@ struct KnownJob {
     place: Place,
 }
 
-/// Refuses names that stand for two types of the set, whatever their queues.
+/// Adds an error for each name that two job types of the set share, even on different queues.
 ///
-/// Sets don't see each other: the same name in another set is fine, and worth a warning where even the queue is shared.
+/// Another set may use the same name. That causes a warning if the sets also share the queue.
 pub(crate) fn check_job_names(
     set: TypeId,
     has_queue: &dyn Fn(&str) -> bool,
@@ -38,13 +38,13 @@ pub(crate) fn check_job_names(
         place: handler.origin.place,
     });
     let mut known: Vec<KnownJob> = declared.chain(handled).collect();
-    // The order of registrations is the linker's.
+    // Sort, because the order of registrations depends on the linker.
     known.sort_by_key(|known| (known.job, known.place.file, known.place.line));
     errors.extend(name_conflicts(&known));
     warn_of_shared_queues(set, has_queue, &known);
 }
 
-/// The first two types of each name that has several.
+/// Returns one error for each name with several types. The error names the first two types.
 fn name_conflicts(known: &[KnownJob]) -> Vec<BuildError> {
     let mut types: HashMap<&str, (KnownJob, bool)> = HashMap::new();
     let mut name_conflicts = Vec::new();

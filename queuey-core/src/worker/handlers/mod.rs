@@ -1,4 +1,4 @@
-//! The handlers of a worker, and how a job finds its own.
+//! Registration, discovery and lookup of a worker's handlers.
 
 pub(crate) mod registry;
 pub(crate) mod discovery;

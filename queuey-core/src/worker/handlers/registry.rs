@@ -1,4 +1,4 @@
-//! From a job's name to its handler, with everything that is known of the job before it comes.
+//! Maps job names to their handlers and settings.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -20,35 +20,36 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct Registry {
     handlers: Vec<RegisteredHandler>,
-    /// Where the handler of a job is among them.
+    /// Index into `handlers`, by job name.
     by_job: HashMap<&'static str, usize>,
-    /// How many jobs each limited handler runs at once.
+    /// Concurrency limits of the handlers that have one.
     limits: Vec<usize>,
 }
 
-/// A handler, and what is known of its job.
+/// A type-erased handler with the settings of its job type.
 pub(crate) struct RegisteredHandler {
     pub(crate) job: &'static str,
     /// The queue the job is enqueued to.
     pub(crate) queue: &'static str,
     pub(crate) origin: Origin,
-    /// What a payload is read as.
+    /// Rust type that payloads are decoded to.
     pub(crate) job_type: JobType,
-    /// The job's policy where the handler has none for a very job.
+    /// Retry policy, unless the handler returns one for an individual job.
     pub(crate) policy: RetryPolicy,
     pub(crate) timeout: Option<Duration>,
     pub(crate) max_deferrals: Option<u32>,
-    /// How many of its jobs run at once, where the handler says so.
+    /// Maximum number of this handler's jobs that run at once. `None` if only the worker's limit applies.
     pub(crate) concurrency: Option<usize>,
-    /// The place of that limit in [`Registry::limits`].
+    /// Index of `concurrency` in [`Registry::limits`].
     pub(crate) limit_index: Option<usize>,
     pub(crate) handler: Box<dyn ErasedHandler>,
-    /// Who hears of its jobs.
+    /// Observers scoped to this job type. They are resolved in `build()`, so that metrics need no lookup per
+    /// job.
     pub(crate) observers: Observers,
 }
 
 impl Registry {
-    /// Collects handlers; two for one job are a mistake.
+    /// Builds the registry. A second handler for a job is skipped and reported in `errors`.
     pub(crate) fn collect(handlers: Vec<RegisteredHandler>, errors: &mut Vec<BuildError>) -> Self {
         let mut registry = Registry::default();
         for mut handler in handlers {
@@ -71,7 +72,7 @@ impl Registry {
         self.index_of(job).map(|index| self.get(index))
     }
 
-    /// Where the handler of a job is found faster than by its name.
+    /// Returns the handler's index for [`get`](Self::get), or `None` if the job has no handler.
     pub(crate) fn index_of(&self, job: &str) -> Option<usize> {
         self.by_job.get(job).copied()
     }
@@ -90,7 +91,8 @@ impl Registry {
 }
 
 impl RegisteredHandler {
-    /// Registers a handler with what its job says of itself; overrides come later.
+    /// Wraps a handler with the settings from the handler, its job and its queue. `build()` applies overrides
+    /// later.
     pub(crate) fn new<H: JobHandler>(handler: H, origin: Origin) -> Self {
         let queue = H::Job::QUEUE.config();
         RegisteredHandler {
@@ -109,15 +111,15 @@ impl RegisteredHandler {
     }
 }
 
-/// A handler behind a pointer.
+/// Type-erased [`JobHandler`].
 pub(crate) trait ErasedHandler: Send + Sync {
-    /// Reads the payload; what comes back can be run.
+    /// Deserializes a payload into a job that is ready to run.
     fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error>;
 }
 
 /// A job with its handler, ready to run.
 pub(crate) trait DecodedJob: Send {
-    /// What the handler says of this very job.
+    /// Returns the handler's retry policy for this individual job. `None` if the job type's policy applies.
     fn retry_policy(&self) -> Option<RetryPolicy>;
 
     fn run(self: Box<Self>, ctx: JobContext) -> BoxFuture<'static, JobResult>;

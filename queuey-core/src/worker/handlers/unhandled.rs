@@ -5,7 +5,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// Maximum number of job types to remember. It is bounded because any client can publish messages with new types.
+/// Maximum number of job types to remember. It is bounded because any client can publish messages with new
+/// types.
 const MAX_WARNINGS: usize = 100;
 
 /// Job types without a handler that were already logged.

@@ -1,4 +1,4 @@
-//! A run while it lasts: its heartbeat file is touched, and its end is noted however it comes.
+//! Background tasks of a running worker that poll its health and touch its heartbeat file.
 
 use std::{
     fs::OpenOptions,
@@ -21,16 +21,16 @@ use crate::{
     worker::health::{liveness::RunStage, monitor::HealthMonitor},
 };
 
-/// How often an idle dispatcher comes round, and how often the heartbeat file is touched.
+/// Interval at which an idle main loop wakes up, and at which the heartbeat file is touched.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often a run has a look at itself: a probe is to be right to the second.
+/// Interval of the worker's own health checks. It keeps the reported durations accurate to a second.
 const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Held by a run.
+/// Guard that runs the health tasks while the worker runs, and records the exit reason on drop.
 pub(crate) struct RunGuard {
     monitor: Arc<HealthMonitor>,
-    /// They end with it. In tasks of their own, for starting and draining are life, too.
+    /// Health tasks, aborted on drop. They are separate from the main loop to cover startup and drain too.
     _tasks: JoinSet<()>,
     /// Kind of end that the drop records, unless the thread panics.
     end: ExitReason,
@@ -53,9 +53,11 @@ impl RunGuard {
 }
 
 impl Drop for RunGuard {
-    /// The heartbeat file stays: whoever reads it looks at its age anyway, for a crash removes nothing. Without it a process
-    /// that still has something to put in order would be taken for dead at once, and one that took its place under the same
-    /// path would lose its own.
+    /// Records the exit reason, and wakes the callers of `WorkerHandle::ended`.
+    ///
+    /// The heartbeat file stays. Probes check its age anyway, because a crash leaves it behind. Removing it
+    /// would fail the probe of a process that is still cleaning up, or of a successor that uses the same
+    /// path.
     fn drop(&mut self) {
         let end = if std::thread::panicking() { ExitReason::Panicked } else { self.end };
         self.monitor.liveness.set_stage(RunStage::Ended(end));
@@ -63,13 +65,12 @@ impl Drop for RunGuard {
     }
 }
 
-/// Waits for the next heartbeat: the dispatcher then runs its loop even if it is idle, and the heartbeat file is
-/// touched.
+/// Returns a timer for one heartbeat interval.
 pub(crate) fn next_heartbeat() -> Sleep {
     sleep(clock::scale_for_paused_clock(HEARTBEAT_INTERVAL))
 }
 
-/// Keeps it known since when things are as they are, however seldom somebody asks.
+/// Checks the health regularly, so that the start of each condition is known even if probes are rare.
 async fn poll_health(monitor: Arc<HealthMonitor>) {
     loop {
         monitor.liveness.record_runtime_progress();
@@ -78,7 +79,7 @@ async fn poll_health(monitor: Arc<HealthMonitor>) {
     }
 }
 
-/// Touches the file for as long as the worker is live.
+/// Touches the heartbeat file at each interval in which the worker is live. Logs only the first failure.
 async fn touch_while_live(monitor: Arc<HealthMonitor>) {
     let mut is_logged = false;
     loop {
@@ -87,7 +88,7 @@ async fn touch_while_live(monitor: Arc<HealthMonitor>) {
             continue;
         }
         let task_monitor = monitor.clone();
-        // A disk may hang.
+        // Use a blocking thread, because the file system may hang.
         let touched =
             spawn_blocking(move || task_monitor.settings.heartbeat_file.as_deref().map_or(Ok(()), touch));
         if let Ok(Err(error)) = touched.await
@@ -106,10 +107,11 @@ pub(crate) fn touch(file: &Path) -> io::Result<()> {
     file.set_modified(SystemTime::now())
 }
 
-/// Touches the file. Returns an error of kind `TimedOut` if the file system takes longer than `timeout`, as a network mount may.
+/// Touches the file. Returns an error of kind `TimedOut` if the file system takes longer than `timeout`, as a
+/// network mount may.
 pub(crate) fn touch_with_timeout(timeout: Duration, file: PathBuf) -> io::Result<()> {
     let (done, touched) = mpsc::channel();
-    // A runtime that ends waits for its blocking tasks, and not for this thread.
+    // Use a plain thread: a runtime that shuts down would wait for a hanging blocking task.
     thread::Builder::new().spawn(move || done.send(touch(&file)))?;
     let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {timeout:?}"));
     touched.recv_timeout(timeout).unwrap_or_else(|_| Err(late()))

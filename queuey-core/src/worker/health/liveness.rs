@@ -1,4 +1,4 @@
-//! What a run leaves behind so that it can be seen from outside whether it lives.
+//! State that a running worker records for health checks.
 
 use std::{
     sync::{
@@ -16,22 +16,25 @@ use crate::{
     health::{BackendProbe, ExitReason, RunCounts, SinceTracker},
 };
 
-/// The marks of a run, and what was seen of it before.
+/// Stage, heartbeats and health history of a worker.
 pub(crate) struct Liveness {
     pub(crate) backend: BackendProbe,
-    /// Fires when the run is over, however that comes.
+    /// Signal that fires when `run` has returned, panicked or been dropped.
     pub(crate) ended: Cancellation,
     built_at: Instant,
-    /// When the dispatcher came round last, in milliseconds since `built_at`: noted in every turn, so without a lock.
+    /// Time of the main loop's last iteration, in milliseconds since `built_at`. Atomic, because it is
+    /// written often.
     heartbeat_ms: AtomicU64,
-    /// Last time at which the runtime ran another task than a job. Real time, because tests may pause tokio's clock.
+    /// Last time at which the runtime ran another task than a job. Real time, because tests may pause tokio's
+    /// clock.
     runtime_ran_at: Mutex<std::time::Instant>,
     stage: Mutex<(RunStage, Instant)>,
+    /// Time of the last panic of a runner task.
     panicked: Mutex<Option<Instant>>,
     history: Mutex<HealthHistory>,
 }
 
-/// Where the run is.
+/// Stage in the lifecycle of a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RunStage {
     Starting,
@@ -40,16 +43,16 @@ pub(crate) enum RunStage {
     Ended(ExitReason),
 }
 
-/// What the last looks found, for what only two of them can tell.
+/// Results of earlier health checks, from which durations and recent counts are computed.
 #[derive(Default)]
 pub(crate) struct HealthHistory {
     pub(crate) slots_full: SinceTracker,
-    /// In the order of the plan.
+    /// History of each queue, by queue index.
     pub(crate) queues: Vec<QueueHealthHistory>,
     pub(crate) outcomes: OutcomeSnapshots,
 }
 
-/// Since when a queue is as it is.
+/// Start times of the current problems of a queue.
 #[derive(Default)]
 pub(crate) struct QueueHealthHistory {
     pub(crate) suspended: SinceTracker,
@@ -57,8 +60,8 @@ pub(crate) struct QueueHealthHistory {
     pub(crate) settle_blocked: SinceTracker,
 }
 
-/// How all runs have ended up to two moments, of which the later is a minute old at most: so there is always one to compare
-/// with.
+/// Two snapshots of each queue's success and failure counts, taken a minute apart. The earlier one is the
+/// baseline for recent counts.
 #[derive(Default)]
 pub(crate) struct OutcomeSnapshots {
     earlier: Vec<RunCounts>,
@@ -81,12 +84,12 @@ impl Liveness {
         }
     }
 
-    /// The dispatcher is at work.
+    /// Records an iteration of the main loop.
     pub(crate) fn record_heartbeat(&self, now: Instant) {
         self.heartbeat_ms.store(clock::millis(now.saturating_duration_since(self.built_at)), Relaxed);
     }
 
-    /// How long ago that was.
+    /// Returns the time since the last heartbeat.
     pub(crate) fn heartbeat_age(&self, now: Instant) -> Duration {
         let last = Duration::from_millis(self.heartbeat_ms.load(Relaxed));
         now.saturating_duration_since(self.built_at).saturating_sub(last)
@@ -97,6 +100,7 @@ impl Liveness {
         *lock(&self.runtime_ran_at) = std::time::Instant::now();
     }
 
+    /// Returns `true` if the runtime has polled the health task after `time`.
     pub(crate) fn runtime_ran_since(&self, time: std::time::Instant) -> bool {
         *lock(&self.runtime_ran_at) > time
     }
@@ -107,18 +111,18 @@ impl Liveness {
         *lock(&self.stage) = (stage, now);
     }
 
-    /// Where the run is, and since when.
+    /// Returns the current stage and the time spent in it.
     pub(crate) fn stage(&self, now: Instant) -> (RunStage, Duration) {
         let (stage, since) = *lock(&self.stage);
         (stage, now.saturating_duration_since(since))
     }
 
-    /// A task has panicked, and another takes its place.
+    /// Records that a runner task has panicked.
     pub(crate) fn record_panic(&self) {
         *lock(&self.panicked) = Some(Instant::now());
     }
 
-    /// How long ago that was.
+    /// Returns the time since a runner task last panicked, or `None` if none has.
     pub(crate) fn last_panic(&self, now: Instant) -> Option<Duration> {
         lock(&self.panicked).map(|panicked| now.saturating_duration_since(panicked))
     }
@@ -133,7 +137,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl OutcomeSnapshots {
-    /// Takes in how all runs have ended so far, queue by queue, and gives how those of the last minute or two have.
+    /// Returns each queue's counts of the last one to two minutes, given its `totals`. Takes a snapshot if
+    /// one is due.
     pub(crate) fn recent(&mut self, totals: &[RunCounts], now: Instant) -> Vec<RunCounts> {
         const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
         if self

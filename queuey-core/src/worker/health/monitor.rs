@@ -1,4 +1,4 @@
-//! Collects what is known of a worker, for a probe.
+//! Collects the facts from which a worker's health is evaluated.
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,11 +38,13 @@ impl HealthMonitor {
         HealthMonitor { liveness: Liveness::new(probe), settings, pauses, shutdown }
     }
 
-    /// How the worker stands. Since when, it knows as well as it was asked often; a run asks itself.
+    /// Evaluates the worker's health and updates the history. Durations count from the first check that saw a
+    /// condition, so a running worker calls this regularly.
     pub(crate) fn check(&self) -> WorkerHealth {
         let now = Instant::now();
         let backend = self.liveness.backend.snapshot(now);
-        // Before the numbers are read: what is remembered of them must be older.
+        // Lock before reading the counters, so that the snapshots in the history are never newer than
+        // `stats`.
         let mut history = self.liveness.history();
         let stats = read_counters(&self.settings.queues);
         let is_full = stats.in_flight >= self.settings.concurrency as u64;
@@ -67,7 +69,7 @@ impl HealthMonitor {
             (RunStage::Starting, since) => Phase::Starting(since),
             (RunStage::Working, _) => {
                 let is_stopping = self.shutdown.is_cancelled();
-                // An idle dispatcher runs its loop less often if tokio's clock is paused.
+                // An idle main loop wakes less often if tokio's clock is paused.
                 let heartbeat_age = self
                     .liveness
                     .heartbeat_age(now)
@@ -93,12 +95,12 @@ impl HealthMonitor {
         let totals: Vec<RunCounts> =
             self.settings.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
         let recent = history.outcomes.recent(&totals, now);
-        // Before and after that it is not to consume anything.
+        // Consumers are expected only in the `Working` stage.
         let health = health.filter(|_| self.liveness.stage(now).0 == RunStage::Working);
         history.queues.resize_with(self.settings.queues.len(), QueueHealthHistory::default);
         let queues = self.settings.queues.iter().zip(recent).zip(&mut history.queues);
         let facts = queues.zip(self.pauses.current()).map(|(((queue, recent), history), pause)| {
-            // A paused queue has no consumer, and is to have none.
+            // A paused queue is expected to have no consumer.
             let facts = history.facts(queue.name, recent, health.filter(|_| pause.is_none()), now);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
         });
@@ -107,6 +109,8 @@ impl HealthMonitor {
 }
 
 impl QueueHealthHistory {
+    /// Updates the history of a queue and returns its facts. If `health` is `None`, the tracked problems are
+    /// cleared.
     fn facts(
         &mut self,
         name: &'static str,

@@ -1,4 +1,4 @@
-//! Carries pauses out: the consumer of a paused queue ends, what runs goes on, and nothing of it starts.
+//! Applies requested pauses to the consumers and the executor.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,8 +18,8 @@ use crate::{
     },
 };
 
-/// Operations of the executor that a pause needs. It is a trait because the executor depends on this module: a job
-/// that hits a rate limit pauses its queue.
+/// Operations of the executor that a pause needs. It is a trait because the executor depends on this module:
+/// a job that hits a rate limit pauses its queue.
 pub(crate) trait Pausable {
     /// Stops starting jobs of a queue. Its pending deliveries stay in the backlog.
     fn pause(&mut self, queue: usize);
@@ -40,20 +40,21 @@ pub(crate) trait Pausable {
     fn longest_run_time(&self) -> Option<Duration>;
 }
 
-/// What has been made of the pauses so far. Nothing is paused any more once it is dropped, as far as observers are told.
+/// Tracker of the applied pauses, which brings them in line with the requested ones. On drop, it reports all
+/// paused queues as resumed to the observers.
 pub(crate) struct PauseReconciler {
     settings: Arc<Settings>,
     requested: Arc<Pauses>,
-    /// Up to which change.
+    /// Revision of `requested` that was applied last.
     applied_revision: u64,
-    /// By what each queue is paused, in the order of the plan.
+    /// Applied pause by queue index. `None` for an active queue.
     applied: Vec<Option<Pause>>,
-    /// When the first of them may be over.
+    /// Time at which the first timed pause ends.
     next_expiry: Option<Instant>,
 }
 
 impl PauseReconciler {
-    /// Begins with what is paused already: of that nothing is to start.
+    /// Creates the reconciler, and applies the pauses that were requested before the worker started.
     pub(crate) fn begin(
         settings: Arc<Settings>,
         requested: Arc<Pauses>,
@@ -72,7 +73,7 @@ impl PauseReconciler {
         self.applied[queue].is_some()
     }
 
-    /// Resolves when there may be something to do.
+    /// Waits until the requests change, a run-time query arrives, or a pause expires.
     pub(crate) async fn wait_for_change(&self) {
         let next_expiry = async {
             match self.next_expiry {
@@ -86,7 +87,8 @@ impl PauseReconciler {
         }
     }
 
-    /// Does what there is to do. It is asked in every turn, so that a busy worker pauses as soon as an idle one.
+    /// Pauses and resumes queues as requested, and answers run-time queries. The main loop calls this in
+    /// every iteration, so that a busy worker pauses as quickly as an idle one.
     pub(crate) fn reconcile(
         &mut self,
         backend: &Arc<dyn Backend>,
@@ -103,7 +105,7 @@ impl PauseReconciler {
         for queue in self.refresh() {
             if self.is_paused(queue) {
                 let (mut received, rest) = consumers.close(queue);
-                // Nothing that came in is to start any more.
+                // Pause first, so that the buffered deliveries can't start.
                 executor.pause(queue);
                 executor.accept_buffered(&mut received)?;
                 rest.into_iter().for_each(|rest| executor.republish_remaining(queue, rest));
@@ -119,7 +121,7 @@ impl PauseReconciler {
         Ok(())
     }
 
-    /// The queues whose pause has begun, changed or ended.
+    /// Loads the requested pauses. Returns the queues whose pause has begun, changed or ended.
     fn refresh(&mut self) -> Vec<usize> {
         self.applied_revision = self.requested.revision();
         let before = std::mem::replace(&mut self.applied, self.requested.current());
@@ -130,6 +132,8 @@ impl PauseReconciler {
         (0..before.len()).filter(|queue| before[*queue] != self.applied[*queue]).collect()
     }
 
+    /// Reports a pause and applies it to the executor. Republishes the queue's backlog unless the pause is
+    /// short.
     fn pause(&self, queue: usize, executor: &mut impl Pausable) {
         let Some(pause) = &self.applied[queue] else { return };
         let (consumed, now) = (&self.settings.queues[queue], clock::now_ms());
@@ -151,7 +155,8 @@ impl Drop for PauseReconciler {
     }
 }
 
-/// Whether what has not started can wait in the worker: for a quarter of the time in which the broker wants to hear of it.
+/// Returns `true` if the pause ends within a quarter of the ack timeout, so that deliveries can stay in the
+/// backlog.
 fn can_wait_in_backlog(pause: &Pause, queue: &ConsumedQueue, now: u64) -> bool {
     let left = |until: u64| Duration::from_millis(until.saturating_sub(now));
     pause.until_ms.is_some_and(|until| left(until) < queue.max_pending_time() / 2)

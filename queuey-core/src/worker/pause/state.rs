@@ -1,4 +1,4 @@
-//! Which queues of a worker are to be paused, for all who may say so and for those who carry it out.
+//! Pause requests, shared between handles, jobs, the control listener and the reconciler.
 
 use std::{
     collections::BTreeMap,
@@ -18,23 +18,24 @@ use crate::{
     worker::settings::ConsumedQueue,
 };
 
-/// How long a job can have its queue paused. Whoever is told to wait for longer is told so again.
+/// Maximum pause that a rate-limited job can cause. If the limit lasts longer, the next job pauses the queue
+/// again.
 const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(15 * 60);
 
-/// What is asked of the queues, in the order of the plan.
+/// Requested pauses of a worker's queues, by queue index. It also carries run-time queries to the main loop.
 pub(crate) struct Pauses {
     requests: Mutex<Vec<PauseRequests>>,
-    /// Grows with every change, so that the worker looks without a lock.
+    /// Change counter, which lets the main loop detect changes without a lock.
     revision: AtomicU64,
-    /// Wakes the worker. There is one.
+    /// Wakes the main loop, which is the only waiter.
     changed: Notify,
-    /// Wakes whoever tells the other workers. There is one.
+    /// Wakes the control listener, which is the only waiter.
     rate_limited: Notify,
-    /// What jobs have met since whoever tells the other workers has asked.
+    /// Rate-limit pauses that the control listener has yet to take, by queue index.
     unshared_rate_limits: Mutex<Vec<Option<Pause>>>,
-    /// Who wants to know how long the oldest run has been under way.
+    /// Reply channels of the pending [`longest_run_time`](Self::longest_run_time) calls.
     run_time_queries: Mutex<Vec<oneshot::Sender<Option<Duration>>>>,
-    /// When this worker goes on among all that are paused together, from 0 to 1.
+    /// Random fraction in `0..1` that spreads the resume times of workers.
     resume_jitter: f64,
 }
 
@@ -51,7 +52,7 @@ impl Pauses {
         }
     }
 
-    /// Pauses a queue for one of those who can, or no longer.
+    /// Sets the pause that `source` requests for a queue. `None` withdraws the request.
     pub(crate) fn set(&self, queue: usize, source: PauseSource, pause: Option<Pause>) {
         let pause = pause.map(|pause| self.with_jitter(pause));
         self.lock()[queue].set(source, pause);
@@ -63,18 +64,19 @@ impl Pauses {
         self.changed.notify_one();
     }
 
-    /// Workers that go on all at once would meet the same limit again.
+    /// Extends a pause by this worker's jitter. Workers that resume together would hit the rate limit again.
     fn with_jitter(&self, pause: Pause) -> Pause {
         let jitter_ms = (pause.spread_ms as f64 * self.resume_jitter) as u64;
         Pause { until_ms: pause.until_ms.map(|until| until.saturating_add(jitter_ms)), ..pause }
     }
 
-    /// A job has met a limit that holds for the others of its queue as well.
+    /// Pauses a queue because a job hit a rate limit, and wakes the control listener to share the pause. Does
+    /// nothing if an existing rate-limit pause outlasts the new one.
     pub(crate) fn pause_for_rate_limit(&self, queue: usize, delay: Duration, why: &str) {
         let (delay, now) = (delay.min(MAX_RATE_LIMIT_PAUSE), clock::now_ms());
         let until = now + clock::millis(delay);
         let pause = Pause::new("a rate limit", truncate_for_log(why)).until_ms(until).spread(delay);
-        // Jobs that were under way meet it one after the other.
+        // Running jobs hit the same limit one after the other; keep the longest pause.
         {
             let mut requests = self.lock();
             if requests[queue]
@@ -90,12 +92,13 @@ impl Pauses {
         self.rate_limited.notify_one();
     }
 
-    /// The limits that jobs have met since this was asked last, in the order of the plan.
+    /// Takes the rate-limit pauses that were added since the last call, by queue index.
     pub(crate) fn take_rate_limits(&self) -> Vec<Option<Pause>> {
         lock(&self.unshared_rate_limits).iter_mut().map(Option::take).collect()
     }
 
-    /// Asks the worker how long its oldest run has been under way.
+    /// Asks the main loop for the run time of its oldest job. Returns `None` if no job runs or jobs are
+    /// untimed. Never resolves after the main loop has ended.
     pub(crate) async fn longest_run_time(&self) -> Option<Duration> {
         let (sender, receiver) = oneshot::channel();
         lock(&self.run_time_queries).push(sender);
@@ -103,17 +106,17 @@ impl Pauses {
         receiver.await.ok().flatten()
     }
 
-    /// Those who want to know that.
+    /// Takes the reply channels of the pending run-time queries.
     pub(crate) fn take_run_time_queries(&self) -> Vec<oneshot::Sender<Option<Duration>>> {
         std::mem::take(&mut lock(&self.run_time_queries))
     }
 
-    /// Whether anybody has paused something lately: most never do.
+    /// Returns `true` if any queue has a pause request, even an expired one. Most workers have none.
     fn has_requests(&self) -> bool {
         self.lock().iter().any(|requests| *requests != PauseRequests::default())
     }
 
-    /// By what each queue is paused.
+    /// Returns the longest active pause of each queue, or `None` for an active queue.
     pub(crate) fn current(&self) -> Vec<Option<Pause>> {
         let now = clock::now_ms();
         self.lock().iter().map(|requests| requests.longest_active(now).cloned()).collect()
@@ -131,12 +134,12 @@ impl Pauses {
         self.revision.load(SeqCst)
     }
 
-    /// Resolves when something has changed since it did so last.
+    /// Waits for a new revision. Returns at once if there was one since the previous wait.
     pub(crate) async fn changed(&self) {
         self.changed.notified().await;
     }
 
-    /// Resolves when a job has met a limit since it did so last.
+    /// Waits for a new rate-limit pause. Returns at once if there was one since the previous wait.
     pub(crate) async fn rate_limited(&self) {
         self.rate_limited.notified().await;
     }

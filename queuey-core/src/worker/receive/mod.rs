@@ -1,4 +1,4 @@
-//! The streams of all queues as one: fair between them, and never more unsettled than their prefetch.
+//! Merges the consumers of all queues fairly into one stream, and enforces each queue's prefetch.
 
 use std::{
     future::poll_fn,
@@ -27,28 +27,29 @@ use crate::{
 
 pub(crate) mod old_queue;
 
-/// How many queues are subscribed to at once.
+/// Maximum number of subscribe calls in flight at startup.
 const MAX_CONCURRENT_SUBSCRIBES: usize = 16;
 
-/// How many deliveries are taken in one turn of the worker, about.
+/// Number of deliveries at which a batch for the main loop is full. The last chunk may exceed it.
 const BATCH_SIZE: usize = 64;
 
-/// How many of them from one queue before the next.
+/// Maximum number of deliveries that are taken from one consumer before the next is polled.
 const MAX_BATCH_PER_QUEUE: usize = 16;
 
-/// How long a subscription is waited for before the other queues go on without it.
+/// Maximum time that startup waits for one subscription. The worker then starts, and keeps trying to
+/// subscribe.
 const FIRST_SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long to wait before a subscription is tried again; twice as long each time, up to the longest.
+/// First delay before a failed subscribe is retried. It doubles up to [`MAX_RETRY_DELAY`].
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The deliveries of all queues of a worker. Dropping it cancels the consumers.
+/// Consumers of all queues of a worker; cancelled on drop.
 pub(crate) struct Consumers {
     streams: SelectAll<ReadyChunks<Consumer>>,
-    /// In the order of the plan. What is in hand of a queue counts over all its consumers.
+    /// Prefetch limits by queue index. They outlive a consumer, so its deliveries still count after a resume.
     prefetches: Vec<Arc<Prefetch>>,
-    /// The same for the queues that they drain.
+    /// Prefetch limits of the drained old queues, by the index of the queue that drains them.
     old_prefetches: Vec<Arc<Prefetch>>,
 }
 
@@ -64,8 +65,8 @@ pub(crate) struct ReceiveError {
 }
 
 impl Consumers {
-    /// Subscribes to every queue of the plan. One that can't be had for a while begins later than the others.
-    /// Those that are `paused` wait until they are opened again.
+    /// Subscribes to all queues except the `paused` ones. A queue that is temporarily unavailable starts
+    /// later.
     pub(crate) async fn open(
         backend: &Arc<dyn Backend>,
         settings: &Arc<Settings>,
@@ -86,7 +87,7 @@ impl Consumers {
         Ok(consumers)
     }
 
-    /// Subscribes to the queue that this one drains, where there is one.
+    /// Subscribes to the old queue that `queue` drains, if it has one.
     fn open_old_queue(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
         let stop = CancellationToken::new();
         let Some(stream) = consume_old_queue(backend.clone(), settings.clone(), queue, stop.clone()) else {
@@ -96,7 +97,8 @@ impl Consumers {
         self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
 
-    /// Ends the consumer of a queue. Gives what has come before that, and what is about to come.
+    /// Cancels the consumers of a queue. Returns their buffered messages, and streams of the messages still
+    /// in transit.
     pub(crate) fn close(&mut self, queue: usize) -> (Vec<ReceiveResult>, Vec<DeliveryStream>) {
         let streams = std::mem::take(&mut self.streams).into_iter();
         let (closed, others): (Vec<_>, Vec<_>) =
@@ -107,7 +109,8 @@ impl Consumers {
         (received.into_iter().flatten().collect(), rest)
     }
 
-    /// Subscribes to a queue again. It may have been deleted meanwhile, when nobody looked after it.
+    /// Subscribes to a resumed queue. Declares the queue first, because it may have been deleted during the
+    /// pause.
     pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
         self.open_old_queue(backend, settings, queue);
         let (backend, settings, stop) = (backend.clone(), settings.clone(), CancellationToken::new());
@@ -127,13 +130,13 @@ impl Consumers {
         self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
 
-    /// Adds to `batch` what has come, at least one.
+    /// Waits until `batch` has at least one message, and fills it with the messages that are ready.
     pub(crate) async fn next_batch(&mut self, batch: &mut Vec<ReceiveResult>) {
         poll_fn(|cx| {
             while batch.len() < BATCH_SIZE {
                 match self.streams.poll_next_unpin(cx) {
                     Poll::Ready(Some(received)) => batch.extend(received),
-                    // At an end of all, every queue is paused, or its consumer has ended, which was reported.
+                    // `None` means that every consumer is paused, or has already reported its end.
                     Poll::Ready(None) | Poll::Pending => break,
                 }
             }
@@ -143,15 +146,17 @@ impl Consumers {
     }
 }
 
-/// Whether a queue has been consumed before.
+/// Occasion of a subscribe, which determines the errors that are retried.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SubscribeReason {
+    /// The worker is starting. A missing queue or permission is fatal.
     Startup,
-    /// So that somebody has deleted a queue that is missing, or taken a permission, and may give it back.
+    /// A pause has ended. A missing queue or permission is retried, because an operator may restore it.
     Resume,
 }
 
-/// Subscribes to a queue, as often as it takes while that may help.
+/// Subscribes to a queue, and retries transient errors with backoff. Fails on a permanent error, or if the
+/// backend is disconnected and has stopped reconnecting.
 async fn subscribe(
     backend: Arc<dyn Backend>,
     settings: Arc<Settings>,
@@ -187,14 +192,16 @@ async fn subscribe(
     }
 }
 
+/// Stream of one subscription, which attaches a prefetch permit to each message.
 struct Consumer {
     queue: usize,
     stream: DeliveryStream,
     prefetch: Arc<Prefetch>,
-    /// What came though the prefetch was full. A backend that keeps to it gives none, so that an end is seen at once.
+    /// Message that arrived while the prefetch was full. The stream is polled even then, so that its end is
+    /// noticed at once.
     overflow: Option<Result<Box<dyn Delivery>>>,
     ended: bool,
-    /// Ends the consumer.
+    /// Token that cancels the subscription.
     stop: CancellationToken,
 }
 
@@ -221,8 +228,9 @@ impl Consumer {
         Consumer { queue, stream, prefetch, overflow: None, ended: false, stop }
     }
 
-    /// Ends it. Nothing is left to the broker, which would count it as a redelivery. That a consumer fails just now is no matter:
-    /// there will be another.
+    /// Cancels the subscription. Returns the buffered messages and the rest of the stream, because the broker
+    /// would count dropped deliveries as redelivered. Consumer errors are ignored, because a resume
+    /// subscribes again.
     fn stop(mut self) -> (Vec<ReceiveResult>, DeliveryStream) {
         let mut received = Vec::new();
         while received.len() < self.prefetch.limit

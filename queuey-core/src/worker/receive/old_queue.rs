@@ -1,4 +1,4 @@
-//! The jobs of the queue that another one takes the place of, while it is there.
+//! Consumes an old queue that a new queue replaces, for as long as the old queue exists.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,13 +12,13 @@ use crate::{
     worker::settings::Settings,
 };
 
-/// How long until it is looked for again after it was consumed; twice as long each time in vain, up to the longest. A program that was
-/// forgotten may make it again at any time.
+/// First delay before subscribing to the old queue again. It doubles after each failure, up to
+/// [`MAX_RETRY_DELAY`]. Retries never stop, because an outdated program may recreate the queue at any time.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// What comes from the queue that one of the plan [drains](crate::QueueConfig::drains), until `stop` fires. That the old queue is gone
-/// is what everybody waits for, and no end.
+/// Returns the deliveries of the old queue that `queue` [drains](crate::QueueConfig::drains), or `None` if it
+/// drains no queue. The stream lasts until `stop` fires, even if the old queue is deleted.
 pub(super) fn consume_old_queue(
     backend: Arc<dyn Backend>,
     settings: Arc<Settings>,
@@ -47,7 +47,7 @@ pub(super) fn consume_old_queue(
             })
         }
     });
-    // An error that ends the subscription ends no worker: it is begun again.
+    // Filter out consumer errors: they would stop the worker, and the stream resubscribes anyway.
     let is_message =
         |item: &Result<_>| std::future::ready(matches!(item, Ok(_) | Err(Error::Malformed { .. })));
     Some(subscriptions.flatten().filter(is_message).boxed())

@@ -32,7 +32,8 @@ pub(super) async fn requeue_at_shutdown(shared: &WorkerShared, execution: Execut
     Disposition::Returned
 }
 
-/// Defers a job without a handler, because a deploy may be running. After the time limit the job becomes a dead letter.
+/// Defers a job without a handler, because a deploy may be running. After the time limit the job becomes a
+/// dead letter.
 pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execution<Started>) -> Disposition {
     drop(execution.stage.slot);
     execution.permit.begin_settling();
@@ -42,11 +43,12 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execut
     let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
     let reason = format!("no handler for job `{job_type}` in this worker");
     let now = clock::now_ms();
-    // The backlog behind which the job came back has other reasons than a missing handler, so its time does not count.
+    // Time spent behind other jobs in the queue does not count as waiting for a handler.
     let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
     let since = envelope.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
     let waited = Duration::from_millis(now.saturating_sub(since));
-    // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any worker.
+    // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any
+    // worker.
     let may_wait =
         !job_type.is_empty() && shared.settings.registry.iter().any(|handler| handler.queue == queue.name);
     let delay = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
@@ -69,8 +71,8 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execut
     Disposition::Finished
 }
 
-/// Returns the next delay of a job that has waited for a handler for `waited`. The delay is about as long as the job
-/// has waited, in steps that double. Returns `None` if the job has waited for `limit`.
+/// Returns the next delay of a job that has waited for a handler for `waited`. The delay is about as long as
+/// the job has waited, in steps that double. Returns `None` if the job has waited for `limit`.
 fn unhandled_delay(waited: Duration, limit: Duration) -> Option<Duration> {
     let mut delay = UNHANDLED_DELAY_RANGE.0;
     while delay * 2 <= waited && delay < UNHANDLED_DELAY_RANGE.1 {
@@ -92,8 +94,8 @@ pub(super) async fn dead_letter_poison_job(
     Disposition::Finished
 }
 
-/// Republishes a redelivered job with a higher redelivery count. Returns `Continue` if the publish failed and the
-/// delivery itself has to run.
+/// Republishes a redelivered job with a higher redelivery count. Returns `Continue` if the publish failed and
+/// the delivery itself has to run.
 pub(super) async fn count_redelivery(
     context: DeliveryContext<'_>,
     mut execution: Execution<Started>,

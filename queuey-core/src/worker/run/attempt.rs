@@ -1,4 +1,5 @@
-//! One attempt: the payload is read, the job is run, and whatever happens is an outcome.
+//! One attempt of a job: decodes the payload, runs the layers and the handler, and turns the result into an
+//! outcome.
 
 use std::{future::poll_fn, ops::Deref, panic::AssertUnwindSafe, pin::pin, sync::Arc, time::Duration};
 
@@ -25,23 +26,24 @@ use crate::{
     },
 };
 
-/// A run that comes back this much after its limit did not get there by waiting.
+/// Time by which an attempt may exceed its timeout before the worker warns that the handler blocked its
+/// thread.
 const TIMEOUT_OVERRUN_TOLERANCE: Duration = Duration::from_millis(100);
 
-/// Time between two awaits after which a run counts as blocking.
+/// Duration of a single poll from which a job counts as blocking.
 const MAX_POLL_TIME: Duration = Duration::from_secs(1);
 
-/// An outcome, and the policy it is judged by.
+/// Outcome of an attempt, with the retry policy that applies to it.
 pub(crate) struct Attempt<'a> {
     pub(crate) outcome: Outcome,
     pub(crate) policy: AttemptPolicy<'a>,
 }
 
-/// The policy that an attempt is judged by.
+/// Retry policy that applies to an attempt.
 pub(crate) enum AttemptPolicy<'a> {
-    /// That of all jobs of its type.
+    /// Policy of the job type.
     JobType(&'a RetryPolicy),
-    /// One that the handler has for this very job. It is rare, and so it takes no room elsewhere.
+    /// Policy that the handler chose for this job. It is rare, and boxed to keep the enum small.
     PerJob(Box<RetryPolicy>),
 }
 
@@ -56,21 +58,22 @@ impl Deref for AttemptPolicy<'_> {
     }
 }
 
-/// A job whose payload was read, and that runs when it is awaited: the handler within the layers.
+/// A decoded job: the future of its layers and handler, and its retry policy.
 struct PreparedJob<'a> {
     run: BoxFuture<'static, JobResult>,
     policy: AttemptPolicy<'a>,
 }
 
-/// What came of reading a payload.
+/// Result of decoding a payload.
 enum Prepared<'a> {
-    /// It can be run.
+    /// The job is ready to run.
     Ready(PreparedJob<'a>),
-    /// It can't be read, which is an outcome already.
+    /// Decoding failed or panicked, or the handler's `retry_policy` panicked.
     Failed(Attempt<'a>),
 }
 
-/// Runs the job. A shutdown that took the delivery back has handed it back: then what the run came to is void.
+/// Decodes and runs a job, and returns the attempt with the delivery to settle. Returns `None` if a shutdown
+/// took the delivery in the meantime.
 pub(super) async fn run_attempt<'a>(
     context: DeliveryContext<'a>,
     registered: &'a RegisteredHandler,
@@ -89,7 +92,7 @@ pub(super) async fn run_attempt<'a>(
     }
 }
 
-/// Reads the payload of a job that came from `queue`.
+/// Decodes the payload, and builds the job's context and future. `queue` is the queue that delivered the job.
 fn prepare<'a>(
     registered: &'a RegisteredHandler,
     queue: &'static str,
@@ -123,9 +126,8 @@ fn prepare<'a>(
 }
 
 impl<'a> PreparedJob<'a> {
-    /// Runs the job.
-    ///
-    /// Panics are caught wherever they come from: the handler, a layer, the text of an error, a destructor.
+    /// Runs the job. A panic in the handler, a layer, an error's `Display` or a destructor becomes a failed
+    /// attempt.
     async fn run(self) -> Attempt<'a> {
         let PreparedJob { run, policy } = self;
         let run = AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind();
@@ -135,7 +137,7 @@ impl<'a> PreparedJob<'a> {
     }
 }
 
-/// The handler within its time limit, its panics turned into failures.
+/// Runs the handler with its timeout, and turns a panic into an error that the layers can see.
 fn run_handler(
     job: Box<dyn DecodedJob>,
     ctx: JobContext,
@@ -153,7 +155,12 @@ fn run_handler(
     })
 }
 
-/// A run within its time limit.
+/// Runs a handler with a time limit. The context's `cancelled()` resolves shortly before the limit.
+///
+/// # Errors
+///
+/// The handler's error, or a timeout error if the handler exceeds `limit`. A requeue also counts as a timeout
+/// once the approaching limit has triggered `cancelled()`.
 pub async fn run_with_timeout<F>(
     limit: Duration,
     ctx: JobContext,
@@ -168,7 +175,7 @@ where
     let run = run(ctx.with_soft_deadline(Some(cancellation_time)));
     let result = tokio::time::timeout_at(end, run).await.unwrap_or_else(|_| Err(JobError::timed_out(limit)));
     let took = start.elapsed();
-    // Only an await lets a run be cut off.
+    // A timeout takes effect only at an await, so an overrun means that the thread was blocked.
     if took > limit.saturating_add(TIMEOUT_OVERRUN_TOLERANCE) {
         log!(
             warn,
@@ -179,7 +186,7 @@ where
         );
     }
     match result {
-        // It was told that its time is up. Handed back with no attempt spent, it would go round for ever.
+        // A requeue uses up no attempt, so a job that is always too slow would repeat forever.
         Err(error) if error.kind() == JobErrorKind::Requeue && Instant::now() >= cancellation_time => {
             Err(JobError::requeued_at_timeout(limit))
         }
@@ -187,7 +194,8 @@ where
     }
 }
 
-/// When `cancelled()` fires before a run is cut off: in its last tenth, at most a second before.
+/// Returns the time at which `cancelled()` fires: a tenth of the timeout before its end, but at most a
+/// second.
 fn cancellation_time(timeout: Duration) -> Instant {
     clock::deadline_after(timeout - (timeout / 10).min(Duration::from_secs(1)))
 }
@@ -211,8 +219,10 @@ fn outcome_of(result: JobResult) -> Outcome {
     }
 }
 
-/// How long the job could have run before now, where somebody wants to know and that can be told: since it came back from where
-/// it was held, or since its first run was due. What came back from a worker has waited there, too.
+/// Returns the time that a job has waited since its delay ended, or since its first attempt was due.
+///
+/// Returns `None` if that time is unknown, or if the worker has neither observers nor control messages. Also
+/// returns `None` for a redelivery, whose wait includes time in another worker.
 fn start_latency(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> Option<Duration> {
     if context.observers.is_empty() && context.shared.control.is_none() {
         return None;
@@ -223,7 +233,7 @@ fn start_latency(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> Optio
     delivery.overdue().or_else(|| is_first.then(|| envelope.age())).filter(|_| is_fresh)
 }
 
-/// A run from its start to its end, however it ends: told to all who observe, and to those who wait for it.
+/// Guard that reports the start of an attempt, and its end on drop, to the observers and to [`InFlight`].
 struct AttemptObserver<'a>(DeliveryContext<'a>, &'a InFlight);
 
 impl<'a> AttemptObserver<'a> {
@@ -248,10 +258,11 @@ impl Drop for AttemptObserver<'_> {
     }
 }
 
-/// Runs a job, and logs a warning each time it has blocked the whole runtime. A job that blocks one of several threads
-/// causes no warning.
+/// Runs a job, and logs a warning each time it has blocked the whole runtime. A job that blocks one of
+/// several threads causes no warning.
 ///
-/// A blocked runtime stops all other jobs, and the broker closes connections because their heartbeats are missing.
+/// A blocked runtime stops all other jobs, and the broker closes connections because their heartbeats are
+/// missing.
 async fn warn_of_blocking<T>(context: DeliveryContext<'_>, run: impl Future<Output = T>) -> T {
     let mut run = pin!(run);
     poll_fn(|cx| {

@@ -19,14 +19,14 @@ use crate::{
 };
 
 impl Executor {
-    /// Hands back all that waits.
+    /// Requeues the whole backlog in background tasks.
     pub(crate) fn requeue_pending(&mut self) {
         for group in self.scheduler.clear() {
             self.requeue_tasks.requeue_all(&self.shared, group[0].queue, group);
         }
     }
 
-    /// Resolves when nothing is under way any more.
+    /// Waits until all jobs, side tasks and requeues have finished, and stops the runners.
     pub(crate) async fn wait_until_idle(&mut self) {
         self.process_completions(Instant::now());
         while self.idle_runners.len() < self.runners.len() || !self.side_tasks.is_empty() {
@@ -41,16 +41,18 @@ impl Executor {
         self.requeue_tasks.wait_until_idle().await;
     }
 
-    /// Cuts off what runs, and waits at most `timeout` for it to be gone: a handler that blocks its thread stays. What has run
-    /// to its end is being settled, and has as long for that.
+    /// Aborts the running jobs and requeues their deliveries.
+    ///
+    /// Waits up to `timeout` for the aborted tasks and for settlements in progress, then up to `timeout` for
+    /// the requeues. A handler that blocks its thread keeps running.
     pub(crate) async fn abort(&mut self, timeout: Duration) {
-        // What has ended by itself is not cut off.
+        // Jobs that have already finished must not be reported as aborted.
         self.process_completions(Instant::now());
         let aborted = self.abort_running();
         self.report.aborted = aborted.iter().map(|(job_id, _)| *job_id).collect();
         let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
         self.process_completions(Instant::now());
-        // What can't be settled even now goes back when its task is dropped.
+        // Deliveries that are still unsettled are requeued when their tasks are dropped.
         self.side_tasks.abort_all();
         for (_, runner) in &self.runners {
             runner.abort();
@@ -65,8 +67,11 @@ impl Executor {
         let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
     }
 
-    /// Takes the deliveries of all jobs that run, and aborts those. Whoever has the delivery decides: a run that comes to its
-    /// end at this very moment comes to nothing, and one that came to it before goes on to be settled.
+    /// Takes the deliveries of all running jobs and aborts their tasks. Returns each job's id with a future
+    /// that requeues it.
+    ///
+    /// Taking the delivery decides the race with a finishing job: a job that took its delivery first goes on
+    /// to settle it.
     fn abort_running(&self) -> Vec<(Uuid, impl Future<Output = ()> + use<>)> {
         let taken = self.runners.iter().filter_map(|(_, runner)| {
             let in_flight = runner.in_flight.as_ref()?;
@@ -79,7 +84,7 @@ impl Executor {
         taken.collect()
     }
 
-    /// What has become of all that was in hand when the stop came.
+    /// Returns the report of the shutdown.
     pub(crate) fn into_report(mut self) -> RunReport {
         self.report.returned += self.requeue_tasks.returned();
         std::mem::take(&mut self.report)
@@ -98,8 +103,8 @@ async fn requeue_aborted(shared: Arc<WorkerShared>, in_flight: Arc<InFlight>, de
 }
 
 impl Drop for Executor {
-    /// A run that is dropped gives its deliveries up, those of handlers that can't be aborted too, and tells what
-    /// handlers have spawned.
+    /// Aborts all jobs and drops their deliveries, even if a handler blocks its thread. Signals the shutdown
+    /// to tasks that handlers have spawned.
     fn drop(&mut self) {
         self.shared.shutdown.cancel();
         for (_, runner) in &self.runners {

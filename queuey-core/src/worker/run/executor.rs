@@ -1,4 +1,7 @@
-//! The jobs that are under way: started as the scheduler says, joined when they end, taken back when time is up.
+//! Starts the jobs that the scheduler chooses, and processes their completions.
+//!
+//! Only the executor calls the scheduler, so scheduling needs no lock. Jobs return their slots through a
+//! [`CompletionQueue`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -34,24 +37,25 @@ use crate::{
     },
 };
 
-/// Everything a worker has under way, waiting deliveries included.
+/// Owner of a worker's backlog and of the tasks that run its jobs.
 pub(crate) struct Executor {
     pub(super) shared: Arc<WorkerShared>,
     pub(super) scheduler: Scheduler<Execution>,
-    /// How fast jobs of each queue may start, where that is bounded.
+    /// Limiter of job starts by queue index. `None` for a queue without a `rate`.
     rate_limiters: Vec<Option<RateLimiter>>,
     own_requeues: OwnRequeues,
     pub(super) completions: Arc<CompletionQueue>,
-    /// What came back and the scheduler is being told of; kept for its allocation.
+    /// Buffer of `process_completions`, kept to reuse its allocation.
     completion_buffer: Vec<Completion>,
     timer: Timer,
     pub(super) runners: Slab<Runner>,
-    /// Those that have no job, the last one first: what it used is still warm.
+    /// Stack of the indexes of idle runners. The most recent one is reused first, because its memory is still
+    /// cached.
     pub(super) idle_runners: Vec<usize>,
-    /// What is under way without a slot: reports of messages that are no jobs, and what was cut off and goes back.
+    /// Tasks without a slot: reports of malformed messages, and requeues of aborted jobs.
     pub(super) side_tasks: JoinSet<()>,
     pub(super) requeue_tasks: RequeueTasks,
-    /// What has become of the deliveries that were in hand when the stop came.
+    /// Report of the shutdown, filled in during the drain.
     pub(super) report: RunReport,
 }
 
@@ -87,7 +91,8 @@ impl Executor {
         }
     }
 
-    /// Accepts all messages of a batch, also those after a consumer's failure. Returns the first such failure.
+    /// Accepts all messages of a batch, also those after a consumer's failure. Returns the first such
+    /// failure.
     pub(crate) fn accept_all(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()> {
         let mut result = Ok(());
         for received in batch.drain(..) {
@@ -146,7 +151,7 @@ impl Executor {
         }
     }
 
-    /// Starts all that may start.
+    /// Records a heartbeat, processes completions, and starts every job that the scheduler allows.
     pub(crate) fn start_ready(&mut self) {
         let now = Instant::now();
         self.shared.health.liveness.record_heartbeat(now);
@@ -161,7 +166,7 @@ impl Executor {
         }
     }
 
-    /// Has a queue rest whose jobs start as fast as they may.
+    /// Counts a start against the queue's `rate`, and throttles the queue if the rate is used up.
     fn apply_rate_limit(&mut self, queue: usize, now: Instant) {
         let Some(limiter) = &mut self.rate_limiters[queue] else { return };
         limiter.record(1, now);
@@ -170,7 +175,7 @@ impl Executor {
         }
     }
 
-    /// Takes back what jobs have given back.
+    /// Passes returned slots to the scheduler, marks finished runners as idle, and removes dead runners.
     pub(super) fn process_completions(&mut self, now: Instant) {
         let mut buffer = std::mem::take(&mut self.completion_buffer);
         self.completions.take(&mut buffer);
@@ -183,7 +188,7 @@ impl Executor {
                 }
                 Completion::RunnerDone(runner, None) => {
                     drop(self.runners.remove(runner));
-                    // One that was cut off was so in a shutdown.
+                    // Runners are aborted only in a shutdown, so at any other time the task has panicked.
                     if !self.shared.shutdown.is_cancelled() {
                         self.shared.health.liveness.record_panic();
                     }
@@ -222,7 +227,7 @@ impl Executor {
         self.runners[runner].run(runner, execution, span, &self.completions);
     }
 
-    /// What a propagator is told of a delivery.
+    /// Describes a starting job, so that the propagator can open its span.
     fn describe_for_propagator<'a>(&self, execution: &'a Execution) -> Starting<'a> {
         let (settings, delivery) = (&self.shared.settings, &*execution.delivery);
         let (queue, envelope) = (&settings.queues[execution.queue], delivery.envelope());
@@ -236,7 +241,8 @@ impl Executor {
         }
     }
 
-    /// Resolves when something ended or time is up, so that more may start.
+    /// Waits for a completion, a finished background task or the scheduler's deadline, and handles the
+    /// deadline.
     pub(crate) async fn wait_for_progress(&mut self) {
         tokio::select! {
             biased;
@@ -247,6 +253,8 @@ impl Executor {
         }
     }
 
+    /// Ends an isolation that lasted too long, and requeues overdue deliveries. Those of a paused queue are
+    /// republished.
     fn on_timer(&mut self) {
         let now = Instant::now();
         if let Some(job_id) = self.scheduler.end_long_isolation(now) {
@@ -314,8 +322,8 @@ impl Pausable for Executor {
     }
 }
 
-/// Returns true if the broker has taken a pending delivery back. The scheduler then drops the delivery, so the
-/// observers are notified here.
+/// Returns true if the broker has taken a pending delivery back. The scheduler then drops the delivery, so
+/// the observers are notified here.
 fn notify_if_lost(shared: &WorkerShared, execution: &Execution) -> bool {
     let delivery = &*execution.delivery;
     let is_lost = delivery.is_lost();

@@ -1,4 +1,10 @@
 //! The steps from the start of a delivery to its settlement, and the task that runs them.
+//!
+//! Each running job has its own task, so it can be aborted individually, and an uncaught panic affects only
+//! that job.
+//!
+//! The slot is released before settling, because a settlement may wait for a confirm, and for a dead-letter
+//! hook of up to 30 s. The prefetch permit lives until the end, but makes room for another delivery.
 
 use std::{
     future::poll_fn,
@@ -33,7 +39,7 @@ use crate::{
     },
 };
 
-/// How long a suspect waits for what was settled before it to reach the broker.
+/// Maximum time that an isolated job waits for earlier settlements to reach the broker.
 const ISOLATION_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Takes one delivery from its start to its settlement.
@@ -89,7 +95,7 @@ async fn execute(shared: &WorkerShared, mut execution: Execution<Started>) -> Di
     Disposition::Finished
 }
 
-/// Judges an attempt and carries the verdict out.
+/// Chooses the settlement for an attempt, and returns the future that applies it.
 fn judge_and_settle<'a>(
     context: DeliveryContext<'a>,
     registered: &RegisteredHandler,
@@ -112,30 +118,30 @@ fn judge_and_settle<'a>(
     }
 }
 
-/// Task that runs the pipeline for one job after the other, because a spawn takes longer than a short job. The task is
-/// aborted on drop.
+/// Task that runs the pipeline for one job after the other, because a spawn takes longer than a short job.
+/// The task is aborted on drop.
 pub(crate) struct Runner {
     mailbox: Arc<Mailbox>,
     task: JoinHandle<()>,
-    /// The delivery of its job.
+    /// State of the current job. `None` while the runner is idle.
     pub(crate) in_flight: Option<Arc<InFlight>>,
-    /// Where what becomes of its job is told, if there is a propagator; else none. A job's context may outlive the job, and so
-    /// must not keep it.
+    /// Span that the settlement of an aborted job is recorded in; `Span::none()` without a propagator. It is
+    /// kept outside `InFlight`, because a `JobContext` may outlive its job and would keep the span open.
     pub(crate) trace_span: Span,
 }
 
-/// Where a runner finds its next job.
+/// Channel with room for one message, which passes a runner its next job.
 #[derive(Default)]
 struct Mailbox {
     message: Mutex<Option<RunnerMessage>>,
     waker: AtomicWaker,
 }
 
-/// Message to a runner. The span and the guard outlive the execution: the executor must learn of a job's end only
-/// after everything that the job held was dropped.
+/// Message to a runner. The span and the guard outlive the execution: the executor must learn of a job's end
+/// only after everything that the job held was dropped.
 type RunnerMessage = (Execution<Started>, Span, RunnerGuard);
 
-/// Tells the crew that a runner is done with its job, whatever becomes of it.
+/// Guard that sends `RunnerDone` to the executor on drop, also after an abort or a panic.
 struct RunnerGuard {
     runner: usize,
     completions: Arc<CompletionQueue>,
@@ -157,7 +163,7 @@ impl Runner {
         Runner { mailbox, task, in_flight: None, trace_span: Span::none() }
     }
 
-    /// Gives it a job; it has none. `index` is its own among the runners of the crew.
+    /// Passes a job to this runner, which must be idle. `index` is the runner's key in `Executor::runners`.
     pub(crate) fn run(
         &mut self,
         index: usize,
@@ -171,21 +177,21 @@ impl Runner {
         self.mailbox.waker.wake();
     }
 
-    /// It has no job any more.
+    /// Drops the state and the span of the finished job.
     pub(crate) fn mark_idle(&mut self) {
         (self.in_flight, self.trace_span) = (None, Span::none());
     }
 
-    /// Ends it with its job, as soon as that lets go of its thread.
+    /// Aborts the task at its next await, and drops a job that is still in the mailbox.
     pub(crate) fn abort(&self) {
         self.task.abort();
         drop(self.mailbox.replace(None));
     }
 
-    /// Ends it, and resolves when it is gone.
+    /// Aborts the task and waits until it has ended.
     pub(crate) async fn abort_and_join(mut self) {
         self.abort();
-        // That it was aborted is no news.
+        // The cancellation error is expected.
         let _ = (&mut self.task).await;
     }
 }
@@ -197,7 +203,7 @@ impl Drop for Runner {
 }
 
 impl Mailbox {
-    /// Puts this in the place of what is there.
+    /// Stores `message` and returns the previous message.
     fn replace(&self, message: Option<RunnerMessage>) -> Option<RunnerMessage> {
         std::mem::replace(&mut *self.message.lock().unwrap_or_else(PoisonError::into_inner), message)
     }

@@ -1,4 +1,5 @@
-//! Deliveries that go back unstarted: those of one queue together, and not cut off at the deadline of a shutdown.
+//! Tasks that requeue or republish unstarted deliveries, one task per group from the same queue. They keep
+//! running when a shutdown aborts the jobs.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -17,22 +18,23 @@ use crate::{
     },
 };
 
-/// How long a consumer may take to end.
+/// Maximum time to wait for the remaining deliveries of a cancelled consumer.
 const CONSUMER_CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The groups that are on their way back.
+/// Running tasks that each requeue or republish a group of deliveries.
 #[derive(Default)]
 pub(crate) struct RequeueTasks {
+    /// Each task returns `true` if it ended during the shutdown.
     tasks: JoinSet<bool>,
-    /// How many deliveries each task hands back.
+    /// Number of deliveries of each task.
     group_sizes: HashMap<Id, u64>,
-    /// How many have gone back after the stop.
+    /// Number of deliveries whose task ended during the shutdown.
     returned: u64,
 }
 
 impl RequeueTasks {
-    /// Hands back deliveries of one queue, in their order. None of them makes room in the prefetch before all have gone
-    /// back, so that nothing from behind them comes in between.
+    /// Requeues deliveries of one queue, in order. Their prefetch permits are held until all are requeued, so
+    /// that later messages can't overtake them.
     pub(crate) fn requeue_all(&mut self, shared: &Arc<WorkerShared>, queue: usize, group: Vec<Execution>) {
         let (deliveries, permits): (Vec<_>, _) =
             group.into_iter().map(|pending| (pending.delivery, pending.permit)).unzip();
@@ -44,7 +46,7 @@ impl RequeueTasks {
         });
     }
 
-    /// Returns deliveries of a queue that is paused, in their order.
+    /// Republishes deliveries of a paused queue in order, so that the broker counts no redelivery.
     pub(crate) fn republish_all(&mut self, shared: &Arc<WorkerShared>, queue: usize, group: Vec<Execution>) {
         let split = |pending: Execution| ((pending.delivery, pending.admission), pending.permit);
         let (deliveries, permits): (Vec<_>, _) = group.into_iter().map(split).unzip();
@@ -57,7 +59,7 @@ impl RequeueTasks {
         });
     }
 
-    /// Returns what comes for a queue that is paused until its consumer has ended.
+    /// Republishes the deliveries that the cancelled consumer of a paused queue still receives.
     pub(crate) fn republish_remaining(
         &mut self,
         shared: &Arc<WorkerShared>,
@@ -68,11 +70,12 @@ impl RequeueTasks {
         self.spawn(shared, 0, Vec::new(), async move {
             let settle =
                 |received| republish_received(&task_shared, &task_shared.settings.queues[queue], received);
-            // Where it does not end in time, the broker counts what it hands back.
+            // After a timeout, the broker requeues the rest and counts them as redelivered.
             let _ = timeout(CONSUMER_CANCEL_TIMEOUT, rest.for_each_concurrent(None, settle)).await;
         });
     }
 
+    /// Spawns `settle` for a group of `count` deliveries, and holds their permits until it ends.
     fn spawn(
         &mut self,
         shared: &Arc<WorkerShared>,
@@ -89,7 +92,7 @@ impl RequeueTasks {
         self.group_sizes.insert(task.id(), count);
     }
 
-    /// Resolves when a group has gone back; never where none is on its way.
+    /// Waits for the next task to end. Never resolves if there is no task.
     pub(crate) async fn join_next(&mut self) {
         match self.tasks.join_next_with_id().await {
             Some(result) => self.on_task_ended(result),
@@ -97,7 +100,7 @@ impl RequeueTasks {
         }
     }
 
-    /// Resolves when all have gone back.
+    /// Waits for all tasks to end.
     pub(crate) async fn wait_until_idle(&mut self) {
         while let Some(result) = self.tasks.join_next_with_id().await {
             self.on_task_ended(result);
@@ -112,7 +115,8 @@ impl RequeueTasks {
         }
     }
 
-    /// How many have gone back since the stop, with those that do when they are dropped.
+    /// Returns the number of deliveries requeued during the shutdown. It includes those of unfinished tasks,
+    /// which are requeued on drop.
     pub(crate) fn returned(&self) -> u64 {
         self.returned + self.group_sizes.values().sum::<u64>()
     }

@@ -1,15 +1,15 @@
-//! A timer that costs nothing while its time is the same.
+//! Reusable timer for the scheduler's deadline.
 
 use std::pin::Pin;
 
 use tokio::time::{Instant, Sleep};
 
-/// A timer that is set anew only when its time is another.
+/// Timer that is reset only if its deadline has changed or passed, so that repeated waits are cheap.
 #[derive(Default)]
 pub(crate) struct Timer(Option<Pin<Box<Sleep>>>);
 
 impl Timer {
-    /// Resolves at this instant; never without one.
+    /// Sleeps until `deadline`, or forever if it is `None`.
     pub(crate) async fn sleep_until(&mut self, deadline: Option<Instant>) {
         let Some(deadline) = deadline else { return std::future::pending().await };
         let sleep = self.0.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(deadline)));

@@ -1,4 +1,4 @@
-//! The schedules that a worker keeps, checked, queue by queue.
+//! Validated schedules of a worker, grouped by queue.
 
 use std::{any::TypeId, collections::HashMap, sync::Arc};
 
@@ -29,8 +29,8 @@ impl Schedules {
         Schedules { by_queue, settings, shutdown }
     }
 
-    /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or can't
-    /// create the job.
+    /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or
+    /// can't create the job.
     pub(crate) fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
         let of_queue = self.by_queue.iter().filter(|entry| self.settings.queues[entry.queue].name == queue);
         let scheduled = of_queue.filter_map(|entry| entry.find(&schedule)).next()?;
@@ -50,22 +50,25 @@ impl Schedules {
     }
 }
 
-/// The schedules of one queue, in two lists of the same order.
+/// Schedules of one queue. `rules[i]` belongs to `scheduled[i]`.
 pub(crate) struct QueueSchedules {
-    /// The place of the queue in the plan.
+    /// Index of the queue in `Settings::queues`.
     pub(crate) queue: usize,
     pub(crate) rules: Arc<[ScheduleRule]>,
     pub(crate) scheduled: Vec<ScheduledJob>,
 }
 
 impl QueueSchedules {
-    /// The schedule of this name.
+    /// Returns the schedule with this name, if the queue has one.
     pub(crate) fn find(&self, name: &str) -> Option<&ScheduledJob> {
         self.rules.iter().position(|rule| rule.name == name).map(|index| &self.scheduled[index])
     }
 }
 
-/// Puts the schedules in order: those of the consumed jobs that are handled here, and all that the worker was given.
+/// Validates the declared and the `added` schedules, and groups them by queue.
+///
+/// A schedule needs a handler and a consumed queue in this worker. Otherwise a declared schedule is skipped,
+/// and an added schedule is an error.
 pub(crate) fn collect_schedules(
     set: TypeId,
     queues: &[&'static str],
@@ -76,7 +79,7 @@ pub(crate) fn collect_schedules(
     let is_handled =
         |entry: &ScheduledJob| registry.find(entry.job).is_some() && queues.contains(&entry.queue);
     let mut all: Vec<ScheduledJob> = ScheduleRegistration::all(set).filter(is_handled).collect();
-    // The order of registrations is the linker's.
+    // Sort, because the order of registrations depends on the linker.
     all.sort_by_key(|entry| entry.job);
     for entry in added {
         if is_handled(&entry) {
@@ -98,7 +101,8 @@ pub(crate) fn collect_schedules(
     (0..queues.len()).map(for_queue).filter(|schedules| !schedules.rules.is_empty()).collect()
 }
 
-/// Each schedule with its rule. One name is one schedule, for its last firing is kept by it.
+/// Pairs each schedule with its rule, and adds errors for invalid rules and duplicate names. Names must be
+/// unique within a queue, because the last firing is stored by name.
 fn resolve_rules(all: &[ScheduledJob], errors: &mut Vec<BuildError>) -> Vec<(ScheduleRule, ScheduledJob)> {
     let (mut next_indexes, mut rules): (HashMap<&str, usize>, Vec<(ScheduleRule, ScheduledJob)>) =
         Default::default();

@@ -1,5 +1,5 @@
-//! Keeps the schedules of a queue: a place there for as long as the worker runs, and whatever the
-//! [leader](crate::recurring) decides.
+//! The task that subscribes to a schedule queue and executes the actions of the [leader](crate::recurring)
+//! state machine.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,35 +23,36 @@ use crate::{
     },
 };
 
-/// The pause before a place is taken again, and the longest one.
+/// First and longest delay before subscribing to the schedule queue again.
 const RESUBSCRIBE_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
-/// How long what is under way may take to end when the worker stops firing.
+/// Maximum time to wait for outstanding confirms before leaving the schedule queue.
 const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long what a leader knew is worth telling, in milliseconds. Later its last firings may be older than those of a queue that was
-/// made anew.
+/// Maximum age of a [`Carryover`] whose firings are republished. After that, a recreated schedule queue may
+/// have newer firings.
 const MAX_CARRYOVER_AGE_MS: u64 = 30_000;
 
-/// The longest sleep: the clock may have been set meanwhile.
+/// Maximum sleep, so that the task notices changes of the system clock.
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How often a worker looks at itself while an answer is awaited.
+/// Interval of the checks for a frozen process while confirms are outstanding.
 const FREEZE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// After so much more a process has stood still: less than it takes to lose a connection for that.
+/// Oversleep after which the process counts as frozen. It is shorter than a freeze that loses the connection.
 const FREEZE_THRESHOLD: Duration = Duration::from_secs(2);
 
-/// After this long a tick counts as made up for.
+/// Lateness above which a scheduled run is reported as caught up.
 const CATCH_UP_THRESHOLD: Duration = Duration::from_secs(60);
 
-/// How long they may take to end once all jobs have. What is under way then is known to whoever comes next.
+/// Maximum time to wait for the schedule tasks after the drain. The next leader learns of unfinished firings.
 const JOIN_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Those who keep the schedules of a worker, one for each queue. They end when it shuts down, or are dropped.
+/// Schedule tasks of a worker, one for each queue with schedules. They end on shutdown, and are aborted on
+/// drop.
 pub(crate) struct ScheduleTasks(JoinSet<()>);
 
-/// Begins to keep the schedules of all queues.
+/// Spawns one task for each queue that has schedules.
 pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, schedules: &Arc<Schedules>) -> ScheduleTasks {
     let mut schedule_tasks = JoinSet::new();
     for index in 0..schedules.by_queue.len() {
@@ -61,13 +62,15 @@ pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, schedules: &Arc<S
 }
 
 impl ScheduleTasks {
-    /// Resolves when they have given up their places, or a moment later.
+    /// Waits up to [`JOIN_TIMEOUT`] for the tasks to end, then aborts the rest.
     pub(crate) async fn join(mut self) {
         let _ =
             tokio::time::timeout(JOIN_TIMEOUT, async { while self.0.join_next().await.is_some() {} }).await;
     }
 }
 
+/// Runs the schedules of `by_queue[index]` until the shutdown. Resubscribes with backoff when the
+/// subscription ends.
 async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, index: usize) {
     let of_queue = &schedules.by_queue[index];
     let queue = &schedules.settings.queues[of_queue.queue];
@@ -103,24 +106,27 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
     }
 }
 
-/// What a worker knows of its last place, to tell it at the next one.
+/// State from an ended subscription, which the worker publishes on its next subscription.
 #[derive(Default)]
 struct Carryover {
+    /// Last known firing of each schedule.
     firings: Vec<Firing>,
-    /// When it lost the place.
+    /// Unix time at which the subscription ended.
     ended_at_ms: u64,
-    /// Jobs whose fate is unknown.
+    /// Fired jobs that the broker has not confirmed.
     unconfirmed: Vec<(Firing, Box<Envelope>)>,
 }
 
-/// Something published whose answer is awaited.
+/// A publish that waits for its confirm.
 enum Publish {
+    /// A scheduled job with its firing, and the start time of the publish.
     Fired(Firing, Instant),
     Notice(Notice),
+    /// An unconfirmed job that is published again.
     Repeated(UnconfirmedJob),
 }
 
-/// Tells observers that a worker fires the schedules of a queue, and when it does no more, whatever ends that.
+/// Guard that reports to the observers that this worker leads a queue's schedules, until it is dropped.
 struct LeadershipGuard<'a>(&'a ConsumedQueue);
 
 impl<'a> LeadershipGuard<'a> {
@@ -136,7 +142,7 @@ impl Drop for LeadershipGuard<'_> {
     }
 }
 
-/// A worker in its place at the schedules of a queue.
+/// State of one subscription to a schedule queue, whether or not this worker is the leader.
 struct ScheduleTask<'a> {
     shutdown: &'a Cancellation,
     schedules: &'a QueueSchedules,
@@ -144,10 +150,10 @@ struct ScheduleTask<'a> {
     subscription: &'a dyn Seat,
     leader: Leader,
     publishes: FuturesUnordered<BoxFuture<'a, (Publish, Told)>>,
-    /// Jobs that were fired, or whose fate is unknown, until the broker has answered.
+    /// Fired jobs that the broker has not confirmed, including those of earlier subscriptions.
     unconfirmed: Vec<(Firing, Box<Envelope>)>,
     leadership: Option<LeadershipGuard<'a>>,
-    /// When it was known last that the process runs.
+    /// Last time at which the task ran, to detect a frozen process.
     last_active: Instant,
 }
 
@@ -159,8 +165,8 @@ impl<'a> ScheduleTask<'a> {
         subscription: &'a dyn Seat,
         carryover: Carryover,
     ) -> Self {
-        // Six times within what the broker allows a worker to hold something. Where the queue has a longer limit that is not the one
-        // of its schedules.
+        // Renew unacked notices six times per ack timeout. A queue's timeout above the default does not apply
+        // to its schedule queue.
         let renewal = clock::millis(queue.max_pending_time().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
         let leader =
             Leader::new(schedules.rules.clone(), subscription.name(), renewal, clock::now_ms_floor());
@@ -186,7 +192,8 @@ impl<'a> ScheduleTask<'a> {
         task
     }
 
-    /// Does what is to be done until the place is lost or the worker stops.
+    /// Drives the leader until the subscription ends or must be replaced, or the worker shuts down. Returns
+    /// the state for the next subscription.
     async fn run(mut self, mut notices: Notices) -> Carryover {
         let stop = self.shutdown.cancelled();
         tokio::pin!(stop);
@@ -208,8 +215,8 @@ impl<'a> ScheduleTask<'a> {
                 () = tokio::time::sleep(wait) => {}
             }
             if self.last_active.elapsed() > wait + FREEZE_THRESHOLD {
-                // The process was frozen. Another worker may be the leader now, which this one would notice only later. A job without an
-                // answer stays in doubt, because the broker may have died meanwhile.
+                // The process was frozen, so another worker may be the leader by now. Unconfirmed jobs stay
+                // in doubt, because the broker may have crashed in the meantime.
                 break;
             }
             self.last_active = Instant::now();
@@ -228,7 +235,8 @@ impl<'a> ScheduleTask<'a> {
         }
     }
 
-    /// Does all there is to do now. Gives when there will be more, or nothing where the place is to be given up.
+    /// Executes all due actions of the leader. Returns the Unix time in milliseconds at which to poll again,
+    /// or `None` if the task must resubscribe.
     async fn run_due_actions(&mut self) -> Option<u64> {
         loop {
             match self.leader.poll(clock::now_ms_floor()) {
@@ -277,6 +285,7 @@ impl<'a> ScheduleTask<'a> {
         }
     }
 
+    /// Starts publishing the job of a scheduled run. Skips the run if the job can't be created.
     fn fire(&mut self, firing: Firing) {
         let Some(scheduled) = self.schedules.find(&firing.schedule) else {
             return self.leader.skip_run(&firing);
@@ -305,7 +314,8 @@ impl<'a> ScheduleTask<'a> {
         }));
     }
 
-    /// Takes an answer in.
+    /// Applies the result of a publish to the leader and to `unconfirmed`, and reports confirmed or rejected
+    /// firings.
     fn on_publish_result(&mut self, publish: Publish, result: &Told) {
         let now = clock::now_ms_floor();
         match publish {

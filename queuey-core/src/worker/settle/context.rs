@@ -1,4 +1,11 @@
-//! Where one delivery is dealt with: which job it is, under which rules, and who hears what becomes of it.
+//! Reports the outcome of a delivery to the counters and the observers.
+//!
+//! An outcome is reported only here, once the result of the settlement is known, so stats and metrics agree.
+//! Jobs without a handler go to the observers of their queue, so unknown job names can't create metric
+//! series. Times and ages are measured only if there is an observer.
+//!
+//! Events of a running job are reported inside its span, even if a shutdown has taken the delivery. A
+//! propagator therefore needs no map from jobs to spans.
 
 use std::time::Duration;
 
@@ -11,38 +18,39 @@ use crate::{
     worker::{handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared},
 };
 
-/// Where a delivery is dealt with.
+/// Job, queue, retry limit and observers of one delivery, for reporting its outcome.
 #[derive(Clone, Copy)]
 pub(crate) struct DeliveryContext<'a> {
     pub(crate) shared: &'a WorkerShared,
     pub(crate) queue: &'a ConsumedQueue,
-    /// Which job it is.
+    /// Identity of the job in logs and observations.
     pub(crate) job: Subject<'a>,
-    /// What the job's policy allows, for the dead letter.
+    /// Attempt limit of the job's retry policy, for the dead-letter hook.
     pub(crate) max_attempts: u32,
     pub(crate) observers: &'a Observers,
-    /// How long it ran, where it did and somebody wants to know.
+    /// Duration of the attempt. `None` if the job has not run or was untimed.
     ran: Option<Duration>,
-    /// What its run failed with.
+    /// Kind of failure, if the attempt failed.
     failure: Option<Failure>,
 }
 
-/// A settlement that is under way. Where its task is aborted, that is told as well.
+/// Guard that reports the result of a settlement. If it is dropped before `finish`, it reports the job as
+/// aborted.
 pub(crate) struct SettlementObserver<'a> {
     context: &'a DeliveryContext<'a>,
-    /// What becomes of the delivery if it succeeds.
+    /// Outcome to report if the settlement succeeds.
     outcome: JobOutcome,
-    /// What is published for it.
+    /// Kind of publish that the settlement makes. `None` for a plain ack or requeue.
     operation: Option<Operation>,
     started_at: Option<Instant>,
     age: Duration,
-    /// How much later the job runs again.
+    /// Delay of a retry or a deferral.
     delay: Option<Duration>,
     is_finished: bool,
 }
 
 impl<'a> DeliveryContext<'a> {
-    /// The desk of a job that has a handler.
+    /// Creates the context of a job that has a handler.
     pub(crate) fn new(
         shared: &'a WorkerShared,
         queue: &'a ConsumedQueue,
@@ -54,14 +62,15 @@ impl<'a> DeliveryContext<'a> {
             queue,
             job: Subject::new(delivery.envelope(), registered.job, queue.name),
             max_attempts: registered.policy.max_attempts.max(1),
-            // On another queue than its own it counts among those that nobody knows there, as its delivery did.
+            // A job that arrives on another queue than its own is reported like an unknown job of that queue.
             observers: if registered.queue == queue.name { &registered.observers } else { &queue.observers },
             ran: None,
             failure: None,
         }
     }
 
-    /// The desk of any job; `job_type` is its name, which outlives the delivery.
+    /// Creates the context of a job with or without a handler. `job_type` is separate so that it can outlive
+    /// the delivery.
     pub(crate) fn for_job_type(
         shared: &'a WorkerShared,
         queue: &'a ConsumedQueue,
@@ -84,23 +93,23 @@ impl<'a> DeliveryContext<'a> {
         }
     }
 
-    /// The same for a job under this policy.
+    /// Returns the context with the attempt limit of `policy`.
     pub(crate) fn with_policy(self, policy: &RetryPolicy) -> Self {
         DeliveryContext { max_attempts: policy.max_attempts.max(1), ..self }
     }
 
-    /// The same after a run.
+    /// Returns the context with the duration and the failure of an attempt.
     pub(crate) fn after_run(self, ran: Option<Duration>, failure: Option<Failure>) -> Self {
         DeliveryContext { ran, failure, ..self }
     }
 
-    /// Tells all who hear: first those who count.
+    /// Reports an event to the queue's counters, then to the observers.
     pub(crate) fn notify(&self, observation: &Observation<'_>) {
         self.queue.counters.observe(observation);
         self.observers.tell(observation);
     }
 
-    /// Begins to settle.
+    /// Starts timing a settlement, and returns the guard that reports its result.
     pub(crate) fn begin_settling(
         &'a self,
         delivery: &dyn Delivery,
@@ -119,11 +128,12 @@ impl<'a> DeliveryContext<'a> {
         }
     }
 
-    /// Tells that the delivery is gone without having been settled.
+    /// Reports the outcome of a delivery that is dropped without a settlement.
     pub(crate) fn notify_dropped(&self, delivery: &dyn Delivery, outcome: JobOutcome) {
         self.notify_settled(outcome, Duration::ZERO, self.age(delivery), None);
     }
 
+    /// Returns the age of the job, or zero if there are no observers.
     fn age(&self, delivery: &dyn Delivery) -> Duration {
         if self.observers.is_empty() { Duration::ZERO } else { delivery.envelope().age() }
     }
@@ -135,7 +145,8 @@ impl<'a> DeliveryContext<'a> {
 }
 
 impl SettlementObserver<'_> {
-    /// What came before it, such as a hook, does not count.
+    /// Records the settlement's delay, and restarts the timing to exclude earlier work such as the
+    /// dead-letter hook.
     pub(crate) fn on_backend_call(&mut self, settlement: &Settlement) {
         if let Settlement::Retry { delay, .. } | Settlement::Defer { delay, .. } = settlement {
             self.delay = Some(*delay);
@@ -143,7 +154,8 @@ impl SettlementObserver<'_> {
         self.started_at = self.context.observers.now();
     }
 
-    /// Tells what came of it.
+    /// Reports the result of the settlement. After an error that returns the delivery, the job's outcome is
+    /// left to the next settlement.
     pub(crate) fn finish(mut self, result: &Result<(), SettleError>) {
         self.is_finished = true;
         let (context, took) = (self.context, self.elapsed());

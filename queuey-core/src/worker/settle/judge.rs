@@ -1,4 +1,4 @@
-//! From an outcome to a settlement. Pure: time and chance come in as values.
+//! Chooses the settlement for the outcome of an attempt. Pure: time and randomness are arguments.
 
 use std::time::Duration;
 
@@ -12,19 +12,18 @@ use crate::{
     retry::{RetryDecision, RetryPolicy},
 };
 
-/// What an attempt came to.
+/// Result of an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// The job is done.
     Succeeded,
-    /// The handler answered with an error, panicked or ran out of time.
+    /// The handler or a layer returned an error or panicked, or the handler timed out.
     Failed { kind: JobErrorKind, reason: String, failure: Failure },
-    /// The payload does not have the job's shape. The reason may quote it, and so is kept out of the log.
+    /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
     Undecodable { reason: String, location: String },
 }
 
 impl Outcome {
-    /// How the run failed.
+    /// Returns the kind of failure, or `None` if the attempt succeeded.
     pub(crate) fn failure(&self) -> Option<Failure> {
         match self {
             Outcome::Succeeded => None,
@@ -34,23 +33,24 @@ impl Outcome {
     }
 }
 
-/// All that a judgement depends on besides the outcome.
+/// Inputs of [`judge`] besides the outcome.
 pub(crate) struct Case<'a> {
     pub(crate) envelope: &'a Envelope,
-    /// How often the job came back unsettled, as far as that is written down anywhere.
+    /// Redelivery count from the envelope plus the broker's count.
     pub(crate) redeliveries: u32,
     pub(crate) policy: &'a RetryPolicy,
     pub(crate) max_deferrals: Option<u32>,
-    /// The priority a deferral comes back with.
+    /// Priority with which a deferred job returns to its queue.
     pub(crate) deferral_priority: u8,
-    /// Whether the worker is shutting down, so that a failure may be its doing.
+    /// True during a shutdown. A retryable failure then uses up no attempt, because the shutdown may have
+    /// caused it.
     pub(crate) stopping: bool,
     pub(crate) age: Duration,
-    /// Uniform in `[0, 1)`.
+    /// Random value for the retry jitter, uniform in `[0, 1)`.
     pub(crate) random: f64,
 }
 
-/// What becomes of a delivery, and what to say of it in the log.
+/// Settlement to apply to a delivery, with the reason to log.
 #[derive(Debug)]
 pub(crate) struct Verdict {
     pub(crate) settlement: Settlement,
@@ -63,7 +63,7 @@ impl Verdict {
     }
 }
 
-/// Judges what an attempt came to. Most succeed, whatever the case.
+/// Chooses the settlement for an outcome. `case` is lazy, because most jobs succeed and don't need it.
 pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Verdict {
     let (kind, reason) = match outcome {
         Outcome::Succeeded => return Verdict { settlement: Settlement::Ack, reason: String::new() },
@@ -87,6 +87,7 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
     }
 }
 
+/// Retries the job, or dead-letters it if the policy gives up. `own_delay` overrides the policy's delay.
 fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String) -> Verdict {
     let attempt = case.envelope.attempt;
     match case.policy.decide_with(attempt, case.age, case.random) {
@@ -111,6 +112,7 @@ fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String
     }
 }
 
+/// Defers the job, or dead-letters it if that would exceed `max_deferrals`.
 fn defer_or_give_up(case: &Case<'_>, delay: Duration, reason: String) -> Verdict {
     let next = case.envelope.deferred(case.deferral_priority);
     match case.max_deferrals {
@@ -125,8 +127,11 @@ fn defer_or_give_up(case: &Case<'_>, delay: Duration, reason: String) -> Verdict
     }
 }
 
-/// A confirmed copy with all counters as they were, so that no broker counts it as a failure. In a shutdown it keeps its
-/// place; else it joins the back, for at the top it would come straight back and hold up its queue.
+/// Requeues the job as a copy with unchanged counters, because the broker may count a plain requeue as a
+/// redelivery.
+///
+/// In a shutdown the copy goes to the front of the queue. Otherwise it goes to the back: from the front it
+/// would return to this worker at once and block the other jobs.
 fn republish(case: &Case<'_>, reason: String) -> Verdict {
     let mut next = case.envelope.clone();
     next.redeliveries = case.redeliveries;
@@ -148,7 +153,7 @@ mod tests {
         envelope
     }
 
-    /// The settlement in a few words.
+    /// Describes a settlement in a few words.
     fn summary(settlement: &Settlement) -> String {
         match settlement {
             Settlement::Retry { next, delay } => {

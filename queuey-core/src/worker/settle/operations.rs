@@ -1,4 +1,4 @@
-//! Carries a verdict out: the hook hears of it, the delivery is settled, it is logged and counted.
+//! Applies a verdict: logs it, calls the dead-letter hook, settles the delivery, and reports the outcome.
 
 use std::{panic::AssertUnwindSafe, time::Duration};
 
@@ -21,16 +21,17 @@ use crate::{
     },
 };
 
-/// How long a dead-letter hook is waited for.
+/// Time limit of a dead-letter hook.
 const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a job is kept that nothing can become of, so that it does not go round without a pause.
+/// Delay before requeuing a job whose dead letter can't be published. It prevents a tight redelivery loop.
 const UNDELIVERABLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
-/// A deferral whose number is a multiple of this is worth a warning.
+/// Number of deferrals of one job between two warnings.
 const DEFERRALS_PER_WARNING: u32 = 100;
 
-/// Acknowledges the delivery of a job that is done. Most come to this, and so it is apart, and small.
+/// Acks the delivery of a successful job. This common case is separate from [`apply_verdict`] to keep its
+/// future small.
 pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
     if !check_not_lost(context, &*delivery) {
         return;
@@ -44,7 +45,8 @@ pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn 
     }
 }
 
-/// Carries a verdict out. One that can never succeed becomes a dead letter; a hand-back has another way.
+/// Settles a delivery by its verdict. If that fails permanently, a republish falls back to a plain requeue,
+/// and any other settlement to a dead letter.
 pub(crate) async fn apply_verdict(
     context: DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
@@ -64,7 +66,7 @@ pub(crate) async fn apply_verdict(
     requeue(context, delivery, JobOutcome::Requeued).await;
 }
 
-/// Makes a dead letter of what nothing else can become of.
+/// Dead-letters a job whose settlement failed permanently. If that fails too, requeues the job after a delay.
 async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, error: String) {
     let reason = format!("what was to follow can never be published: {error}");
     let undeliverable = Verdict::dead(DeadLetterCause::Undeliverable, reason);
@@ -82,7 +84,7 @@ async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<d
     requeue(context, delivery, JobOutcome::Requeued).await;
 }
 
-/// Hands a delivery back that did not start.
+/// Requeues a delivery whose job has not started.
 pub(crate) async fn requeue_unstarted(
     shared: &WorkerShared,
     queue: &ConsumedQueue,
@@ -97,8 +99,9 @@ pub(crate) async fn requeue_unstarted(
     .await;
 }
 
-/// Gives a delivery back that did not start and is not wanted for a while. A copy takes its place, for the broker may count a
-/// hand-back as a redelivery; what it has counted before is written into the copy.
+/// Replaces an unstarted delivery of a paused queue by a copy, because the broker may count a requeue as a
+/// redelivery. The copy carries the redelivery count so far. A job above its redelivery limit is requeued
+/// instead.
 pub(crate) async fn republish_unstarted(
     shared: &WorkerShared,
     queue: &ConsumedQueue,
@@ -121,7 +124,7 @@ pub(crate) async fn republish_unstarted(
         .await;
 }
 
-/// Gives back what a consumer had for a queue that is paused.
+/// Republishes a delivery that arrived after its queue was paused, or reports a malformed message.
 pub(crate) async fn republish_received(
     shared: &WorkerShared,
     queue: &ConsumedQueue,
@@ -137,27 +140,28 @@ pub(crate) async fn republish_received(
         Err(Error::Malformed { queue: name, reason, body }) => {
             report_malformed(shared, queue, Malformed::new(name, reason, body.0)).await;
         }
-        // It has ended anyway.
+        // The consumer is already cancelled, so its error doesn't matter.
         Err(_) => {}
     }
 }
 
-/// Hands a delivery back as it is.
+/// Requeues a delivery unchanged, and reports `outcome`. If the requeue fails, reports the delivery as lost.
 pub(crate) async fn requeue(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
     let settling = context.begin_settling(&*delivery, outcome, None);
     let requeued = delivery.settle(Settlement::Requeue).await;
     settling.finish(&requeued);
-    // Dropping a delivery that came back hands it back as well.
+    // If the backend returns the delivery with an error, dropping the delivery requeues it.
     if let Some((error, delivery)) = into_retriable(context, requeued) {
         warn_of_lost(context, &error);
         context.notify_dropped(&*delivery, JobOutcome::Lost);
     }
 }
 
-/// What is left of a settlement that did not succeed, and why.
+/// The error and the delivery, if another settlement can be tried. `None` if the delivery was settled or
+/// lost.
 type Retriable = Option<(String, Box<dyn Delivery>)>;
 
-/// Settles once. Gives the delivery back where another settlement may still succeed.
+/// Logs the verdict, calls the hook for a dead letter, and tries the settlement once.
 async fn try_settle(
     context: DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
@@ -184,6 +188,7 @@ async fn try_settle(
     into_retriable(context, settled)
 }
 
+/// Returns `true` if the delivery can still be settled. Otherwise logs and reports it as lost.
 fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
     let is_lost = delivery.is_lost();
     if is_lost {
@@ -193,6 +198,7 @@ fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool
     !is_lost
 }
 
+/// Converts the result of a settlement, and logs a warning if the delivery was lost.
 fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
     let SettleError { error, delivery } = settled.err()?;
     let error = format_error_chain(&error);
@@ -202,7 +208,7 @@ fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>
     delivery.map(|delivery| (error, delivery))
 }
 
-/// One warning a job. That a connection was lost, with all that was under way on it, is the backend's to say.
+/// Logs a warning for one lost delivery. The backend logs the loss of the connection itself.
 fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
     log!(
         warn,
@@ -212,7 +218,7 @@ fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
     );
 }
 
-/// What becomes of a delivery by its settlement, and what is published for it.
+/// Returns the outcome to report for a settlement, and the kind of publish that it makes, if any.
 fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
     match settlement {
         Settlement::Ack => (JobOutcome::Succeeded, None),
@@ -227,7 +233,6 @@ fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operati
     }
 }
 
-/// Says in the log what becomes of the job.
 fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
     let reason = &*truncate_for_log(reason);
     match settlement {
@@ -262,10 +267,10 @@ async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
     }
 }
 
-/// Reports a message that is no job.
+/// Counts and logs a malformed message, and passes it to the dead-letter hook.
 pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueue, malformed: Malformed) {
     queue.notify(&Observation::Malformed { queue: queue.name });
-    // The reason quotes the message, so it is left to the hook and the dead letter.
+    // The reason may quote the message body, so only the hook and the dead letter get it.
     let bytes = malformed.body.len();
     error!(queue = queue.name, bytes, "message is no job: put aside as a dead letter, with the reason");
     if let Some(hook) = &shared.settings.dead_letter_hook
@@ -276,7 +281,7 @@ pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueu
     }
 }
 
-/// Awaits a hook. A panic or a timeout in it is told, not obeyed.
+/// Runs a hook. Returns a description of its panic or timeout, or `None` if it completed.
 async fn run_hook<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String> {
     let run = AssertUnwindSafe(async move { tokio::time::timeout(HOOK_TIMEOUT, start()).await });
     match run.catch_unwind().await {

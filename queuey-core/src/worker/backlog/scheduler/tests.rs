@@ -1,4 +1,4 @@
-//! The scheduler beside a plain model: lists of what waits and what runs, looked through from end to end.
+//! Tests of the scheduler against a simple model that scans lists of waiting and running jobs.
 
 use std::{cell::Cell, collections::VecDeque, rc::Rc, time::Duration};
 
@@ -13,12 +13,13 @@ const LIMITS: [usize; 2] = [1, 2];
 #[derive(Debug, Clone)]
 struct Job {
     arrival: Arrival,
+    /// True for an awaited copy, which goes to the front of its queue.
     first: bool,
     number: usize,
     lost: Rc<Cell<bool>>,
 }
 
-/// What happens in a worker.
+/// Input to the model. An `index` selects a job, modulo the number of candidates.
 #[derive(Debug, Clone)]
 enum Event {
     Arrives {
@@ -28,21 +29,23 @@ enum Event {
         poison_risk: PoisonRisk,
         needs_republish: bool,
     },
-    /// A run ends; one that is replaced by a copy was published.
+    /// A running job ends, or its copy is published if it needs one.
     Ends {
         index: usize,
     },
-    /// A redelivery runs without a copy.
+    /// Republishing fails, so the original redelivery runs.
     CannotCopy {
         index: usize,
     },
-    /// A copy comes back.
+    /// A published copy arrives.
     Returns {
         index: usize,
     },
+    /// A waiting delivery is lost.
     Lost {
         index: usize,
     },
+    /// The clock advances.
     Passes {
         seconds: u64,
     },
@@ -67,7 +70,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// The plain model, around the scheduler it watches.
+/// Reference model that drives a scheduler and checks its decisions.
 struct Model {
     scheduler: Scheduler<Job>,
     concurrency: usize,
@@ -75,10 +78,11 @@ struct Model {
     start: Instant,
     waiting: Vec<Job>,
     running: Vec<(Slot, Job)>,
-    /// Copies that were published, and the slot they may be kept in.
+    /// Copies that were published and have yet to arrive.
     published: Vec<Job>,
+    /// Job whose copy has a reserved slot.
     reserved: Option<Uuid>,
-    /// What ran alone for so long that others may start beside it.
+    /// Job whose isolation reached its time limit.
     isolation_expired: Option<Uuid>,
     arrived: usize,
     started: usize,
@@ -225,6 +229,7 @@ impl Model {
         limit_index.is_none_or(|limit_index| running < LIMITS[limit_index])
     }
 
+    /// Asserts that the job was allowed to start, and was next in order.
     fn check(&mut self, job: &Job, slot: &Slot) {
         assert!(!job.lost.get());
         assert!(self.waiting.iter().any(|waiting| waiting.number == job.number), "started twice: {job:?}");
@@ -268,7 +273,7 @@ impl Model {
         assert!(missed.is_none(), "{missed:?} may start, and does not");
     }
 
-    /// Lets everything come to its end: each run ends, each copy comes, and where nothing happens, time passes.
+    /// Delivers copies, ends jobs and advances the clock until all jobs are done. Panics if a job starves.
     fn finish(&mut self) {
         for _ in 0..100 * (self.arrived + 10) {
             if self.waiting.iter().all(|job| job.lost.get())
@@ -327,7 +332,7 @@ proptest! {
         queues in prop::collection::vec(0..3_usize, 60),
         seed in any::<u64>(),
     ) {
-        // W03: each start is followed through; nobody waits for more than the runs of a turn of the other side.
+        // Suspects and ordinary jobs each wait for at most one turn of the other kind.
         let mut model = Model::new(concurrency, 100);
         let mut random = fastrand::Rng::with_seed(seed);
         let mut kinds: Vec<_> = std::iter::repeat_n(PoisonRisk::Suspect, suspects)
@@ -378,7 +383,6 @@ proptest! {
 }
 
 impl Model {
-    /// The run that began first ends.
     fn end_oldest_run(&mut self) {
         self.end(0);
     }
@@ -399,7 +403,6 @@ fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arri
 
 #[test]
 fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
-    // W03
     for (queue, reserved) in [(0, true), (2, false)] {
         let mut model = Model::new(4, 10);
         model.arrive(arrival(queue, PoisonRisk::Suspect, true), false);
@@ -458,7 +461,6 @@ fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_th
 
 #[test]
 fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
-    // W15
     let mut model = Model::new(4, 10);
     model.arrive(arrival(0, PoisonRisk::None, false), false);
     model.start_all();
