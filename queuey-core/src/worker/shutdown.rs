@@ -53,14 +53,14 @@ pub(crate) async fn drain(
     }
     let report = executor.into_report();
     if !report.aborted.is_empty() {
-        warn!(aborted = ?report.aborted, "jobs cut off: handed back");
+        warn!(aborted = ?report.aborted, "jobs aborted by the shutdown and requeued");
     }
     // Even after the deadline or a forced stop, the requeues need a moment to reach the broker.
     let latest = deadline.max(Instant::now() + FLUSH_TIMEOUT);
     tokio::select! {
         biased;
         () = flush(backend, shared, latest) => {}
-        () = forced_stop_deadline(shared) => error!("stopped before all that was settled was known to have reached the broker"),
+        () = forced_stop_deadline(shared) => error!("worker stopped before its acknowledgements were flushed; some jobs may run again"),
     }
     report
 }
@@ -79,13 +79,13 @@ async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) 
                 error!(
                     queue = queue.name,
                     error = format_error_chain(&error),
-                    "not all that was settled reached the broker"
+                    "cannot flush acknowledgements to the broker; some jobs may run again"
                 );
             }
         }
     });
     if flushed.await.is_err() {
-        error!("the broker did not answer before the deadline: what was not settled will be delivered again");
+        error!("the broker did not answer before the deadline: unacknowledged jobs will be redelivered");
     }
 }
 

@@ -20,7 +20,7 @@ struct HandlerLimit {
 
 /// Permit to run one job. It must be returned to the scheduler however the job ends.
 #[derive(Debug)]
-#[must_use = "a slot that does not come back is lost to the worker"]
+#[must_use = "a slot must be released, or the worker loses it"]
 pub(crate) struct Slot {
     pub(crate) job_id: Uuid,
     pub(crate) queue: usize,
@@ -68,7 +68,7 @@ impl Slots {
     }
 
     /// Frees a slot, and ends the isolation if the slot was isolated.
-    #[expect(clippy::needless_pass_by_value, reason = "a slot that was given back is gone")]
+    #[expect(clippy::needless_pass_by_value, reason = "a released slot must not be used again")]
     pub(crate) fn release(&mut self, slot: Slot) {
         self.running -= 1;
         if let Some(limit_index) = slot.limit_index {

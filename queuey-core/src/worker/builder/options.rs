@@ -246,7 +246,7 @@ async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
 fn control_log_name(queues: &[&'static str]) -> Result<String> {
     let name = control_name(queues.iter().copied());
     if queues.contains(&name.as_str()) {
-        let why = "its set has its control log there: give the queue another name, or leave out `control`";
+        let why = "the control log of its queue set has the same name: give the queue another name, or leave out `control`";
         return Err(Error::InvalidQueue { name, why: why.to_owned() });
     }
     Ok(name)

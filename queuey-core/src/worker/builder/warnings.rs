@@ -83,7 +83,7 @@ fn warn_of_missing_retries(settings: &Settings) {
     if !queues.is_empty() {
         warn!(
             ?queues,
-            "the jobs of these queues have no retry policy, so a first failure is final: give the queue or the job a `retry(...)`; `retry(max_attempts = 1)` says that it is meant so"
+            "the jobs of these queues have no retry policy, so a first failure is final: give the queue or the job a `retry(...)`; `retry(max_attempts = 1)` silences this warning"
         );
     }
 }

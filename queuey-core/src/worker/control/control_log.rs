@@ -42,7 +42,7 @@ impl ControlLog {
                 warn!(
                     log,
                     error,
-                    "there can be no control log: this worker looks for markers, and tells nobody of a rate limit"
+                    "cannot declare the control log; this worker polls for `.paused` marker queues and does not share rate limits"
                 );
                 ControlLog::new(None)
             }

@@ -50,7 +50,7 @@ pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Con
     tokio::select! {
         _ = is_ready => {}
         () = control.shutdown.cancelled() => {}
-        () = tokio::time::sleep(INITIAL_STATE_TIMEOUT) => warn!("it is not known which queues are paused: begun all the same"),
+        () = tokio::time::sleep(INITIAL_STATE_TIMEOUT) => warn!("timed out reading which queues are paused; starting anyway"),
     }
     task
 }
@@ -80,7 +80,7 @@ async fn follow_log(
                 .await;
             }
             Err(error) => {
-                warn!(log, error = format_error_chain(&error), "the control log can't be heard: tried again");
+                warn!(log, error = format_error_chain(&error), "cannot subscribe to the control log; retrying");
             }
         }
         tokio::time::sleep(delay).await;
@@ -168,7 +168,7 @@ impl ControlListener<'_> {
             warn!(
                 queue,
                 error = format_error_chain(&error),
-                "the other workers can't be told of a rate limit"
+                "cannot share a rate limit with the other workers"
             );
             self.pending_rate_limits.clear();
             self.published_revision = 0;

@@ -152,7 +152,7 @@ pub(crate) fn discover(
     let candidates = Candidate::all(set, states);
     if candidates.is_empty() {
         warn!(
-            "no function with `#[handler]` was found for this queue set: the linker sees a crate of handlers only where it is named once, as in `use my_jobs as _;`"
+            "no function with `#[handler]` was found for this queue set: the linker includes a crate of handlers only if the program refers to it, as in `use my_jobs as _;`"
         );
     }
     let is_replaced = |job: &str| added.iter().any(|handler| handler.job == job);

@@ -95,7 +95,7 @@ async fn touch_while_live(monitor: Arc<HealthMonitor>) {
             && !std::mem::replace(&mut is_logged, true)
         {
             let file = monitor.settings.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
-            error!(%file, %error, "the heartbeat file can't be touched: what looks at it will take this worker for dead");
+            error!(%file, %error, "the heartbeat file can't be touched: liveness probes that check it will fail");
         }
         next_heartbeat().await;
     }

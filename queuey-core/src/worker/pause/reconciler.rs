@@ -112,7 +112,7 @@ impl PauseReconciler {
                 self.pause(queue, executor);
             } else {
                 let consumed = &self.settings.queues[queue];
-                info!(queue = consumed.name, "queue goes on");
+                info!(queue = consumed.name, "queue resumed");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
                 executor.resume(queue);
                 consumers.reopen(backend, &self.settings, queue);

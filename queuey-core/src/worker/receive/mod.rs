@@ -120,7 +120,7 @@ impl Consumers {
                 warn!(
                     queue = settings.queues[queue].name,
                     error = format_error_chain(&error),
-                    "can't look after the queue"
+                    "cannot declare the resumed queue; subscribing anyway"
                 );
             }
             subscribe(backend, settings, queue, &consumer_stop, SubscribeReason::Resume).await
@@ -187,7 +187,7 @@ async fn subscribe(
         if !health.connected && health.reconnecting.is_none() {
             return Err(error);
         }
-        warn!(queue = queue.name, error = format_error_chain(&error), "can't subscribe now: tried again");
+        warn!(queue = queue.name, error = format_error_chain(&error), "cannot subscribe to the queue; retrying");
         delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }

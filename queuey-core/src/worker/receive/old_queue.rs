@@ -33,13 +33,13 @@ pub(super) fn consume_old_queue(
             let config = &settings.queues[queue].config;
             Some(match backend.consume_old(config, &old, Box::pin(stop.cancelled_owned())).await {
                 Ok(deliveries) => {
-                    info!(queue = config.name, %old, "the old queue is worked off");
+                    info!(queue = config.name, %old, "draining the old queue");
                     (deliveries, Some(MIN_RETRY_DELAY))
                 }
                 Err(error) => {
                     if !matches!(error, Error::NoQueue(_)) {
                         let error = format_error_chain(&error);
-                        warn!(queue = config.name, %old, error, "the old queue can't be worked off now: tried again");
+                        warn!(queue = config.name, %old, error, "cannot subscribe to the old queue; retrying");
                     }
                     let next = delay.map_or(MIN_RETRY_DELAY, |delay| (delay * 2).min(MAX_RETRY_DELAY));
                     (stream::empty().boxed() as DeliveryStream, Some(next))

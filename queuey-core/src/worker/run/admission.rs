@@ -120,7 +120,7 @@ pub(super) async fn count_redelivery(
     if context.shared.shutdown.is_cancelled() {
         return ControlFlow::Break(requeue_at_shutdown(context.shared, execution).await);
     }
-    log!(warn, context.job, error, "redelivery can't be counted now: run all the same");
+    log!(warn, context.job, error, "cannot republish the job to count its redelivery; running it anyway");
     execution.stage.slot.not_republished();
     ControlFlow::Continue(execution)
 }

@@ -212,7 +212,7 @@ impl Executor {
         if wait_timed_out {
             warn!(
                 %job_id, job_type, queue = queue_name, attempt,
-                "others still run after a minute: jobs that were redelivered often are run beside them"
+                "other jobs still run after a minute; starting suspected poison jobs without isolation"
             );
         }
         let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
@@ -269,7 +269,7 @@ impl Executor {
             warn!(
                 queue,
                 deliveries = group.len(),
-                "deliveries waited too long for their turn: handed back; lower the prefetch or raise the concurrency"
+                "deliveries waited too long for a slot and are requeued; lower the prefetch or raise the concurrency"
             );
             for pending in group.iter().filter(|pending| pending.admission == Admission::Run) {
                 self.own_requeues.remember(pending.delivery.envelope().job_id);
@@ -287,7 +287,7 @@ impl Executor {
             log!(
                 warn,
                 job,
-                "a job that was redelivered often has had its worker to itself for five minutes: others start beside it; give it a timeout if it hangs"
+                "a suspected poison job has run in isolation for five minutes, so other jobs start again; give it a timeout if it hangs"
             );
         });
     }

@@ -220,7 +220,7 @@ impl Mailbox {
 impl Drop for RunnerGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            error!("the worker itself panicked: the job goes back to its queue");
+            error!("the worker itself panicked; the job is requeued");
         }
         self.completions.push(Completion::RunnerDone(self.runner, self.result));
     }

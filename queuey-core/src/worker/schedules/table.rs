@@ -44,7 +44,7 @@ impl Schedules {
         };
         let job = scheduled.envelope(&firing);
         job.inspect_err(|error| {
-            warn!(queue, error = format_error_chain(error), "a scheduled job can't be made");
+            warn!(queue, error = format_error_chain(error), "cannot create the scheduled job");
         })
         .ok()
     }

@@ -95,7 +95,7 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
                 warn!(
                     queue = queue.name,
                     error = format_error_chain(&error),
-                    "no place at the schedules: tried again"
+                    "cannot subscribe to the schedule queue; retrying"
                 );
             }
         }
@@ -277,7 +277,7 @@ impl<'a> ScheduleTask<'a> {
                 LeaderPoll::Action(LeaderAction::Resubscribe) => {
                     warn!(
                         queue = self.queue.name,
-                        "the broker refuses the schedules, or lost what was told of one: place taken anew"
+                        "the broker rejected or lost a message of the schedule queue; resubscribing"
                     );
                     return None;
                 }
@@ -294,7 +294,7 @@ impl<'a> ScheduleTask<'a> {
             Ok(job) => Box::new(job),
             Err(error) => {
                 let (schedule, error) = (&firing.schedule, format_error_chain(&error));
-                error!(schedule, tick = firing.tick, error, "a tick has no job, and is left out");
+                error!(schedule, tick = firing.tick, error, "cannot create the scheduled job; skipping this run");
                 return self.leader.skip_run(&firing);
             }
         };
@@ -348,7 +348,7 @@ impl<'a> ScheduleTask<'a> {
         self.queue.notify(&Observation::Published { queue, operation, took, error });
         if let Some(error) = error {
             let error = format_error_chain(error);
-            warn!(queue, schedule, tick = firing.tick, error, "a schedule can't be fired: tried again");
+            warn!(queue, schedule, tick = firing.tick, error, "cannot publish the scheduled job; retrying");
             return;
         }
         let late = Duration::from_millis(clock::now_ms_floor().saturating_sub(firing.tick));

@@ -61,7 +61,7 @@ pub(crate) async fn apply_verdict(
         warn,
         context.job,
         error,
-        "the job can't be published anew: the broker hands it out again, and counts that"
+        "cannot republish the job; requeuing it, which may count as a redelivery"
     );
     requeue(context, delivery, JobOutcome::Requeued).await;
 }
@@ -75,7 +75,7 @@ async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<d
         error,
         context.job,
         error,
-        "the dead letter can't be published either: the job is handed back in a while"
+        "the dead letter can't be published either: the job is requeued after a delay"
     );
     tokio::select! {
         () = tokio::time::sleep(UNDELIVERABLE_REQUEUE_DELAY) => {}
@@ -214,7 +214,7 @@ fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
         warn,
         context.job,
         error,
-        "delivery lost before it was settled: the broker will hand the job out again"
+        "delivery lost before it was settled: the broker will redeliver the job"
     );
 }
 
@@ -253,7 +253,7 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
             log!(error, subject, %cause, reason, "job given up on: dead letter");
         }
         Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
-            info!(reason, "job handed back");
+            info!(reason, "job requeued");
         }
     }
 }
@@ -263,7 +263,7 @@ async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
         && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
     {
         context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
-        log!(error, context.job, "dead-letter hook {trouble}: gone on without it");
+        log!(error, context.job, "dead-letter hook {trouble}; continuing without it");
     }
 }
 
@@ -272,12 +272,12 @@ pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueu
     queue.notify(&Observation::Malformed { queue: queue.name });
     // The reason may quote the message body, so only the hook and the dead letter get it.
     let bytes = malformed.body.len();
-    error!(queue = queue.name, bytes, "message is no job: put aside as a dead letter, with the reason");
+    error!(queue = queue.name, bytes, "malformed message dead-lettered; the dead letter has the reason");
     if let Some(hook) = &shared.settings.dead_letter_hook
         && let Some(trouble) = run_hook(|| hook.malformed(malformed)).await
     {
         queue.observers.tell(&Observation::HookFailed { queue: queue.name });
-        error!(queue = queue.name, "dead-letter hook {trouble}: gone on without it");
+        error!(queue = queue.name, "dead-letter hook {trouble}; continuing without it");
     }
 }
 
