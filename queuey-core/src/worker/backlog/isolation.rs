@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_others_have_so_many_starts_in_a_turn_and_as_long_as_a_suspect_had() {
+    fn ordinary_jobs_get_their_quota_and_as_much_time_as_a_suspect_took() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut turns = IsolationTurns::new(FULL_QUOTA);

@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handler_at_its_limit_holds_up_nobody_else() {
+    fn a_handler_at_its_limit_does_not_block_other_jobs() {
         let mut backlog = Backlog::new(1);
         backlog.push(Arrival { limit_index: Some(7), ..arrival(0) }, false, "limited");
         backlog.push(arrival(0), false, "free");
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_queue_keeps_what_waits_and_holds_up_nobody() {
+    fn a_paused_or_throttled_queue_is_skipped_and_keeps_its_entries() {
         let mut backlog = Backlog::new(2);
         for (queue, item) in [(0, "a1"), (1, "b1"), (0, "a2")] {
             backlog.push(arrival(queue), false, item);
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_were_handed_out_before_are_found_behind_those_that_were_not() {
+    fn a_redelivered_job_can_be_popped_from_behind_a_fresh_job() {
         let mut backlog = Backlog::new(1);
         backlog.push(arrival(0), false, "fresh");
         backlog.push(Arrival { poison_risk: PoisonRisk::Redelivered, ..arrival(0) }, false, "counted");
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_a_queue_go_back_in_order_once_its_head_is_overdue() {
+    fn an_overdue_entry_empties_its_queue_in_arrival_order() {
         // The overdue suspect is found although a suspect of another queue, with a later deadline, arrived
         // first.
         let mut backlog = Backlog::new(3);

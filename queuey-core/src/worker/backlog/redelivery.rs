@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redelivery_is_copied_isolated_from_half_its_limit_and_ended_past_it() {
+    fn a_redelivery_is_republished_isolated_from_half_the_limit_and_given_up_above_it() {
         // The first redelivery never makes a job a suspect, whatever the limit.
         use Admission::{GiveUp, Republish, Run};
         use PoisonRisk::{None as Not, Redelivered, Suspect};
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_this_worker_handed_back_unstarted_is_not_counted_once() {
+    fn a_requeue_by_this_worker_exempts_one_redelivery_from_counting() {
         let mut own = OwnRequeues::default();
         let delivery = fake_delivery(1, true, None);
         own.remember(delivery.0.job_id);

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_is_waited_for_until_it_comes_and_not_for_ever() {
+    fn a_copy_is_expected_until_it_arrives_or_times_out() {
         let (first, second, now) = (Uuid::now_v7(), Uuid::now_v7(), Instant::now());
         let mut republishes = RepublishTracker::default();
         republishes.on_publish_started(first, 0, true, false);

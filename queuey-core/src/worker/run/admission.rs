@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_without_a_handler_waits_in_growing_pauses_for_about_the_limit() {
+    fn a_job_without_a_handler_gets_growing_delays_until_the_limit() {
         let (mut waited, mut delays) = (Duration::ZERO, Vec::new());
         while let Some(delay) = unhandled_delay(waited, Duration::from_secs(900)) {
             delays.push(delay.as_secs());

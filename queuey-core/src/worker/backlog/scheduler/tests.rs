@@ -309,7 +309,7 @@ fn pick<T>(from: &[T], index: usize) -> Option<&T> {
 
 proptest! {
     #[test]
-    fn it_does_what_a_plain_model_allows_and_nobody_waits_for_ever(
+    fn the_scheduler_matches_the_model_and_no_job_starves(
         concurrency in 1..5_usize,
         prefetch in 1..6_usize,
         events in prop::collection::vec(event(), 0..120),
@@ -325,7 +325,7 @@ proptest! {
     }
 
     #[test]
-    fn suspects_and_the_others_take_turns(
+    fn suspects_and_ordinary_jobs_take_turns(
         concurrency in 1..5_usize,
         suspects in 1..20_usize,
         others in 1..40_usize,
@@ -402,7 +402,7 @@ fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arri
 }
 
 #[test]
-fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
+fn a_slot_is_reserved_for_a_copy_only_on_a_queue_with_priorities() {
     for (queue, reserved) in [(0, true), (2, false)] {
         let mut model = Model::new(4, 10);
         model.arrive(arrival(queue, PoisonRisk::Suspect, true), false);
@@ -418,7 +418,7 @@ fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
 }
 
 #[test]
-fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
+fn a_copy_that_arrives_before_its_confirm_gets_the_reserved_slot() {
     let mut model = Model::new(4, 10);
     let suspect = arrival(0, PoisonRisk::Suspect, true);
     model.arrive(suspect, false);
@@ -435,7 +435,7 @@ fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
 }
 
 #[test]
-fn no_suspect_starts_while_the_copy_of_another_is_about_to_come() {
+fn no_suspect_starts_while_a_copy_of_another_job_is_expected() {
     let mut model = Model::new(4, 10);
     model.arrive(arrival(0, PoisonRisk::Redelivered, true), false);
     model.start_all();
@@ -460,7 +460,7 @@ fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_th
 }
 
 #[test]
-fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
+fn ordinary_jobs_start_again_when_a_waiting_suspect_is_lost() {
     let mut model = Model::new(4, 10);
     model.arrive(arrival(0, PoisonRisk::None, false), false);
     model.start_all();
@@ -477,7 +477,7 @@ fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
 }
 
 #[test]
-fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
+fn a_suspect_gets_its_turn_on_a_throttled_queue() {
     let (start, pause) = (Instant::now(), Duration::from_millis(100));
     let mut scheduler =
         Scheduler::new(4, &[], vec![QueueProperties { prefetch: 100, copies_come_first: false }]);
