@@ -1,18 +1,18 @@
-//! Durations as people write them: `"1h 30m"`. One grammar for configuration and for what is printed.
+//! Parsing and formatting of durations such as `"1h 30m"`, for configuration and messages.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serializer, de};
 
-/// Unit and milliseconds, longest first.
+/// Units with their lengths in milliseconds, longest first.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// Reads `"500ms"`, `"2 m"`, `"1h 30m"`: integers, each with a unit of `ms s m h d`, or one alone, of seconds. Zero is
-/// refused.
+/// Parses integers with the units `ms`, `s`, `m`, `h` or `d`, such as `"500ms"`, `"2 m"` or `"1h 30m"`. A
+/// bare integer means seconds. Zero is an error.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let invalid = |why: &str| {
         format!(
-            "`{text}` is no duration: {why}; write integers with a unit of ms, s, m, h or d, such as \"1h 30m\""
+            "`{text}` is not a duration: {why}; write integers with a unit of ms, s, m, h or d, such as \"1h 30m\""
         )
     };
     let mut rest = text.trim();
@@ -41,12 +41,12 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     if total == 0 { Err(invalid("it is zero")) } else { Ok(Duration::from_millis(total)) }
 }
 
-/// Writes every unit, so that [`parse`] reads the same value back unless it is zero; parts of a millisecond are rounded up.
+/// Formats a duration, rounded up to whole milliseconds. [`parse`] accepts the result unless it is zero.
 pub(crate) fn format_exact(duration: Duration) -> String {
     format_units(duration, UNITS.len())
 }
 
-/// Writes the three largest units, for messages: `24d 20h 31m`.
+/// Formats the three largest non-zero units, for messages: `24d 20h 31m`.
 pub(crate) fn format_short(duration: Duration) -> String {
     format_units(duration, 3)
 }
@@ -64,7 +64,7 @@ fn format_units(duration: Duration, max_units: usize) -> String {
     if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
 }
 
-/// What stands in a configuration: a string as [`parse`] reads it, or a whole number of seconds.
+/// A duration in a configuration: a string that [`parse`] accepts, or a positive whole number of seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConfigDuration(pub(crate) Duration);
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused_with_the_allowed_units() {
+    fn an_invalid_duration_is_rejected_with_the_allowed_units() {
         for text in [
             "",
             " ",
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_show_three_units_and_never_less_than_there_is() {
+    fn formatting_shows_three_units_and_rounds_up_to_milliseconds() {
         assert_eq!(format_short(Duration::from_millis(2_147_483_647)), "24d 20h 31m");
         assert_eq!(format_short(Duration::from_secs(30 * 86_400)), "30d");
         assert_eq!(format_short(Duration::ZERO), "0s");
@@ -162,13 +162,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(millis in 1..=u64::MAX) {
+        fn a_round_trip_preserves_the_value(millis in 1..=u64::MAX) {
             let duration = Duration::from_millis(millis);
             prop_assert_eq!(parse(&format_exact(duration)), Ok(duration));
         }
 
         #[test]
-        fn no_text_makes_it_panic(text in ".{0,40}") {
+        fn parsing_never_panics(text in ".{0,40}") {
             let _ = parse(&text);
         }
     }

@@ -5,29 +5,30 @@ use std::{collections::HashMap, time::Duration};
 use super::{QueueConfig, QueueKind};
 use crate::error::{Error, Result};
 
-/// What `x-message-ttl` may be, in this project, at most: 32 bits of milliseconds.
+/// Maximum `x-message-ttl` that queuey accepts: 2^32 - 1 ms.
 const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);
 
-/// AMQP 0-9-1 short strings, and so queue names, hold 255 bytes.
+/// Maximum size of a queue name, which is an AMQP 0-9-1 short string.
 const MAX_NAME_BYTES: usize = 255;
 
 impl QueueConfig {
-    /// Refuses a set by hand whose jobs would be sent to another queue than the one that is declared.
+    /// Checks that `queue`, the result of `QueueSet::name`, equals the configured name. Otherwise a manual
+    /// `QueueSet` would declare one queue and publish to another.
     pub(crate) fn check_name_matches(&self, queue: &str) -> Result<()> {
         if self.name == queue {
             return Ok(());
         }
         let why =
-            format!("`name()` of its queue set says `{queue}`, and `config()` this: make them the same");
+            format!("`name()` of its queue set returns `{queue}`, unlike `config().name`: make them the same");
         Err(Error::InvalidQueue { name: self.name.clone(), why })
     }
 
-    /// Checks what can be said of this queue alone.
+    /// Validates the name and the settings of this queue, without regard to other queues.
     fn validate(&self, suffixes: QueueSuffixes<'_>) -> Result<(), String> {
         validate_name(&self.name, suffixes)?;
         if let Some(old) = &self.drains {
             if *old == self.name {
-                return Err("it can't take its own place: `drains` names the queue from before".to_owned());
+                return Err("a queue can't drain itself: set `drains` to the name of the old queue".to_owned());
             }
             validate_name(old, suffixes).map_err(|why| format!("`drains`: {why}"))?;
         }
@@ -65,13 +66,13 @@ fn validate_name(name: &str, suffixes: QueueSuffixes<'_>) -> Result<(), String> 
         return Err("control characters are not allowed in a name (the broker would drop some)".to_owned());
     }
     if name.starts_with("amq.") {
-        return Err("names that begin with `amq.` are the broker's own".to_owned());
+        return Err("names that begin with `amq.` are reserved by the broker".to_owned());
     }
     let longest_suffix = (suffixes.hold.len() + ".4294967295".len()).max(suffixes.dead.len());
     match MAX_NAME_BYTES.checked_sub(longest_suffix) {
         Some(max_bytes) if name.len() <= max_bytes => Ok(()),
         max_bytes => Err(format!(
-            "the name has {} bytes; {} are the most, so that the names of its hold queues fit into 255",
+            "the name has {} bytes; {} is the maximum, so that the names of its hold queues fit into 255",
             name.len(),
             max_bytes.unwrap_or(0)
         )),
@@ -99,7 +100,8 @@ impl QueueSuffixes<'static> {
 }
 
 impl QueueSuffixes<'_> {
-    /// Whether `name` is that of a queue that belongs to the queue `owner`: its dead letters, a hold, its schedules, its pause marker.
+    /// Returns `true` if `name` is the dead-letter queue, a hold queue, the schedule queue or the pause
+    /// marker of the queue `owner`.
     fn is_derived_name(self, owner: &str, name: &str) -> bool {
         let Some(rest) = name.strip_prefix(owner) else { return false };
         let digits = rest.strip_prefix(self.hold).and_then(|rest| rest.strip_prefix('.'));
@@ -110,7 +112,8 @@ impl QueueSuffixes<'_> {
     }
 }
 
-/// Validates queues that are declared together: the settings of each queue, and conflicts between their names.
+/// Validates queues that are declared together: the settings of each queue, and conflicts between their
+/// names.
 ///
 /// # Errors
 ///
@@ -130,7 +133,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
             .find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, &config.name))
         {
             let why = format!(
-                "the name is taken by what belongs to queue `{owner}` (its dead letters, its schedules, its pause marker or a hold)"
+                "the name belongs to queue `{owner}` (as its dead-letter queue, schedule queue, pause marker or hold queue); choose another name"
             );
             return Err(invalid(config, why));
         }
@@ -138,7 +141,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
         if let Some(owner) =
             possible_owners(old).find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, old))
         {
-            let why = format!("`drains`: `{old}` belongs to queue `{owner}`, and is no queue from before");
+            let why = format!("`drains`: `{old}` belongs to queue `{owner}` and can't be drained");
             return Err(invalid(config, why));
         }
         if let Some(other) = drained.insert(old, config).filter(|other| other.name != config.name) {
@@ -149,7 +152,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
     Ok(())
 }
 
-/// Every proper prefix of a name that a suffix could have been appended to.
+/// Returns all non-empty proper prefixes of `name`: the queue names that it could be derived from.
 fn possible_owners(name: &str) -> impl Iterator<Item = &str> {
     name.char_indices().skip(1).map(|(end, _)| &name[..end])
 }
@@ -163,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn what_the_broker_would_refuse_or_garble_is_refused_up_front() {
+    fn invalid_names_and_settings_are_rejected() {
         let quorum = || QueueConfig::new("q").kind(QueueKind::Quorum);
         let hour = Duration::from_secs(3600);
         for (config, word) in [
             (QueueConfig::new(" "), "name"),
             (QueueConfig::new("a\nb"), "control"),
             (QueueConfig::new("amq.q"), "amq."),
-            (QueueConfig::new("q".repeat(236)), "235 are the most"),
+            (QueueConfig::new("q".repeat(236)), "235 is the maximum"),
             (QueueConfig::new("q").prefetch(0), "prefetch"),
             (QueueConfig::new("q").message_ttl(Duration::ZERO), "message_ttl"),
             (QueueConfig::new("q").message_ttl(hour * 24 * 50), "message_ttl"),
@@ -201,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_queue_from_before_is_drained_and_by_one_alone() {
+    fn drains_rejects_derived_queues_and_duplicates() {
         let draining = |name: &str, old: &str| QueueConfig::new(name).drains(old);
         for old in ["q.dead", "q.deferred.1000", "q.cron"] {
             assert!(refusal(&[draining("q", old)]).contains("belongs to queue `q`"), "{old}");

@@ -64,7 +64,6 @@ fn delay(policy: &RetryPolicy, attempt: u32, random: f64) -> Option<Duration> {
 }
 
 proptest! {
-    // R09: whatever numbers come in, the rule holds and nothing panics.
     #[test]
     fn a_wait_is_never_zero_before_jitter_and_never_above_the_maximum(
         backoff in any_backoff(), attempt in any_attempt(), random in 0.0..1.0_f64, jitter in any_jitter(),
@@ -87,7 +86,7 @@ proptest! {
         }
     }
 
-    // R09: non-decreasing up to the cap, constant after.
+    // Delays never decrease, and stay constant after they reach the cap.
     #[test]
     fn a_factor_of_one_or_more_never_makes_a_wait_shorter(
         base in any_duration(), factor in 1.0..1e300_f64, max in any_duration(), attempt in any_attempt(),
@@ -123,7 +122,7 @@ proptest! {
 }
 
 #[test]
-fn waits_far_out_are_the_cap() {
+fn delays_of_late_attempts_equal_the_maximum() {
     for base in [Duration::from_millis(1), secs(1), secs(3600)] {
         for (factor, max) in [(1.5, secs(1)), (2.0, DAY * 24), (10.0, DAY * 24), (1e300, DAY * 24)] {
             let backoff = Backoff::Exponential { base, factor, max };
@@ -182,7 +181,7 @@ fn the_longest_wait_counts_attempts_and_jitter() {
 }
 
 #[test]
-fn configuration_has_the_attributes_keys_and_refusals() {
+fn configuration_is_validated_like_the_attribute() {
     let read = |text: &str| serde_json::from_str::<RetryPolicy>(text).map_err(|error| error.to_string());
     assert_eq!(read("{}"), Ok(RetryPolicy::exponential(3)));
     assert_eq!(
@@ -211,7 +210,7 @@ fn configuration_has_the_attributes_keys_and_refusals() {
 }
 
 #[test]
-fn what_no_key_can_say_is_written_as_it_runs() {
+fn out_of_range_settings_serialize_as_their_effective_values() {
     let (nothing, second) = (Duration::ZERO, Duration::from_secs(1));
     for policy in [
         RetryPolicy::fixed(0, nothing),

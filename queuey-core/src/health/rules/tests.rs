@@ -10,7 +10,7 @@ fn because(since: u64) -> Option<(Duration, String)> {
     Some((seconds(since), "because".to_owned()))
 }
 
-/// A worker that is well, with two queues.
+/// Returns the facts of a healthy worker with two queues.
 fn well() -> HealthFacts {
     let queue = |name| QueueFacts {
         name,
@@ -58,10 +58,10 @@ fn with_worker(change: impl FnOnce(&mut WorkerFacts)) -> HealthFacts {
     facts
 }
 
-/// What it is, the facts, their codes, and the checks that are not well.
+/// A test case: description, input, expected status codes, and expected unhealthy checks.
 type Row = (&'static str, HealthFacts, (u16, u16), &'static [&'static str]);
 
-/// The codes of `/live` and `/ready`, and the checks that are not well.
+/// Returns the status codes of `/live` and `/ready`, and the unhealthy checks.
 fn told(facts: &HealthFacts) -> (u16, u16, Vec<String>) {
     let code = |is_so| if is_so { 200 } else { 503 };
     let health = evaluate(facts, SystemTime::UNIX_EPOCH + seconds(1_000_000));
@@ -71,12 +71,12 @@ fn told(facts: &HealthFacts) -> (u16, u16, Vec<String>) {
 }
 
 #[test]
-fn every_row_of_the_table_has_its_codes() {
+fn each_condition_has_its_documented_status_codes() {
     let working = |heartbeat_age, is_stopping| in_phase(Phase::Working { heartbeat_age, is_stopping });
     let ended = |end| in_phase(Phase::Ended(NOW, end));
     let rows: Vec<Row> = vec![
         ("all is well", well(), (200, 200), &[]),
-        // Not live: starting it anew helps.
+        // Not live: a restart helps.
         ("the dispatcher takes its time", working(seconds(29), false), (200, 200), &[]),
         ("the dispatcher hangs", working(seconds(30), false), (503, 503), &["dispatcher failed"]),
         (
@@ -143,7 +143,7 @@ fn every_row_of_the_table_has_its_codes() {
             (200, 503),
             &["queue orders failed"],
         ),
-        // Ready all the same.
+        // Still ready.
         ("an alarm", HealthFacts { blocked: because(99), ..well() }, (200, 200), &["alarm degraded"]),
         (
             "all slots are taken",
@@ -197,7 +197,7 @@ fn every_row_of_the_table_has_its_codes() {
 }
 
 #[test]
-fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
+fn health_without_a_worker_depends_only_on_the_backend() {
     let alone = |connection, blocked| HealthFacts { worker: None, connection, blocked };
     assert_eq!(told(&alone(ConnectionStatus::Up, None)), (200, 200, vec![]));
     assert_eq!(told(&alone(ConnectionStatus::Closed(NOW), None)).1, 503);
@@ -207,14 +207,14 @@ fn a_process_that_only_enqueues_is_told_by_its_connection_alone() {
     assert!(strict.live && !strict.ready);
     let alarm = strict.checks.iter().find(|check| check.name == ALARM_CHECK).unwrap();
     assert_eq!((alarm.state, alarm.since), (CheckState::Failed, Some(SystemTime::UNIX_EPOCH + seconds(7))));
-    assert_eq!(alarm.detail, "the broker takes no messages: because");
+    assert_eq!(alarm.detail, "the broker blocks publishers: because");
     let well = evaluate(&well(), SystemTime::UNIX_EPOCH);
     assert_eq!(well.clone().unready_when_blocked(), well);
 }
 
 #[test]
-fn a_connection_that_is_open_is_not_said_to_be_dialled() {
-    for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, dialled 3 times: refused")] {
+fn reconnecting_is_reported_only_after_the_first_attempt() {
+    for (attempts, wanted) in [(0, "refused"), (3, "reconnecting, attempt 3: refused")] {
         let facts =
             connected(ConnectionStatus::Reconnecting { since: NOW, attempts, reason: "refused".into() });
         let health = evaluate(&facts, SystemTime::UNIX_EPOCH);

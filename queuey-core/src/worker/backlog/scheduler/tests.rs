@@ -1,4 +1,4 @@
-//! The scheduler beside a plain model: lists of what waits and what runs, looked through from end to end.
+//! Tests of the scheduler against a simple model that scans lists of waiting and running jobs.
 
 use std::{cell::Cell, collections::VecDeque, rc::Rc, time::Duration};
 
@@ -13,12 +13,13 @@ const LIMITS: [usize; 2] = [1, 2];
 #[derive(Debug, Clone)]
 struct Job {
     arrival: Arrival,
+    /// True for an awaited copy, which goes to the front of its queue.
     first: bool,
     number: usize,
     lost: Rc<Cell<bool>>,
 }
 
-/// What happens in a worker.
+/// Input to the model. An `index` selects a job, modulo the number of candidates.
 #[derive(Debug, Clone)]
 enum Event {
     Arrives {
@@ -28,21 +29,23 @@ enum Event {
         poison_risk: PoisonRisk,
         needs_republish: bool,
     },
-    /// A run ends; one that is replaced by a copy was published.
+    /// A running job ends, or its copy is published if it needs one.
     Ends {
         index: usize,
     },
-    /// A redelivery runs without a copy.
+    /// Republishing fails, so the original redelivery runs.
     CannotCopy {
         index: usize,
     },
-    /// A copy comes back.
+    /// A published copy arrives.
     Returns {
         index: usize,
     },
+    /// A waiting delivery is lost.
     Lost {
         index: usize,
     },
+    /// The clock advances.
     Passes {
         seconds: u64,
     },
@@ -67,7 +70,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// The plain model, around the scheduler it watches.
+/// Reference model that drives a scheduler and checks its decisions.
 struct Model {
     scheduler: Scheduler<Job>,
     concurrency: usize,
@@ -75,10 +78,11 @@ struct Model {
     start: Instant,
     waiting: Vec<Job>,
     running: Vec<(Slot, Job)>,
-    /// Copies that were published, and the slot they may be kept in.
+    /// Copies that were published and have yet to arrive.
     published: Vec<Job>,
+    /// Job whose copy has a reserved slot.
     reserved: Option<Uuid>,
-    /// What ran alone for so long that others may start beside it.
+    /// Job whose isolation reached its time limit.
     isolation_expired: Option<Uuid>,
     arrived: usize,
     started: usize,
@@ -225,6 +229,7 @@ impl Model {
         limit_index.is_none_or(|limit_index| running < LIMITS[limit_index])
     }
 
+    /// Asserts that the job was allowed to start, and was next in order.
     fn check(&mut self, job: &Job, slot: &Slot) {
         assert!(!job.lost.get());
         assert!(self.waiting.iter().any(|waiting| waiting.number == job.number), "started twice: {job:?}");
@@ -268,7 +273,7 @@ impl Model {
         assert!(missed.is_none(), "{missed:?} may start, and does not");
     }
 
-    /// Lets everything come to its end: each run ends, each copy comes, and where nothing happens, time passes.
+    /// Delivers copies, ends jobs and advances the clock until all jobs are done. Panics if a job starves.
     fn finish(&mut self) {
         for _ in 0..100 * (self.arrived + 10) {
             if self.waiting.iter().all(|job| job.lost.get())
@@ -304,7 +309,7 @@ fn pick<T>(from: &[T], index: usize) -> Option<&T> {
 
 proptest! {
     #[test]
-    fn it_does_what_a_plain_model_allows_and_nobody_waits_for_ever(
+    fn the_scheduler_matches_the_model_and_no_job_starves(
         concurrency in 1..5_usize,
         prefetch in 1..6_usize,
         events in prop::collection::vec(event(), 0..120),
@@ -320,14 +325,14 @@ proptest! {
     }
 
     #[test]
-    fn suspects_and_the_others_take_turns(
+    fn suspects_and_ordinary_jobs_take_turns(
         concurrency in 1..5_usize,
         suspects in 1..20_usize,
         others in 1..40_usize,
         queues in prop::collection::vec(0..3_usize, 60),
         seed in any::<u64>(),
     ) {
-        // W03: each start is followed through; nobody waits for more than the runs of a turn of the other side.
+        // Suspects and ordinary jobs each wait for at most one turn of the other kind.
         let mut model = Model::new(concurrency, 100);
         let mut random = fastrand::Rng::with_seed(seed);
         let mut kinds: Vec<_> = std::iter::repeat_n(PoisonRisk::Suspect, suspects)
@@ -378,7 +383,6 @@ proptest! {
 }
 
 impl Model {
-    /// The run that began first ends.
     fn end_oldest_run(&mut self) {
         self.end(0);
     }
@@ -398,8 +402,7 @@ fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arri
 }
 
 #[test]
-fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
-    // W03
+fn a_slot_is_reserved_for_a_copy_only_on_a_queue_with_priorities() {
     for (queue, reserved) in [(0, true), (2, false)] {
         let mut model = Model::new(4, 10);
         model.arrive(arrival(queue, PoisonRisk::Suspect, true), false);
@@ -415,7 +418,7 @@ fn a_suspect_keeps_its_slot_for_its_copy_only_where_that_comes_first() {
 }
 
 #[test]
-fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
+fn a_copy_that_arrives_before_its_confirm_gets_the_reserved_slot() {
     let mut model = Model::new(4, 10);
     let suspect = arrival(0, PoisonRisk::Suspect, true);
     model.arrive(suspect, false);
@@ -432,7 +435,7 @@ fn a_copy_that_comes_before_it_is_told_finds_its_slot() {
 }
 
 #[test]
-fn no_suspect_starts_while_the_copy_of_another_is_about_to_come() {
+fn no_suspect_starts_while_a_copy_of_another_job_is_expected() {
     let mut model = Model::new(4, 10);
     model.arrive(arrival(0, PoisonRisk::Redelivered, true), false);
     model.start_all();
@@ -457,8 +460,7 @@ fn the_suspects_of_a_queue_without_priorities_wait_for_the_copy_of_one_unless_th
 }
 
 #[test]
-fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
-    // W15
+fn ordinary_jobs_start_again_when_a_waiting_suspect_is_lost() {
     let mut model = Model::new(4, 10);
     model.arrive(arrival(0, PoisonRisk::None, false), false);
     model.start_all();
@@ -475,7 +477,7 @@ fn a_suspect_that_waits_is_lost_and_the_others_go_on() {
 }
 
 #[test]
-fn a_suspect_has_its_turn_though_its_queue_rests_after_each_start() {
+fn a_suspect_gets_its_turn_on_a_throttled_queue() {
     let (start, pause) = (Instant::now(), Duration::from_millis(100));
     let mut scheduler =
         Scheduler::new(4, &[], vec![QueueProperties { prefetch: 100, copies_come_first: false }]);
