@@ -224,7 +224,7 @@ fn health_is_probed_until_the_drain_is_over() {
         [
             "before: live 200 ok, ready 503 worker: it does not consume yet",
             "at work: live 200 ok, ready 200 ok",
-            "draining: live 200 ok, ready 503 worker: it shuts down",
+            "draining: live 200 ok, ready 503 worker: it is shutting down",
             "after: nobody answers",
         ]
     );

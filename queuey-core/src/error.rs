@@ -133,9 +133,7 @@ pub enum Error {
         why: String,
     },
     /// The broker blocks publishers because of a memory or disk alarm. Nothing was sent.
-    #[error(
-        "the broker blocks publishers ({reason}): nothing was sent, try again once it has recovered"
-    )]
+    #[error("the broker blocks publishers ({reason}): nothing was sent, try again once it has recovered")]
     Blocked {
         /// The reason that the broker reported.
         reason: String,
@@ -446,7 +444,9 @@ mod tests {
         let nested = BuildError::RetryTooLong { what: "job `b`".into(), source };
         let shown = format!("{nested:?}");
         assert!(
-            shown.starts_with("the retry policy of job `b` has a delay that is too long\ncaused by: queue `q` was"),
+            shown.starts_with(
+                "the retry policy of job `b` has a delay that is too long\ncaused by: queue `q` was"
+            ),
             "{shown}"
         );
         let settle = crate::SettleError { error: Error::ShutDown, delivery: None };

@@ -59,7 +59,7 @@ async fn two_types_of_one_name_are_an_error_on_one_queue_and_on_two() {
     ] {
         assert_eq!(refused.len(), 1, "{refused:?}");
         for part in [
-            "`same.name` stands for two types",
+            "`same.name` is used by two types",
             "::First` (tests/macros/",
             "::Second` (tests/macros/",
             "`name`",
@@ -89,7 +89,7 @@ async fn a_handler_is_not_given_payloads_of_another_type_under_its_name() {
 
     let by_hand = FnHandler::<ByHand, _>::new(async |_, _| Ok(()));
     let refused = refusal(builder().handler(by_hand)).await;
-    assert!(refused.iter().any(|why| why.contains("stands for two types")), "{refused:?}");
+    assert!(refused.iter().any(|why| why.contains("is used by two types")), "{refused:?}");
     let _ = ByHand(String::new());
 }
 

@@ -129,7 +129,7 @@ async fn a_set_by_hand_with_two_names_for_one_queue_is_refused() {
     #[job(queue = Own::Mails)]
     struct Mail;
     let backend = Arc::new(MemoryBackend::new());
-    let wanted = "queue `shop.mails` can't be declared: `name()` of its queue set says `mails`, and `config()` this: \
+    let wanted = "queue `shop.mails` can't be declared: `name()` of its queue set returns `mails`, unlike `config().name`: \
                   make them the same";
     assert_eq!(Producer::<Own>::new(backend.clone()).await.unwrap_err().to_string(), wanted);
     let built = Worker::<Own>::builder(backend.clone()).handler(ok::<Mail>()).build().await;

@@ -101,7 +101,7 @@ async fn a_hanging_dispatcher_or_drain_fails_liveness() {
     tokio::time::advance(SECOND * 7).await;
     assert!(is(&handle, false, false));
     let why = unwell(&handle.health());
-    assert_eq!(why, ["dispatcher failed: it does not come round: something blocks its thread"]);
+    assert_eq!(why, ["dispatcher failed: unresponsive; look for code that blocks its thread"]);
     run_until("it goes on", &|| handle.health().ready).await;
 
     Producer::<Set, _>::new(backend).await.unwrap().enqueue(&Task { fails: false }).await.unwrap();
@@ -148,8 +148,7 @@ async fn a_task_panic_degrades_health_and_the_worker_continues() {
     let producer = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
     let worker = Running::start(builder(&Arc::new(backend))).await;
     producer.enqueue(&Task { fails: true }).await.unwrap();
-    let panicked =
-        "worker degraded: a task of it panicked: the job went back to its queue, and the others go on";
+    let panicked = "worker degraded: a task panicked; its job was requeued, and other jobs are unaffected";
     until("it is told", || unwell(&worker.handle.health()).contains(&panicked.to_owned())).await;
     producer.enqueue(&Task { fails: false }).await.unwrap();
     until("others run", || worker.stats().succeeded == 1).await;
@@ -233,7 +232,7 @@ async fn a_slow_backend_health_check_is_reported_as_unknown() {
     let worker = builder(&Arc::new(slow.clone())).build().await.unwrap();
     let worker = Running::start_built(worker);
     until("it works", || worker.handle.health().ready).await;
-    let unknown = "connection degraded: not known: the backend does not tell at once";
+    let unknown = "connection degraded: unknown: the backend did not report its state immediately";
     assert_eq!(unwell(&worker.handle.health()), [unknown]);
     worker.stop().await;
     let backend = Arc::new(slow);

@@ -49,7 +49,7 @@ async fn every_job_can_be_followed_by_its_id_and_no_payload_is_shown() {
     assert!(said(&ids[1], "ERROR", "max attempts (2) exhausted after attempt 2: fell over"));
     assert!(said(&ids[2], "INFO", "job deferred") && said(&ids[2], "WARN", "deferred many times"));
     assert!(said(&ids[3], "INFO", "nobody asks"));
-    assert!(log.lines().any(|line| line.contains("ERROR") && line.contains("message is no job")));
+    assert!(log.lines().any(|line| line.contains("ERROR") && line.contains("malformed message")));
     assert_eq!(line_that_shows(&log, "hunter2"), None);
 }
 
@@ -88,7 +88,7 @@ async fn warnings_identify_their_job_without_the_span() {
         ("defers", &["deferred many times"]),
         ("is broken", &["for good", "hook panicked", "can never be published", "hook panicked"]),
         ("is lost", &["its channel is gone"]),
-        ("goes back", &["can't be published anew"]),
+        ("goes back", &["cannot republish the job; requeuing"]),
         ("blocks", &["blocked its thread past its limit"]),
     ] {
         let (log, _guard) = captured_at("warn");

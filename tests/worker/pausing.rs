@@ -128,7 +128,7 @@ async fn a_pause_is_healthy_and_shows_in_health_stats_and_log() {
     assert_eq!(handle.stats().paused.into_iter().collect::<Vec<_>>(), [Set::Work.name()]);
     assert!(handle.paused()[Set::Work.name()].until_ms.is_none());
     handle.resume(Set::Work).unwrap();
-    until("it goes on", || log.text().contains("queue goes on")).await;
+    until("it goes on", || log.text().contains("queue resumed")).await;
     assert!(handle.health().ready && handle.stats().paused.is_empty());
     assert!(log.text().contains("queue paused by the application"), "{}", log.text());
     let unknown = handle.pause("nowhere").unwrap_err();

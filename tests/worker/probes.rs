@@ -52,11 +52,14 @@ async fn a_worker_is_probed_from_its_start_until_its_drain_is_over() {
     worker.handle.shutdown();
     assert_eq!(
         (code("/live").await.0, code("/ready").await),
-        (200, (503, "worker: it shuts down\n".to_owned()))
+        (200, (503, "worker: it is shutting down\n".to_owned()))
     );
     let body: Value = serde_json::from_str(&code("/health").await.1).unwrap();
     let check = &body["checks"][0];
-    assert_eq!((check["state"].as_str(), check["detail"].as_str()), (Some("failed"), Some("it shuts down")));
+    assert_eq!(
+        (check["state"].as_str(), check["detail"].as_str()),
+        (Some("failed"), Some("it is shutting down"))
+    );
     assert!(check["since"].as_str().unwrap().ends_with('Z'), "{check}");
     gate.add_permits(1);
     worker.join().await.unwrap();

@@ -69,7 +69,8 @@ impl Message {
 
     /// Serializes the message as JSON.
     pub fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
+        serde_json::to_vec(self)
+            .unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
     }
 
     /// Parses a message. Returns `None` for invalid input, which any client of the broker could publish.
@@ -131,7 +132,8 @@ impl WorkerReport {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
+        serde_json::to_vec(self)
+            .unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
     }
 }
 

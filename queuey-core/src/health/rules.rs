@@ -197,7 +197,11 @@ fn check_connection(connection: &ConnectionStatus) -> Finding {
         ConnectionStatus::Up => Finding::ok("connection"),
         ConnectionStatus::Unknown => Finding {
             since: None,
-            ..finding(Severity::Degraded, Duration::ZERO, "unknown: the backend did not report its state immediately")
+            ..finding(
+                Severity::Degraded,
+                Duration::ZERO,
+                "unknown: the backend did not report its state immediately",
+            )
         },
         ConnectionStatus::Reconnecting { since, attempts, reason } => {
             let severity = if *since < RECONNECT_GRACE { Severity::Degraded } else { Severity::NotReady };

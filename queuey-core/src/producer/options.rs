@@ -115,9 +115,9 @@ impl EnqueueOptions {
         let refused = |why| Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
         match (self.priority, when) {
             (None, PublishMode::Deferred(_)) => Ok(J::QUEUE.config().deferral_priority()),
-            (Some(_), PublishMode::Deferred(_)) => {
-                refused("a deferral always has the queue's top priority; remove the `priority` option".to_owned())
-            }
+            (Some(_), PublishMode::Deferred(_)) => refused(
+                "a deferral always has the queue's top priority; remove the `priority` option".to_owned(),
+            ),
             (None, _) => Ok(0),
             (Some(priority), _) => match J::QUEUE.config().max_priority {
                 Some(max) if priority > max => refused(format!(

@@ -18,8 +18,9 @@ impl QueueConfig {
         if self.name == queue {
             return Ok(());
         }
-        let why =
-            format!("`name()` of its queue set returns `{queue}`, unlike `config().name`: make them the same");
+        let why = format!(
+            "`name()` of its queue set returns `{queue}`, unlike `config().name`: make them the same"
+        );
         Err(Error::InvalidQueue { name: self.name.clone(), why })
     }
 
@@ -28,7 +29,9 @@ impl QueueConfig {
         validate_name(&self.name, suffixes)?;
         if let Some(old) = &self.drains {
             if *old == self.name {
-                return Err("a queue can't drain itself: set `drains` to the name of the old queue".to_owned());
+                return Err(
+                    "a queue can't drain itself: set `drains` to the name of the old queue".to_owned()
+                );
             }
             validate_name(old, suffixes).map_err(|why| format!("`drains`: {why}"))?;
         }

@@ -76,7 +76,8 @@ impl ScheduledJob {
     /// Fails if `make` panics, or the job can't be serialized, is invalid or is too large.
     pub(crate) fn envelope(&self, firing: &Firing) -> Result<Envelope> {
         let made = catch_unwind(AssertUnwindSafe(|| (self.make)(Tick::new(firing.tick))));
-        let mut envelope = made.unwrap_or_else(|_| Err(Error::backend("the function that creates the job panicked")))?;
+        let mut envelope =
+            made.unwrap_or_else(|_| Err(Error::backend("the function that creates the job panicked")))?;
         envelope.job_id = Uuid::new_v5(
             &JOB_ID_NAMESPACE,
             format!("{}\n{}\n{}", self.queue, firing.schedule, firing.tick).as_bytes(),

@@ -98,7 +98,7 @@ mod outage {
         until("the alarm is known", || events.count(blocked) > 0).await;
         assert!(prober.until("an alarm", [200, 200, 200, 503]).await < LATE);
         let said = prober.says().await;
-        assert!(said.contains("the broker takes no messages"), "{said}");
+        assert!(said.contains("the broker blocks publishers"), "{said}");
         prober.stays([200, 200, 200, 503], trouble()).await;
         node.memory_alarm(false).await;
         prober.until("the alarm is over", [200; 4]).await;

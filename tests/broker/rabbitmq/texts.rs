@@ -96,7 +96,7 @@ async fn errors_mention_that_reconnecting_is_off() {
     let config = Set::Off.config();
     let error = busy.backend.publish(&crate::scene::job(&config, "x"), None).await.expect_err("published");
     assert!(matches!(error, Error::GaveUp { .. }) && error.to_string().starts_with(&off), "{error}");
-    assert!(error.to_string().ends_with("; connect anew"), "{error}");
+    assert!(error.to_string().ends_with("; connect again"), "{error}");
     let stopped = busy.worker.join().await.expect_err("it ended well").to_string();
     assert!(
         stopped.starts_with(&format!("the consumer of queue `{}` was given up: {off}", config.name)),

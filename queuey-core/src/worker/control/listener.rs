@@ -80,7 +80,11 @@ async fn follow_log(
                 .await;
             }
             Err(error) => {
-                warn!(log, error = format_error_chain(&error), "cannot subscribe to the control log; retrying");
+                warn!(
+                    log,
+                    error = format_error_chain(&error),
+                    "cannot subscribe to the control log; retrying"
+                );
             }
         }
         tokio::time::sleep(delay).await;

@@ -187,7 +187,11 @@ async fn subscribe(
         if !health.connected && health.reconnecting.is_none() {
             return Err(error);
         }
-        warn!(queue = queue.name, error = format_error_chain(&error), "cannot subscribe to the queue; retrying");
+        warn!(
+            queue = queue.name,
+            error = format_error_chain(&error),
+            "cannot subscribe to the queue; retrying"
+        );
         delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }

@@ -294,7 +294,12 @@ impl<'a> ScheduleTask<'a> {
             Ok(job) => Box::new(job),
             Err(error) => {
                 let (schedule, error) = (&firing.schedule, format_error_chain(&error));
-                error!(schedule, tick = firing.tick, error, "cannot create the scheduled job; skipping this run");
+                error!(
+                    schedule,
+                    tick = firing.tick,
+                    error,
+                    "cannot create the scheduled job; skipping this run"
+                );
                 return self.leader.skip_run(&firing);
             }
         };

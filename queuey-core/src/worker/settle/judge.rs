@@ -17,9 +17,16 @@ use crate::{
 pub(crate) enum Outcome {
     Succeeded,
     /// The handler or a layer returned an error or panicked, or the handler timed out.
-    Failed { kind: JobErrorKind, reason: String, failure: Failure },
+    Failed {
+        kind: JobErrorKind,
+        reason: String,
+        failure: Failure,
+    },
     /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
-    Undecodable { reason: String, location: String },
+    Undecodable {
+        reason: String,
+        location: String,
+    },
 }
 
 impl Outcome {

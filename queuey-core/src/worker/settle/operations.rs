@@ -57,12 +57,7 @@ pub(crate) async fn apply_verdict(
     if !is_republish {
         return dead_letter_undeliverable(context, delivery, error).await;
     }
-    log!(
-        warn,
-        context.job,
-        error,
-        "cannot republish the job; requeuing it, which may count as a redelivery"
-    );
+    log!(warn, context.job, error, "cannot republish the job; requeuing it, which may count as a redelivery");
     requeue(context, delivery, JobOutcome::Requeued).await;
 }
 
@@ -210,12 +205,7 @@ fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>
 
 /// Logs a warning for one lost delivery. The backend logs the loss of the connection itself.
 fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
-    log!(
-        warn,
-        context.job,
-        error,
-        "delivery lost before it was settled: the broker will redeliver the job"
-    );
+    log!(warn, context.job, error, "delivery lost before it was settled: the broker will redeliver the job");
 }
 
 /// Returns the outcome to report for a settlement, and the kind of publish that it makes, if any.

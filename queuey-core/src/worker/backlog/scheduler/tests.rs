@@ -30,25 +30,15 @@ enum Event {
         needs_republish: bool,
     },
     /// A running job ends, or its copy is published if it needs one.
-    Ends {
-        index: usize,
-    },
+    Ends { index: usize },
     /// Republishing fails, so the original redelivery runs.
-    CannotCopy {
-        index: usize,
-    },
+    CannotCopy { index: usize },
     /// A published copy arrives.
-    Returns {
-        index: usize,
-    },
+    Returns { index: usize },
     /// A waiting delivery is lost.
-    Lost {
-        index: usize,
-    },
+    Lost { index: usize },
     /// The clock advances.
-    Passes {
-        seconds: u64,
-    },
+    Passes { seconds: u64 },
 }
 
 fn event() -> impl Strategy<Value = Event> {
