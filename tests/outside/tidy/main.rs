@@ -5,6 +5,7 @@
 mod sources;
 mod graph;
 
+mod comments;
 mod imports;
 
 use std::fs;
