@@ -249,12 +249,12 @@ pub struct Inspected {
     /// Arguments that differ from the configuration. For a missing queue, a backend may list all arguments
     /// that it would declare.
     pub differences: Vec<Difference>,
-    /// Drawback of a queue that works but was declared in an older way. `None` if it has no drawback.
+    /// Warning about a queue that works but was declared in an older way. Default: `None`, no warning.
     pub drawback: Option<String>,
 }
 
 impl Inspected {
-    /// Creates a result without a drawback.
+    /// Creates the inspection result of `queue`. `level` is `None` if the queue doesn't exist.
     pub fn new(queue: impl Into<String>, level: Option<Level>, differences: Vec<Difference>) -> Self {
         Inspected { queue: queue.into(), level, differences, drawback: None }
     }

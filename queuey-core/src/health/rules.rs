@@ -114,7 +114,7 @@ pub(crate) struct RunCounts {
     pub(crate) failed: u64,
 }
 
-/// Effect of a check on readiness and liveness, from best to worst.
+/// Result of a health check, from best to worst. A `Degraded` worker is still live and ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Severity {
     Ok,

@@ -22,6 +22,7 @@ const STRING: u64 = 6;
 const EMPTY: u64 = 7;
 const NON_EMPTY: u64 = 8;
 const FIELDS: u64 = 9;
+/// Flag that marks a value as an enum variant in a fingerprint. The low 32 bits hold the variant index.
 const VARIANT: u64 = 1 << 32;
 
 /// Path segment shared by all entries of a list or a map.

@@ -13,10 +13,12 @@ use crate::{
 /// received the firing or the queue was purged.
 const NOTICE_DELIVERY_TIMEOUT_MS: u64 = 10_000;
 
-/// Retention of a firing whose schedule the leaders lack. Longer than any deploy and its rollback.
+/// Retention of the last-run record of a schedule that is missing from the leader's configuration. Longer
+/// than any deploy and its rollback.
 const UNKNOWN_SCHEDULE_TTL_MS: u64 = 7 * 86_400_000;
 
-/// Maximum time that a firing may lie in the future. Beyond it, a clock was wrong and the schedule restarts.
+/// Maximum time by which the last recorded run may be ahead of this worker's clock. If the run is further
+/// ahead, a clock was wrong, and the schedule restarts from the current time.
 const MAX_CLOCK_SKEW_MS: u64 = 3_600_000;
 
 /// Backoff after the first rejection. Doubles with each further rejection, up to 32 times this value.
@@ -76,9 +78,9 @@ struct PendingPublish {
 /// Next action for one schedule.
 #[derive(Debug, PartialEq)]
 pub(super) enum Step {
-    /// Publish the firing with its job.
+    /// Publish the job that is due, together with the record of this run.
     Fire(Firing),
-    /// Publish only the firing.
+    /// Publish the record of the schedule's last run without a job, to create, update or renew the record.
     Publish(Firing),
     /// Ack this tag and forget the schedule, which has been unknown for `UNKNOWN_SCHEDULE_TTL_MS`.
     Remove(u64),

@@ -18,7 +18,7 @@ const WAIT_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 /// Interval at which waiting suspects are checked for lost deliveries.
 const LOST_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// State machine that decides whether ordinary jobs or a suspect may start.
+/// State machine that decides whether ordinary jobs or a suspected poison job may start.
 #[derive(Debug)]
 pub(crate) struct IsolationTurns {
     /// Quota at the start of each ordinary turn.
@@ -42,7 +42,7 @@ enum Turn {
     Suspect { since: Instant, next_poll: Instant },
 }
 
-/// Number of ordinary jobs that may still start before a suspect gets its turn.
+/// Number of ordinary jobs that may still start before the next suspected poison job runs in isolation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StartQuota {
     /// Starts left for jobs that were never redelivered.
@@ -52,7 +52,7 @@ pub(crate) struct StartQuota {
     pub(crate) redelivered: usize,
 }
 
-/// State of a suspect's wait for the running jobs.
+/// State of a suspected poison job's wait for the running jobs to finish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IsolationWait {
     /// The suspect keeps waiting.
@@ -136,8 +136,8 @@ impl IsolationTurns {
         self.cooldown_until = None;
     }
 
-    /// Decides whether a suspect keeps waiting for the running jobs. Begins the cooldown if the wait has
-    /// timed out.
+    /// Decides whether a suspected poison job keeps waiting for the running jobs to finish. After a timeout,
+    /// such jobs start without isolation for up to [`WAIT_COOLDOWN`].
     pub(crate) fn check_wait(&mut self, now: Instant) -> IsolationWait {
         if self.cooldown_until.is_some_and(|until| now < until) {
             return IsolationWait::Skipped;

@@ -111,8 +111,8 @@ impl OwnRequeues {
         }
     }
 
-    /// Forgets the job, and returns `true` if it was remembered and is flagged as redelivered. An entry
-    /// applies only once, because a later redelivery may come from another worker's crash.
+    /// Returns `true` if this worker's own requeue caused the redelivery. Removes the job's id, because a
+    /// later redelivery may come from another worker's crash.
     pub(crate) fn take(&mut self, delivery: &dyn Delivery) -> bool {
         if self.jobs.is_empty() || !self.jobs.remove(&delivery.envelope().job_id) {
             return false;

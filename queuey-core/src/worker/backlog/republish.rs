@@ -18,10 +18,11 @@ const MAX_TRACKED: usize = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct RepublishTracker(HashMap<Uuid, ExpectedCopy>);
 
+/// A redelivered job that this worker republishes and expects to receive again.
 #[derive(Debug, Clone, Copy)]
 struct ExpectedCopy {
     queue: usize,
-    /// True if the copy goes to the front of its queue.
+    /// True if the republished job goes to the front of its queue on the broker, false if to the back.
     comes_first: bool,
     /// True if the job is a suspected poison job.
     is_suspect: bool,

@@ -32,11 +32,12 @@ pub(crate) struct RunGuard {
     monitor: Arc<HealthMonitor>,
     /// Health tasks, aborted on drop. They are separate from the main loop to cover startup and drain too.
     _tasks: JoinSet<()>,
-    /// Kind of end that the drop records, unless the thread panics.
+    /// Exit reason that the drop records, unless the thread panics.
     end: ExitReason,
 }
 
 impl RunGuard {
+    /// Spawns the tasks that poll the health and, if configured, touch the heartbeat file.
     pub(crate) fn begin(monitor: &Arc<HealthMonitor>) -> Self {
         let mut tasks = JoinSet::new();
         tasks.spawn(poll_health(monitor.clone()));

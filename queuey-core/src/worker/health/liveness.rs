@@ -117,7 +117,7 @@ impl Liveness {
         (stage, now.saturating_duration_since(since))
     }
 
-    /// Records that a runner task has panicked.
+    /// Records that a runner task has panicked. The worker is degraded for a while, but stays live and ready.
     pub(crate) fn record_panic(&self) {
         *lock(&self.panicked) = Some(Instant::now());
     }
