@@ -219,7 +219,8 @@ impl<'e> Keys<'e> {
         }
     }
 
-    /// Removes the repeated keys, and calls `read` once for each attribute that has any.
+    /// Removes the keys listed in `self.repeated`, even if they occur only once. Groups the keys by
+    /// attribute, and calls `read` on each group.
     pub(crate) fn take_repeated<T>(&mut self, mut read: impl FnMut(&mut Keys<'_>) -> T) -> Vec<T> {
         self.known_keys.extend(self.repeated);
         let mut all = Vec::new();
@@ -270,7 +271,8 @@ pub(crate) struct UnknownKeys {
 }
 
 impl UnknownKeys {
-    /// Returns `true` if `name` was suggested for an unknown key, or a syntax error may have hidden it.
+    /// Returns `true` if the user may have tried to write the key `name`: an unknown key resembles `name`, or
+    /// the attribute has a syntax error.
     pub(crate) fn may_be_misspelled(&self, name: &str) -> bool {
         self.has_syntax_error || self.suggestions.contains(&name)
     }

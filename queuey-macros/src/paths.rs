@@ -93,6 +93,7 @@ fn name_in_code(found: FoundCrate, package: &str, library: &str) -> String {
     }
 }
 
+/// Sets the span of `token`. The tokens inside a group keep their spans.
 fn respanned(mut token: TokenTree, span: Span) -> TokenTree {
     token.set_span(span);
     token

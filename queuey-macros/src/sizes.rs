@@ -16,6 +16,7 @@ struct Size {
 }
 
 impl Size {
+    /// Counts the tokens of `expansion`, and runs rustfmt to count its lines.
     fn of(expansion: &TokenStream) -> Self {
         Size { lines: formatted(&expansion.to_string()).lines().count(), tokens: tokens(expansion.clone()) }
     }

@@ -116,7 +116,8 @@ fn is_extractor(ty: &Type) -> bool {
     })
 }
 
-/// Returns the type's path for error messages, or `None` for extractors and non-path types.
+/// Returns the name of `ty`, to suggest it as the job in an error message. Returns `None` for `JobContext`,
+/// `State<…>` and non-path types such as tuples.
 fn job_type_name(ty: &Type) -> Option<String> {
     match ungrouped(ty) {
         Type::Path(path) if !is_extractor(ty) => Some(path.to_token_stream().to_string().replace(' ', "")),

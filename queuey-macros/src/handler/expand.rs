@@ -12,6 +12,7 @@ use crate::paths::{RuntimePath, generated_span};
 use super::parse::Handler;
 
 impl Handler {
+    /// Generates the `inventory` registration of the handler, without the function itself.
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let path = self.signature.ident.unraw().to_string();
         // With this span, `file!` and `line!` return the location of the function.

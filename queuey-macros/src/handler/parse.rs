@@ -59,7 +59,7 @@ pub(super) fn find_keyword(word: &str, tokens: TokenStream) -> Option<Span> {
     })
 }
 
-/// A function header. The body is skipped without being parsed.
+/// The signature and deprecation status of a function. Parsing skips the body.
 struct Function {
     is_deprecated: bool,
     signature: Signature,

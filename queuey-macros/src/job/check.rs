@@ -21,6 +21,7 @@ impl Job<'_> {
         }
     }
 
+    /// Rejects unions, lifetimes and generic parameters.
     fn check_item(&self, errors: &mut Errors) {
         if let Data::Union(data) = &self.item.data {
             errors.push_at(data.union_token.span, "a job must be a struct or an enum");
@@ -56,6 +57,7 @@ impl Job<'_> {
         reject_attribute(&inner, "job", "`#[job(…)]` belongs on the type, above `struct` or `enum`", errors)
     }
 
+    /// Reports a missing `queue` key, unless it may have been misspelled.
     fn check_queue(&self, errors: &mut Errors) {
         if self.queue.is_absent() && !self.unknown.may_be_misspelled("queue") {
             let (ident, name) = (&self.item.ident, self.item.ident.unraw());
@@ -66,6 +68,7 @@ impl Job<'_> {
         }
     }
 
+    /// Rejects a `name` that is blank or contains a control character.
     fn check_name(&self, errors: &mut Errors) {
         let Some(name) = self.name.given() else { return };
         if name.value.trim().is_empty() {

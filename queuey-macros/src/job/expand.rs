@@ -12,6 +12,7 @@ use crate::{
 use super::parse::{Job, QueuePath};
 
 impl Job<'_> {
+    /// Generates the `Job` impl, and registers the job and its schedules with `inventory`.
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let ident = generated_ident(&self.item.ident);
         let where_clause = &self.item.generics.where_clause;

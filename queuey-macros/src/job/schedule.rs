@@ -48,6 +48,8 @@ impl Schedule {
         }
     }
 
+    /// Requires exactly one of `every` and `cron`. Rejects `zone` with `every`, and `catch_up` with `missed =
+    /// "skip"`.
     pub(super) fn check(&self, errors: &mut Errors) {
         match (self.every.key_span(), self.cron.key_span()) {
             (Some(_), Some(cron)) => {
@@ -77,6 +79,7 @@ impl Schedule {
         }
     }
 
+    /// Generates the `Schedule` expression.
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let when = match (self.every.value(), self.cron.value()) {
             (Some(every), _) => {

@@ -29,6 +29,7 @@ impl QueueSet<'_> {
         }
     }
 
+    /// Rejects a struct or union, and checks an enum with `check_enum`.
     fn check_item(&self, errors: &mut Errors) {
         let item = self.item;
         let keyword: &dyn ToTokens = match &item.data {
@@ -39,6 +40,7 @@ impl QueueSet<'_> {
         errors.push_spanned(keyword, "a queue set must be an enum with a variant for each queue");
     }
 
+    /// Rejects generic parameters, an empty enum, and `#[queue]` on the enum itself.
     fn check_enum(&self, errors: &mut Errors) {
         let item = self.item;
         if !item.generics.params.is_empty() {
@@ -60,6 +62,7 @@ impl QueueSet<'_> {
 }
 
 impl Queue<'_> {
+    /// Rejects fields and `#[queues]` on the variant.
     fn check_variant(&self, errors: &mut Errors) {
         let variant = self.variant;
         if !matches!(variant.fields, Fields::Unit) {
@@ -105,6 +108,7 @@ impl Queue<'_> {
         }
     }
 
+    /// Rejects `ack_timeout`, which requires a quorum queue.
     fn check_classic(&self, errors: &mut Errors) {
         if let Some(key) = self.ack_timeout.key_span() {
             errors.push_at(
@@ -114,6 +118,7 @@ impl Queue<'_> {
         }
     }
 
+    /// Rejects a `message_ttl` above `MAX_TTL`.
     fn check_ttl(&self, errors: &mut Errors) {
         if let Some(ttl) = self.message_ttl.given()
             && ttl.value > MAX_TTL

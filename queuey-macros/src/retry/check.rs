@@ -33,6 +33,7 @@ impl Retry {
         }
     }
 
+    /// Checks the keys against `backoff`. Reports a missing `delay` or `delays` at `span`.
     fn check_backoff(&self, backoff: Backoff, span: Span, errors: &mut Errors) {
         self.reject_keys_of_other_backoffs(backoff, errors);
         match backoff {
@@ -89,6 +90,7 @@ impl Retry {
         key.is_absent() && !self.unknown.may_be_misspelled(name)
     }
 
+    /// Rejects a `base` above `max`, and either value above `MAX_DELAY`.
     fn check_exponential(&self, errors: &mut Errors) {
         match (&self.base, &self.max) {
             (Key::Given(base), Key::Given(max)) if base.value > max.value => {
