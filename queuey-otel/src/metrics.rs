@@ -211,6 +211,8 @@ impl Labels {
         vec![self.queue.clone(), self.system.clone(), self.destination.clone(), operation]
     }
 
+    /// Counts the outcome and records the handler's run time, if any. Also records total duration and
+    /// attempts if the outcome is final and the job has a handler.
     fn record_settled(
         &self,
         instruments: &Instruments,

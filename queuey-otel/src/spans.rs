@@ -9,7 +9,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 const RUN_TARGET: &str = "queuey_core::worker";
 const ENQUEUE_TARGET: &str = "queuey_core::producer";
 
-/// Creates the span of an attempt, without starting it.
+/// Creates the `tracing` span of an attempt. Its OpenTelemetry span starts later, on first use.
 pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>) -> Span {
     info_span!(
         target: RUN_TARGET,
@@ -24,7 +24,7 @@ pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>)
     )
 }
 
-/// Creates the span of an enqueue, without starting it.
+/// Creates the `tracing` span of an enqueue. Its OpenTelemetry span starts later, on first use.
 pub(crate) fn enqueue(job_type: &str, queue: &str) -> Span {
     info_span!(
         target: ENQUEUE_TARGET,

@@ -60,6 +60,7 @@ impl JobMetrics {
         }
     }
 
+    /// Returns the metric handles for `outcome`, creating them on first use.
     fn outcome(&self, outcome: JobOutcome) -> &OutcomeMetrics {
         self.outcomes[outcome_index(outcome)].get_or_init(|| {
             let mut labels = vec![
@@ -81,6 +82,7 @@ impl JobMetrics {
         })
     }
 
+    /// Removes the delivery from the in-flight gauge, counts its outcome and updates the histograms.
     fn record_settled(&self, outcome: JobOutcome, attempt: u32, durations: &JobDurations) {
         match durations.ran {
             Some(_) => self.queue.settling.decrement(1),

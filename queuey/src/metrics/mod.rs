@@ -72,10 +72,12 @@ impl Metrics {
         Metrics::default()
     }
 
+    /// Returns the gauge of the total concurrency limit of the running workers.
     fn slots(&self) -> &Gauge {
         self.slots.get_or_init(|| gauge!(names::SLOTS))
     }
 
+    /// Returns the metric handles for the connections of `role`, creating them on first use.
     fn connection(&self, role: Role) -> &ConnectionMetrics {
         let connection = if role == Role::Publish { &self.publish } else { &self.consume };
         connection.get_or_init(|| ConnectionMetrics::new(role))

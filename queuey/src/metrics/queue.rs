@@ -25,6 +25,7 @@ pub(super) struct QueueMetrics {
     late: [OnceLock<Histogram>; Operation::ALL.len()],
 }
 
+/// Count and duration of the successful publishes of one operation.
 struct PublishMetrics {
     sent: Counter,
     took: Histogram,
@@ -66,6 +67,8 @@ impl QueueMetrics {
         histogram!(names::SCHEDULE_LATENESS, "queue" => queue, "schedule" => schedule).record(late);
     }
 
+    /// Returns the histogram of the time from the end of a delay to the delivery. `kind` is the operation
+    /// that delayed the job.
     fn lateness_histogram(&self, kind: Operation) -> &Histogram {
         self.late[kind as usize].get_or_init(
             || histogram!(names::DELAY_LATENESS, "queue" => self.queue.clone(), "kind" => kind.as_str()),

@@ -46,6 +46,7 @@ fn probe_response(health: &WorkerHealth, is_healthy: fn(&WorkerHealth) -> bool) 
     (status_code(is_healthy), if is_healthy { "ok\n".to_owned() } else { reasons() })
 }
 
+/// Responds with all checks as JSON. The status is 200 if `health.ready` is true, otherwise 503.
 fn health_response(health: &WorkerHealth) -> impl IntoResponse + use<> {
     let check = |Check { name, state, since, detail, .. }: &Check| json!({ "name": name, "state": state.as_str(), "since": since.and_then(rfc3339), "detail": detail });
     let checks: Vec<_> = health.checks.iter().map(check).collect();
