@@ -160,6 +160,7 @@ fn control_log_error(log: &str, error: &lapin::Error) -> Error {
     failure(format!("cannot access the control log `{log}`: {}", describe(error)))
 }
 
+/// Sets the prefetch and consumes the stream named `log` from its first message.
 async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Consumer> {
     channel.basic_qos(PREFETCH, BasicQosOptions::default()).await?;
     let mut from = FieldTable::default();

@@ -88,6 +88,7 @@ impl Refusal {
         Error::AccessRefused { what: format!("{}; grant the permission to the broker's user", self.text) }
     }
 
+    /// Converts the broker's refusal to an [`Error::InvalidQueue`].
     fn invalid(&self, queue: &str) -> Error {
         Error::InvalidQueue { name: queue.to_owned(), why: format!("the broker answers: {}", self.text) }
     }

@@ -170,6 +170,7 @@ impl Message {
         self
     }
 
+    /// Adds the dead-letter headers: reason, cause, original queue, time and optional detail.
     fn with_death(self, death: &Death<'_>) -> Self {
         let message = self
             .with_header(HEADER_DEATH_REASON, text(death.reason))

@@ -141,7 +141,8 @@ impl Channels {
     }
 }
 
-/// Returns true if only the reserve is left after `opened` of `max` channels.
+/// Returns true if the connection should be replaced, because at most [`reserve`] of its `max` channel
+/// numbers are still unused.
 fn is_running_low(opened: u16, max: u16) -> bool {
     opened >= max - reserve(max)
 }

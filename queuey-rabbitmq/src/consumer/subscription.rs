@@ -225,6 +225,7 @@ impl Subscription {
         }
     }
 
+    /// Adds a channel to the list that [`Self::flush`] waits for, and removes the channels that have ended.
     fn track_channel(&self, active: &ConsumerChannel) {
         let mut sources = self.lock_sources();
         sources.retain(|(_, ended)| !ended.is_cancelled());
@@ -243,6 +244,7 @@ impl Subscription {
         self.active.load(SeqCst)
     }
 
+    /// Returns the reason that the queue can't be consumed. Returns `None` if no reason is recorded.
     pub(super) fn suspended(&self) -> Option<String> {
         self.lock_suspended().clone()
     }

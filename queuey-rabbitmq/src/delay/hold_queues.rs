@@ -211,6 +211,7 @@ impl HoldQueues {
         }
     }
 
+    /// Reports a lease event to the observers.
     fn observe(&self, lease: HoldLease) {
         self.options.observers.tell(&Observation::HoldLease(lease));
     }

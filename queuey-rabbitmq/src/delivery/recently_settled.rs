@@ -30,7 +30,7 @@ pub(crate) struct MessageKey {
 }
 
 impl MessageKey {
-    /// Returns the key of a message, or `None` if its publisher has written no nonce.
+    /// Builds the key from the message's nonce and redelivery count. Returns `None` if the nonce is missing.
     pub(crate) fn of(properties: &BasicProperties, envelope: &Envelope) -> Option<Self> {
         Some(MessageKey { nonce: nonce(properties)?, redeliveries: envelope.redeliveries })
     }

@@ -30,6 +30,7 @@ impl SlowSettlements {
         })
     }
 
+    /// Counts a settlement as slow until the guard is dropped. Notifies `congested` if too many are slow.
     pub(crate) fn enter(self: &Arc<Self>) -> SlowGuard {
         self.count.fetch_add(1, SeqCst);
         if self.is_congested() {

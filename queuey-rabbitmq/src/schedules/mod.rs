@@ -114,6 +114,7 @@ pub(crate) async fn take_seat(
 }
 
 impl ScheduleSubscription {
+    /// Enables publisher confirms, sets the maximum prefetch, and subscribes to the schedule queue.
     async fn consume(&self, config: &QueueConfig) -> lapin::Result<lapin::Consumer> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         self.channel.confirm_select(ConfirmSelectOptions::default()).await?;

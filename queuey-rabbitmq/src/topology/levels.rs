@@ -84,6 +84,7 @@ impl LevelRoute {
         u8::try_from(highest).unwrap_or_default()
     }
 
+    /// Returns true if a message with this delay waits in the queue of delay level `level`.
     fn waits_at(self, level: u8) -> bool {
         self.0 >> level & 1 == 1
     }

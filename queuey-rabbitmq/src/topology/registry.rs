@@ -84,7 +84,8 @@ impl Topology {
         known.iter().filter_map(|(name, known)| Some((name.clone(), known.suspension.clone()?.why))).collect()
     }
 
-    /// Registers a queue for redeclaring. A known queue keeps its first configuration and is resumed.
+    /// Registers a queue to be redeclared after a reconnect. For a known queue, keeps the first configuration
+    /// and clears the [`Suspension`].
     pub(crate) fn remember(&self, config: &QueueConfig) {
         match self.lock().entry(config.name.clone()) {
             Entry::Occupied(mut known) => known.get_mut().suspension = None,
@@ -95,7 +96,9 @@ impl Topology {
         }
     }
 
-    /// Suspends a queue. Returns `false` if it was already suspended for the same reason.
+    /// Records that the broker refuses to redeclare a queue. Only a permanent refusal stops further
+    /// redeclares. Returns `false` if the same reason was already recorded. Ignores an unknown queue and
+    /// returns `true`.
     fn suspend(&self, queue: &str, suspension: Suspension) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(queue) else { return true };

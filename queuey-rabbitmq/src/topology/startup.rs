@@ -118,8 +118,10 @@ impl StartupDeclare<'_> {
         declared.into_iter().map(|(_, declared)| declared).collect()
     }
 
-    /// Awaits one declare. Returns the default value if the queue's node is down or the declare times out.
-    /// After a timeout the declare continues in the background, because its channel can't close earlier.
+    /// Runs one declare with a timeout. Returns `T::default()` if the queue's node is down or the declare
+    /// times out, so that startup continues without the queue.
+    ///
+    /// A timed-out declare continues in the background, because its channel can't close before the reply.
     async fn declare_or_detach<T: Default + Send + 'static>(
         &self,
         live: &LiveConnection,

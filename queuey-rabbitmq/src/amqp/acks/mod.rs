@@ -233,6 +233,8 @@ impl AckWriter {
         self.settle(requests, false).await;
     }
 
+    /// Writes the frames for `requests` and replies to the waiting callers. With `may_postpone`, an
+    /// out-of-order ack may wait for the next call.
     async fn settle(&mut self, requests: Vec<AckRequest>, may_postpone: bool) {
         let frames = self
             .outstanding
@@ -279,8 +281,10 @@ impl AckWriter {
     }
 }
 
-/// Adds commands to `batch`, up to `max`, by yielding to other tasks while more commands arrive. A large
-/// batch without a waiting caller also waits for [`BATCH_LINGER`], because the broker's cost is per frame.
+/// Adds commands to `batch` until it has `max` commands or no more arrive after a yield.
+///
+/// A large batch then waits up to [`BATCH_LINGER`] for more commands, because fewer frames cost the broker
+/// less. The wait is skipped if a caller awaits one of the commands.
 async fn fill_batch(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: usize) {
     while batch.len() < max {
         let before = batch.len();

@@ -56,6 +56,7 @@ impl FailedAddresses {
             .sort_by_key(|address| failed.iter().position(|failed| failed == address).map(|index| index + 1));
     }
 
+    /// Moves `address` to the end of the list of failed addresses, or removes it if `has_failed` is false.
     pub(super) fn record(&self, address: SocketAddr, has_failed: bool) {
         /// Maximum number of remembered addresses. Names in a cloud get new addresses over time.
         const MAX_FAILED_ADDRESSES: usize = 64;

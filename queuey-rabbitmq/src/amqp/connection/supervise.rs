@@ -27,8 +27,8 @@ const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum time that a new connection waits for its redeclares. Slower declares continue in the background.
 const REDECLARE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Pause before the next attempt to replace a working connection. Applies after a failed attempt, and if the
-/// broker's channel limit is so low that the new connection will soon run low too.
+/// Minimum interval between attempts to replace a connection that is low on channel numbers. The interval
+/// applies only if the last attempt failed or the broker's channel limit is low.
 const REPLACE_PAUSE: Duration = Duration::from_secs(5);
 
 /// Cause of a lost connection.

@@ -78,7 +78,7 @@ pub(super) struct ChannelScheduler<T> {
     /// Messages to republish in isolation.
     suspects: VecDeque<T>,
     channels: Vec<ChannelState<T>>,
-    /// The channel of each queue that confirms late.
+    /// Map from the name of a queue with slow confirms to the index of its reserved channel in `channels`.
     lanes: HashMap<ShortString, usize>,
     /// The ordinary channel that is tried first in this round.
     preferred_channel: usize,

@@ -133,8 +133,10 @@ impl<T> ConfirmTracker<T> {
         self.slots.iter_mut().flatten().filter(is_in_doubt).map(|publish| &mut publish.value)
     }
 
-    /// Records the result of polling the confirm in slot `index`, which must be pending. `matches_return`
-    /// identifies the publish that a returned message belongs to.
+    /// Records the ack, nack or loss of the pending publish in slot `index`. Ignores `ConfirmPoll::Pending`.
+    ///
+    /// A confirm may carry the `basic.return` of another publish. `matches_return` finds the returned
+    /// publish.
     pub(super) fn record_poll<R>(
         &mut self,
         index: usize,
@@ -157,6 +159,7 @@ impl<T> ConfirmTracker<T> {
         }
     }
 
+    /// Records a `basic.return` on the first matching publish that has no return yet.
     fn mark_returned(&mut self, matches_return: impl Fn(&T) -> bool) {
         // Foreign messages may look identical, so each return marks a different publish.
         let is_it = |publish: &Publish<T>| !publish.returned && matches_return(&publish.value);

@@ -44,7 +44,8 @@ pub(super) struct PublishRequest {
     pub(super) has_timeout: bool,
     /// Start of the timeout. `None` without a timeout, or before the writer has accepted the request.
     pub(super) wait_start: Option<WaitStart>,
-    /// Raised when the message may have caused a channel or connection error.
+    /// Level of isolation from other publishes. The level increases when the message is suspected of causing
+    /// a channel or connection error.
     pub(super) isolation: Isolation,
     /// Number of connections that broke with only this message in flight.
     pub(super) connection_losses: u32,

@@ -126,7 +126,8 @@ impl AckHandle {
         }
     }
 
-    /// Resolves when the delivery is lost and the confirm of its successor has had time to come.
+    /// Waits until the delivery is lost, and then for [`CONFIRM_GRACE`], so that a pending publish can still
+    /// be confirmed.
     async fn lost_after_grace(&self) {
         self.lost().await;
         tokio::time::sleep(CONFIRM_GRACE).await;
