@@ -69,8 +69,8 @@ pub(crate) async fn join_for_queue(
     Ok(Fleet::join(backend, &log, &operator_name()).await?)
 }
 
-/// Joins control logs and returns them with their names. Uses `--log` if given, otherwise the logs of the
-/// known queues. Without known queues, uses all logs that the management API lists.
+/// Joins control logs and returns the name and [`Fleet`] of each. Uses `--log` if given, otherwise the logs
+/// of [`Context::known_queues`]. If that list is empty, uses all logs that the management API lists.
 pub(crate) async fn join_all(
     context: &Context,
     backend: &Arc<RabbitMqBackend>,

@@ -28,7 +28,7 @@ pub(crate) struct GlobalOptions {
     /// Skip confirmation prompts. Required for changes if there is no terminal
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
-    /// Colours and progress bars
+    /// Show progress bars. `auto` shows them on a terminal, unless $NO_COLOR is set
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
     pub(crate) color: ColorMode,
 }

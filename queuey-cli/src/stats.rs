@@ -47,7 +47,7 @@ pub(crate) struct StatsArgs {
     control: ControlLogArg,
 }
 
-/// Sources of the numbers. A number that no source has is left out, and never shown as zero.
+/// Sources of the queue statistics. An unavailable value is reported as unknown, never as zero.
 struct Sources<'a> {
     context: &'a Context,
     output: &'a Output,
@@ -94,7 +94,8 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context, output: &Output) ->
     }
 }
 
-/// Prints the broker's statistics instead of the workers' replies if the broker blocks publishers.
+/// Handles a failed request to the workers. If the broker blocks publishers, prints the broker's queue
+/// statistics as a fallback and returns [`Exit::PartlyDone`].
 ///
 /// # Errors
 ///
@@ -172,8 +173,9 @@ impl Sources<'_> {
             .ok()
     }
 
-    /// Returns the number of dead letters of a queue. Only the management API also counts those that a scan
-    /// reads at the moment.
+    /// Returns the number of dead letters of a queue, or `None` if it is unknown. Normally uses the ready
+    /// count. During a scan, uses the management API's total in `listed`, which includes unacknowledged
+    /// messages.
     async fn dead_letter_count(&self, queue: &str, listed: Option<&[QueueSeen]>) -> Option<u64> {
         let dead_queue = self.backend.dead_letter_queue(queue);
         let level = self.backend.level(&dead_queue).await.ok()?;

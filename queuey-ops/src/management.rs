@@ -106,7 +106,8 @@ impl Management {
         Ok(Management { agent: build_client(self.base.scheme() == "https", Some(proxy)), ..self })
     }
 
-    /// Returns all queues of the virtual host. A queue whose node did not report in time has no numbers.
+    /// Returns all queues of the virtual host. Message counts are `None` if the queue's node reports too
+    /// late.
     ///
     /// # Errors
     ///
@@ -126,7 +127,7 @@ impl Management {
         }
     }
 
-    /// Returns all queues without their numbers. One request returns all of them, because queues move between
+    /// Returns all queues without message counts. Uses a single request, because queues can move between
     /// pages.
     async fn list_queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
         let path =
@@ -285,7 +286,7 @@ impl Management {
     }
 }
 
-/// Answer of the broker to a user who lacks a permission.
+/// Body of a 401 or 403 response.
 #[derive(Default, Deserialize)]
 struct RefusalBody {
     #[serde(default)]
@@ -308,7 +309,7 @@ fn refusal_error(reason: &str, what: &str, user: &str) -> ManagementError {
     }
 }
 
-/// Describes why a request failed, and how to fix it.
+/// Formats a transport error. Adds advice if the issuer of the TLS certificate is unknown.
 fn describe_transport_error(error: &ureq::Error) -> String {
     let why = error.to_string();
     match why.contains("UnknownIssuer") {

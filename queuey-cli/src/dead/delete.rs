@@ -25,8 +25,8 @@ struct MatchCount {
     unseen: u64,
 }
 
-/// Asks the user to confirm the deletion and returns `true`; a refusal is an error. In a dry run, prints the
-/// count and returns `false`.
+/// Returns `true` once the user confirms the deletion, and fails if the user declines. A dry run only prints
+/// the count and returns `false`.
 async fn confirm_deletion(
     letters: &DeadLetters,
     MatchCount { matched, unseen }: MatchCount,
@@ -49,7 +49,8 @@ async fn confirm_deletion(
     Ok(true)
 }
 
-/// Counts matching dead letters for the prompt or a dry run. Returns zeros if neither needs the count.
+/// Scans the dead letters and returns how many matched and how many were left unread. With `--yes`, skips the
+/// scan and returns zeros, except in a dry run.
 async fn count_matches(
     letters: &DeadLetters,
     filter: &Filter,

@@ -25,7 +25,8 @@ pub(crate) enum QueueCommand {
     Pause(pause::PauseArgs),
     /// Resumes paused queues on all workers
     Resume(pause::ResumeArgs),
-    /// Moves all jobs to another queue. If the command is killed, no job is lost, but up to 256 may run twice
+    /// Moves ready jobs to another queue, and delayed jobs too with `--holds`. If the command is killed, no
+    /// job is lost, but up to 256 may run twice
     Move(relocate::MoveArgs),
     /// Deletes a queue after checking that it is no longer used
     Retire(retire::RetireArgs),

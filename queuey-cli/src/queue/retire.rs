@@ -15,8 +15,8 @@ use crate::{
 pub(crate) struct RetireArgs {
     /// The queue, such as myapp.emails
     queue: String,
-    /// Delete the queue even if the broker can't show whether programs still publish to it, or without the
-    /// management API. Without that API, delayed jobs of a classic queue can't be seen, and are lost
+    /// Delete the queue even if publish statistics or the management API are unavailable. Without that API,
+    /// delayed jobs of a classic queue go undetected and are lost
     #[arg(long)]
     blind: bool,
 }

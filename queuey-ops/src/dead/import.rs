@@ -60,10 +60,10 @@ impl Import {
         Import { to: Some(queue.into()), ..self }
     }
 
-    /// Accepts lines with large numbers that were edited after their export.
+    /// Accepts edited lines that contain large numbers.
     ///
-    /// By default an edited line with large numbers is refused, because many programs round such numbers. If
-    /// only the numbers of a line were rounded, the exported numbers are restored.
+    /// By default the import refuses such a line, because the editing program may have rounded the numbers.
+    /// If rounding is the only change, the import always accepts the line and restores its numbers.
     pub fn edited(self) -> Self {
         Import { is_edited: true, ..self }
     }
@@ -340,6 +340,7 @@ async fn publish_jobs(
     built.into_iter().map(answer).collect()
 }
 
+/// Builds the job for a dead letter, with its attempts reset. Fails if the message is not a job.
 fn build_job(backend: &(impl Operate + ?Sized), letter: &Letter) -> Result<Replayed> {
     let dead = letter.envelope.as_ref().ok_or_else(not_a_job_error)?;
     let mut job = dead.replayed();

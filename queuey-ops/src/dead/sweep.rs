@@ -11,7 +11,8 @@ use crate::letter::Letter;
 /// Maximum number of messages in a batch. At most this many are processed twice if the process is killed.
 pub(crate) const MAX_BATCH_SIZE: usize = 256;
 
-/// Number of failed passes without progress that are always retried after a transient error.
+/// Limit on consecutive failed passes. A sweep retries transient errors until both this limit and
+/// [`RETRY_TIMEOUT`] are exceeded.
 const MAX_CONSECUTIVE_FAILURES: u32 = 10;
 /// Minimum time to keep retrying, because a broker restart or a pass over many messages can be slow.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -111,7 +112,8 @@ struct SweepState {
 }
 
 impl SweepState {
-    /// Removes one entry for `message` from `unconfirmed_removals`. Returns `false` if there is none.
+    /// Returns `true` if an earlier pass processed `message` but failed to remove it from the queue. In that
+    /// case, also drops one matching entry from `unconfirmed_removals`.
     fn take_if_processed(&mut self, message: &Message) -> bool {
         let index = self.unconfirmed_removals.iter().position(|known| known == message);
         index.map(|index| self.unconfirmed_removals.swap_remove(index)).is_some()

@@ -40,8 +40,8 @@ impl QueueSeen {
     }
 }
 
-/// Adds the queues that are missing in a count, without numbers. Returns the queues sorted by name, and
-/// `true` if the count had all of them.
+/// Merges two queue lists and sorts the result by name. Prefers the entries of `counted`, which have message
+/// counts. Also returns `true` if `counted` contains every queue in `listed`.
 pub(super) fn merge_queue_lists(listed: Vec<QueueSeen>, counted: Vec<QueueSeen>) -> (Vec<QueueSeen>, bool) {
     let by_name = |queues: Vec<QueueSeen>| queues.into_iter().map(|queue| (queue.name.clone(), queue));
     let counted: BTreeMap<String, QueueSeen> = by_name(counted).collect();
@@ -151,7 +151,7 @@ pub(crate) struct Samples {
 }
 
 impl Samples {
-    /// Returns the samples in the order of their times.
+    /// Returns the sample values, oldest first.
     pub(crate) fn values(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.samples.iter().rev().map(|sample| sample.sample)
     }
@@ -163,7 +163,7 @@ impl Samples {
 }
 
 impl FromIterator<u64> for Samples {
-    /// Takes the samples in the order of their times.
+    /// Collects sample values, which must be given oldest first.
     fn from_iter<I: IntoIterator<Item = u64>>(values: I) -> Self {
         let mut samples: Vec<Sample> = values.into_iter().map(|sample| Sample { sample }).collect();
         samples.reverse();

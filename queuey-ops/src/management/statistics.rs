@@ -49,8 +49,9 @@ impl Management {
 struct CollectionCounter(BTreeMap<String, (u64, u32)>);
 
 impl CollectionCounter {
-    /// Returns `true` if each running node has collected its statistics twice since the first call. The first
-    /// collection may have begun before that call.
+    /// Counts one collection for each running node whose uptime changed. Returns `true` once all running
+    /// nodes that report an uptime have two collections. Two are needed because the first may have begun
+    /// before counting started.
     fn record_and_check_fresh(&mut self, nodes: &[Node]) -> bool {
         let running = nodes.iter().filter(|node| node.running);
         running.filter_map(|node| Some((node, node.uptime?))).fold(true, |is_fresh, (node, uptime)| {

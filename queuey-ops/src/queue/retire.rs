@@ -160,8 +160,8 @@ async fn fetch_usage(
     Ok((usage, UsageErrors { jobs, arrivals }))
 }
 
-/// Returns the number of jobs in the delay levels of a queue. The names of hold queues contain the delay, so
-/// hold queues can't be found by name.
+/// Counts the jobs in the delay levels of `queue` without the management API. The count excludes hold queues
+/// (`q.deferred.{ms}`), because only that API can list their names.
 async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
     let mut delayed = 0;
     for companion in backend.companions(queue).iter().filter(|name| !name.ends_with(".cron")) {

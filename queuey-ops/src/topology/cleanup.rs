@@ -135,8 +135,8 @@ fn possibly_existing(companions: Vec<String>, existing: &BTreeSet<&str>) -> Vec<
     companions.into_iter().filter(may_exist).collect()
 }
 
-/// Deletes companions, highest delay level first, so that no level routes to a deleted one. If a level can't
-/// be deleted, keeps the lower levels too, because its jobs pass through them.
+/// Deletes auxiliary queues in order and returns those that remain. The caller must list the highest delay
+/// level first, because jobs move down the levels. If a level can't be deleted, the lower levels are kept.
 async fn delete_each(companions: Vec<String>, delete: impl AsyncFn(&str) -> Result<()>) -> UndeletedQueues {
     let (mut left, mut higher_level_remains) = (UndeletedQueues::default(), false);
     for companion in companions {

@@ -137,7 +137,8 @@ fn describe_changes(differences: &[Difference]) -> String {
     differences.iter().map(change).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns plan entries for undeclared queues that are replaced, unknown or misrouted.
+/// Returns plan entries for queues that exist only on the broker: queues that a declared queue replaces,
+/// unknown queues with the program's name prefix, and delay queues with a wrong or missing destination.
 fn judge_undeclared(
     inspections: &Inspections<'_>,
     listing: &BrokerListing,
