@@ -1,4 +1,4 @@
-//! Finds and joins the control logs that workers listen to.
+//! Finds and joins control logs, the streams that carry control messages to workers.
 
 use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
 
@@ -112,7 +112,7 @@ async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failur
     Ok(logs.map(|queue| queue.name).collect())
 }
 
-/// Collects the status reports of the workers in all fleets.
+/// Collects the status reports of all workers. Each [`Fleet`] is a group of workers that share a control log.
 pub(crate) async fn worker_reports(fleets: &mut [(String, Fleet)]) -> Result<Vec<WorkerReport>, Failure> {
     let mut reports = Vec::new();
     for (_, fleet) in fleets {

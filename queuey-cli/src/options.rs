@@ -33,6 +33,7 @@ pub(crate) struct GlobalOptions {
     pub(crate) color: ColorMode,
 }
 
+/// Value of `--color`, which controls when progress bars are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ColorMode {
     Auto,

@@ -19,7 +19,7 @@ pub(crate) struct Output {
     pub(crate) shows_progress: bool,
     /// Rows buffered until the table is finished.
     rows: RefCell<Vec<Vec<String>>>,
-    /// `true` until the column names are written. Only a file or a pipe gets them as a line of their own.
+    /// `true` if the header line has yet to be written. Applies only to output to a file or a pipe.
     needs_header: Cell<bool>,
 }
 

@@ -53,6 +53,7 @@ pub(crate) async fn run(args: &SchedulesArgs, context: &Context, output: &Output
     }
 }
 
+/// Enqueues the job of a schedule immediately, after confirmation. A dry run only reports the job.
 async fn run_now(
     (queue, schedule): (&str, &str),
     dry_run: bool,

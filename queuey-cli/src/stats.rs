@@ -119,6 +119,7 @@ pub(crate) async fn show_if_blocked(
 }
 
 impl Sources<'_> {
+    /// Returns one JSON object of statistics for `queue`, or one for each work queue if `queue` is `None`.
     async fn rows(&mut self, queue: Option<&str>) -> Result<Vec<Value>, Failure> {
         let workers = self.workers().await;
         let api = self.context.management()?;
@@ -192,6 +193,8 @@ impl Sources<'_> {
         name.strip_suffix(&dead).map(str::to_owned)
     }
 
+    /// Returns the statistics of the queue `name` as a JSON object. `listed` is the queue list of the
+    /// management API. `workers` and `listed` are `None` if unavailable.
     async fn row(
         &self,
         name: &str,

@@ -112,6 +112,7 @@ async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure
     Ok(if changed > 0 { Exit::PartlyDone } else { Exit::Done })
 }
 
+/// Runs `topology prune`, which deletes the delay and schedule queues left over from deleted queues.
 async fn run_prune(dry_run: bool, context: &Context, output: &Output) -> Result<Exit, Failure> {
     if !dry_run {
         prompt::ensure_confirmable(context, "deleting queues")?;

@@ -40,6 +40,7 @@ impl Date {
     }
 }
 
+/// Converts `number`, or returns 0 if it is out of range.
 fn to_u32(number: i64) -> u32 {
     u32::try_from(number).unwrap_or(0)
 }

@@ -218,6 +218,7 @@ fn normalize_sunday(set: u64) -> u64 {
     (set | set >> 7) & 0x7f
 }
 
+/// Returns `true` if bit `number` is set in `set`.
 pub(crate) fn contains(set: u64, number: u32) -> bool {
     set >> number & 1 == 1
 }

@@ -112,6 +112,8 @@ impl Cron {
         None
     }
 
+    /// Returns `true` if the month and both day fields match. If both the day of the month and the day of the
+    /// week are restricted, either one is enough, as in standard cron.
     fn matches_date(&self, date: &Date) -> bool {
         let (day, weekday) = (self.days.matches(date), self.weekdays.matches(date));
         let either = self.days.is_restricted() && self.weekdays.is_restricted();

@@ -2,6 +2,7 @@
 
 use proc_macro2::{Delimiter, Spacing, TokenStream, TokenTree};
 
+/// Formats `tokens` as indented source text for snapshot tests.
 pub(crate) fn lines(tokens: &TokenStream) -> String {
     let mut text = String::new();
     write(tokens, 0, true, &mut text);

@@ -227,6 +227,7 @@ pub fn handler(keys: TokenStream, item: TokenStream) -> TokenStream {
     handler::attribute(keys.into(), &item.into()).into()
 }
 
+/// Parses `item` and runs `derive` on it. A parse error becomes a `compile_error!`.
 fn expand_with(item: TokenStream, derive: fn(&DeriveInput) -> proc_macro2::TokenStream) -> TokenStream {
     match syn::parse(item) {
         Ok(item) => derive(&item),

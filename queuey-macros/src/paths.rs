@@ -7,7 +7,7 @@ use syn::{Lit, Path};
 
 use crate::{duration::Millis, errors::Errors, keys::Key, value::Value};
 
-/// Packages that contain the runtime, each with the name of its library.
+/// Package and library names of the crates that export the `__private` module for generated code.
 const PACKAGES: [(&str, &str); 2] = [("queuey", "queuey"), ("queuey-jobs-core", "queuey_core")];
 
 /// Path to the hidden `__private` module, which exports everything that generated code uses.
@@ -75,7 +75,8 @@ pub(crate) fn find_runtime(
     found
 }
 
-/// Returns the runtime in `package`, or `None` if the manifest of the user's crate does not depend on it.
+/// Returns the path to the `__private` module of `package`, or `None` if the user's crate does not depend on
+/// `package`.
 fn runtime_in_package(package: &str, library: &str) -> Option<RuntimePath> {
     let name = name_in_code(crate_name(package).ok()?, package, library);
     let ident = syn::parse_str(&name).unwrap_or_else(|_| Ident::new_raw(&name, Span::call_site()));

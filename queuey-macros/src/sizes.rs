@@ -22,6 +22,7 @@ impl Size {
     }
 }
 
+/// Counts the tokens in `stream`, including nested tokens and delimiters.
 fn tokens(stream: TokenStream) -> usize {
     let size = |token| match token {
         TokenTree::Group(group) => 2 + tokens(group.stream()),
@@ -30,6 +31,7 @@ fn tokens(stream: TokenStream) -> usize {
     stream.into_iter().map(size).sum()
 }
 
+/// Formats `source` with rustfmt.
 fn formatted(source: &str) -> String {
     // rustfmt doesn't format the body of a macro call with braces.
     let source = source.replace(":: queuey :: __private :: inventory :: submit !", "");

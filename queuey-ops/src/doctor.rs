@@ -16,7 +16,7 @@ use crate::{
 /// Time limit for the publish that probes for a broker alarm.
 const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Severity of a [`Finding`].
+/// Outcome of a check: it passed, could not be run, or found a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Severity {
@@ -140,6 +140,7 @@ fn check_version(version: Option<&str>) -> Finding {
     }
 }
 
+/// Reports the default queue type of the virtual host for information. Every type passes.
 fn check_default_queue_type(default: Option<&str>) -> Finding {
     let default = default.filter(|default| *default != "undefined").unwrap_or("classic");
     let detail = format!("{default}; no effect, because each queue declares its type");
@@ -176,7 +177,7 @@ fn check_ack_timeouts(queues: &[QueueSeen], version: Option<&str>) -> Option<Fin
     (!found.is_empty()).then(|| finding(Severity::Problem, "ack_timeout", detail))
 }
 
-/// Finds queues of workers that are not durable.
+/// Reports non-durable work queues. Returns `None` if there are none.
 fn check_durability(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
     let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
     let roles = QueuesByRole::new(&names, dead_suffix);

@@ -3,7 +3,8 @@
 /// Editors and shells on Windows put this mark before a text in UTF-8.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Returns the format of a file that is not UTF-8 text, with advice. `None` if it may be such text.
+/// Detects UTF-16, gzip or zstd from the `first` bytes of a file, and returns an error message with advice.
+/// Returns `None` for any other content.
 pub fn other_format(first: &[u8]) -> Option<&'static str> {
     match first {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => {

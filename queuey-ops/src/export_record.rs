@@ -13,6 +13,7 @@ use crate::{
     letter::Letter,
 };
 
+/// Version of the export format, written to the field `v` of each line.
 const VERSION: u32 = 1;
 
 /// Reason reported for a line whose JSON ends early.
@@ -38,7 +39,7 @@ struct ExportRecord {
     envelope: Option<Box<RawValue>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     body_base64: Option<String>,
-    /// [`UTF_8_SAMPLE`] if the line has more than ASCII.
+    /// Encoding check: [`UTF_8_SAMPLE`] if the line contains non-ASCII characters, otherwise `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     utf8: Option<String>,
     /// Copy of the line as a JSON string, set if it has numbers that other programs round. Numbers inside a

@@ -51,12 +51,13 @@ pub struct Reached {
     pub workers: usize,
     /// Number of those workers that have applied the change.
     pub done: usize,
-    /// Number of jobs from the queues that are still running.
+    /// Number of running jobs that belong to the paused or resumed queues.
     pub running: u64,
 }
 
 impl Fleet {
-    /// Joins a control log, creating it if necessary. `by` is recorded as the author of changes.
+    /// Subscribes to the control log `log`, the stream that carries control messages to workers. Creates the
+    /// log if necessary. `by` is recorded as the author of changes.
     ///
     /// # Errors
     ///
@@ -177,6 +178,7 @@ impl Fleet {
     }
 }
 
+/// Counts the workers of `queues`, their running jobs, and the workers that have applied the pause or resume.
 fn count_reached(workers: &[WorkerReport], queues: &[String], is_paused: bool) -> Reached {
     let mut reached = Reached::default();
     for worker in workers {

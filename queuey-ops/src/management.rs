@@ -172,6 +172,7 @@ impl Management {
         Ok(Rates { incoming: stats.publish_details.rate, outgoing: stats.ack_details.rate })
     }
 
+    /// Fetches the message counters and lengths of `queue` for the last ten minutes, in five-second samples.
     async fn stats(&self, queue: &str) -> Result<QueueStats, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let samples = "msg_rates_age=600&msg_rates_incr=5&lengths_age=600&lengths_incr=5";

@@ -33,7 +33,7 @@ const HARMFUL_ON_WORK_QUEUES: [(&str, &str); 5] = [
     ("consumer-timeout", "runs jobs again that take longer, up to RabbitMQ 4.2"),
 ];
 
-/// Returns `false` if the value of a policy has no effect on a queue, or a harmless one.
+/// Returns `true` if a potentially harmful policy `key` does harm `queue` when set to `value`.
 fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
     match key {
         // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument,

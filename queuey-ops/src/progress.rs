@@ -59,6 +59,7 @@ impl Progress {
         }
     }
 
+    /// Resets the number of messages read, for a new read through a queue with `all` ready messages.
     pub(crate) fn start_pass(&self, all: u64) {
         self.0.seen.store(0, Relaxed);
         self.0.all.store(all, Relaxed);

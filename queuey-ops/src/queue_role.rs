@@ -7,11 +7,11 @@ use std::collections::HashSet;
 pub(crate) enum QueueRole {
     /// Stores dead letters.
     Dead,
-    /// Stores delayed jobs, as a hold queue or a delay level.
+    /// Stores delayed jobs: `q.deferred.{ms}` or `q.delay.{level}`.
     Hold,
     /// Stores the state of schedules.
     Schedules,
-    /// Marks a running scan.
+    /// Acts as a lock, so that only one scan reads a queue at a time: `q.scan`.
     Scan,
 }
 

@@ -36,6 +36,7 @@ impl StdoutWriter {
 }
 
 impl StdoutWriter {
+    /// Sets `is_pipe_broken` if `error` is a broken pipe.
     fn record_error(&self, error: &io::Error) {
         self.is_pipe_broken.fetch_or(error.kind() == ErrorKind::BrokenPipe, Relaxed);
     }

@@ -156,8 +156,8 @@ async fn wait_until_applied(
     Ok(reached)
 }
 
-/// Returns the highest consumer count among the paused `queues`, minus the `known` consumers of workers that
-/// replied.
+/// Estimates the number of workers that still consume the paused `queues` and did not reply. Subtracts
+/// `known`, the consumers of workers that replied, from the highest consumer count of any queue.
 async fn count_unresponsive_consumers(
     backend: &dyn Operate,
     queues: &[String],

@@ -85,6 +85,7 @@ pub(crate) async fn run(
 }
 
 impl InFlightSource {
+    /// Selects the first available source: the management API, then the workers, otherwise `Unavailable`.
     async fn find(
         backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
         queue: &str,
@@ -101,8 +102,8 @@ impl InFlightSource {
             .map_or(InFlightSource::Unavailable, InFlightSource::Workers))
     }
 
-    /// Starts a task that ends when the number of unacknowledged jobs is newer than this call. Workers always
-    /// report the current number. The management API reports it with a delay.
+    /// Spawns a task that waits for fresh statistics from the management API, and stays pending if that
+    /// fails. For other sources, the task ends immediately.
     fn refresh(&self) -> JoinHandle<()> {
         let management = match self {
             InFlightSource::Management(management) => Some(management.clone()),

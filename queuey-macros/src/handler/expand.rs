@@ -61,6 +61,7 @@ impl Handler {
         }
     }
 
+    /// Generates the `.timeout(…)` and `.concurrency(…)` calls for the keys that are set.
     fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
         let timeout =
             self.timeout.value().map(|limit| rt.duration_expr(*limit)).map(|limit| quote!(.timeout(#limit)));

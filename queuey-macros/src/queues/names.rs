@@ -37,8 +37,8 @@ impl QueueSet<'_> {
         })
     }
 
-    /// Reports drained names that are invalid, drained twice, or used by a current queue or its companion
-    /// queues.
+    /// Checks the previous queue names given by `drains` and `drains_prefix`. Reports names that are invalid,
+    /// given twice, or used by a current queue or its auxiliary queues, such as the dead-letter queue.
     fn check_drained_names(&self, names: &[ValidName], errors: &mut Errors) {
         let prefix = self.drains_prefix.given();
         if let Some(prefix) = prefix.filter(|prefix| !prefix.value.is_empty())
@@ -96,6 +96,7 @@ impl QueueSet<'_> {
         reject_companion_names(&names, errors);
     }
 
+    /// Validates the explicit or derived name of `queue`. Returns an error message, or `None` if it is valid.
     fn queue_name_error(&self, queue: &Queue<'_>) -> Option<String> {
         let last = queue.unprefixed_name();
         match queue.name {
@@ -149,6 +150,7 @@ fn prefix_error(prefix: &str) -> Option<String> {
     }
 }
 
+/// Validates a queue name written in an attribute. Returns an error message, or `None` if the name is valid.
 fn name_error(name: &str, has_prefix: bool) -> Option<String> {
     if name.trim().is_empty() {
         Some("`name` is blank: leave it out to name the queue after its variant".to_owned())
@@ -213,6 +215,7 @@ fn companion_role(name: &str, owner: &str) -> Option<&'static str> {
     }
 }
 
+/// Returns `true` for `.deferred.{ms}`, the name suffix of a delay queue.
 fn is_hold_suffix(suffix: &str) -> bool {
     let digits = suffix.strip_prefix(".deferred.").unwrap_or_default();
     !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())

@@ -16,7 +16,7 @@ use super::parse::{Backoff, Jitter, Retry};
 /// Maximum delay of a job. The expiry of a hold queue is twice its delay and must fit in 32 bits.
 const MAX_DELAY: Millis = Millis(u32::MAX as u64 / 2);
 
-/// Jitter fraction of a delay that jitter never lengthens.
+/// Argument for [`reject_long_delays`] that checks a delay without adding jitter.
 const NO_JITTER: f64 = 0.0;
 
 const DEFAULT_BACKOFF: Backoff = Backoff::Exponential;

@@ -23,6 +23,7 @@ pub(crate) struct Retry {
     pub(super) unknown: UnknownKeys,
 }
 
+/// Value of the `backoff` key. `Steps` takes an explicit list of `delays`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Backoff {
     None,

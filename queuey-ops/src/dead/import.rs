@@ -78,7 +78,8 @@ impl Import {
         Import { progress: progress.clone(), ..self }
     }
 
-    /// Changes the queue of a dead letter, also in its message: a later replay reads the queue there.
+    /// Assigns the dead letter to the queue `self.to`, if set. Also updates the headers, because a later
+    /// replay takes the queue name from the headers.
     fn redirect(&self, letter: &mut Letter) {
         let Some(to) = &self.to else { return };
         letter.info.queue.clone_from(to);
@@ -99,8 +100,8 @@ impl Import {
     }
 }
 
-/// Key of a line. It contains the time of death if dead letters are imported, because one job may have died
-/// several times.
+/// Key for detecting duplicate lines: queue, job id and time of dead-lettering. The time is set only when
+/// importing into dead-letter queues, because one job may have been dead-lettered several times.
 type DedupKey = (String, Uuid, Option<SystemTime>);
 
 /// Checks the lines of an import and finds repeated ones.
@@ -137,7 +138,7 @@ impl<B: Operate + ?Sized> LineValidator<'_, B> {
         Ok(self.insert_if_new(&letter).then_some(letter))
     }
 
-    /// Remembers a line that an earlier import has published.
+    /// Records a line before `from_line` as already imported, so that later duplicates are skipped too.
     fn skip(&mut self, text: &str) {
         if let Ok(mut letter) = export_record::read(text, true) {
             self.options.redirect(&mut letter);

@@ -11,7 +11,7 @@ use crate::{letter::Letter, progress::Progress};
 /// Time limit for one pass.
 const MAX_PASS_DURATION: Duration = Duration::from_secs(600);
 
-/// A read through the messages that were ready at its start.
+/// A single read through a queue, limited to the messages that were ready when the read began.
 pub(super) struct Pass {
     reading: Box<dyn Reading>,
     pub(super) progress: Progress,

@@ -107,6 +107,7 @@ pub struct ReplayReport {
 }
 
 impl ReplayReport {
+    /// Records why a dead letter stays on the queue, up to [`MAX_REPORTED_REASONS`] entries.
     fn record_kept(&mut self, letter: &Letter, reason: String) {
         if self.stayed.len() < MAX_REPORTED_REASONS {
             self.stayed.push((letter.info.id, reason));

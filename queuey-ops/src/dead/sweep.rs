@@ -1,4 +1,6 @@
 //! Processes selected messages of a queue and then removes them, retrying after broker errors.
+//!
+//! The whole operation is called a sweep. It consists of one or more passes, each a read through the queue.
 
 use std::{future::Future, time::Duration};
 
@@ -17,7 +19,7 @@ const MAX_CONSECUTIVE_FAILURES: u32 = 10;
 /// Minimum time to keep retrying, because a broker restart or a pass over many messages can be slow.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Pause after a failed attempt to start a pass.
+/// Pause after a failed attempt to start reading the queue.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Result of deleting or exporting dead letters.
@@ -62,7 +64,7 @@ pub(crate) enum Selection {
     Stop,
 }
 
-/// The reason why a pass ended.
+/// The reason why a [`Pass`], a single read through the queue, ended.
 enum PassOutcome {
     /// The pass read every message that the sweep needs.
     Complete,
@@ -104,8 +106,8 @@ impl ConsecutiveFailures {
 
 /// State carried from one pass to the next.
 struct SweepState {
-    /// Number of the sweep's initial messages still on the queue, excluding `unconfirmed_removals`. They are
-    /// at the front, because new messages arrive at the back.
+    /// Number of messages, read or unread, that have been on the queue since the sweep began. Excludes
+    /// `unconfirmed_removals`. These messages are at the front, because new messages arrive at the back.
     remaining: u64,
     /// Processed messages whose removal failed. A later pass may receive them again.
     unconfirmed_removals: Vec<Message>,

@@ -26,8 +26,8 @@ pub(crate) fn build_client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
     config.build().into()
 }
 
-/// Returns the authorities that the system trusts, or those of `$SSL_CERT_FILE` and `$SSL_CERT_DIR`. A system
-/// without any gets the public ones.
+/// Returns the root certificates of the system, or those in `$SSL_CERT_FILE` and `$SSL_CERT_DIR`. Falls back
+/// to the bundled WebPKI roots if there are none.
 fn root_certificates() -> RootCerts {
     let found = load_native_certs().certs;
     if found.is_empty() {

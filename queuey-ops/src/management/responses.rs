@@ -21,8 +21,8 @@ pub struct QueueSeen {
     pub messages_ready: Option<u64>,
     /// Number of messages that were delivered and not acknowledged yet.
     pub messages_unacknowledged: Option<u64>,
-    /// Number of all messages. It also counts messages that are neither ready nor unacknowledged: their delay
-    /// is over, but the queue they are meant for is missing.
+    /// Total number of messages: ready, unacknowledged, and expired but stuck in a delay queue because the
+    /// destination queue is missing.
     pub messages: Option<u64>,
 }
 
@@ -176,6 +176,7 @@ struct Sample {
     sample: u64,
 }
 
+/// Response of `/api/overview`: the broker's version and statistics settings.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub(crate) struct Overview {
     pub(crate) rabbitmq_version: Option<String>,

@@ -43,8 +43,8 @@ impl Management {
     }
 }
 
-/// Counts how often each node collects its statistics. The uptime of a node is part of them, so it changes
-/// only with each collection.
+/// Map from node name to the last reported uptime and the number of statistics collections observed. The
+/// reported uptime changes only when the node collects statistics.
 #[derive(Debug, Default)]
 struct CollectionCounter(BTreeMap<String, (u64, u32)>);
 

@@ -143,6 +143,7 @@ pub async fn relocate(
     }
 }
 
+/// Processor that republishes jobs to the destination queue and counts the results.
 struct Mover<'a> {
     backend: &'a Arc<dyn Operate>,
     request: &'a Move,

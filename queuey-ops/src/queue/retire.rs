@@ -46,7 +46,7 @@ struct QueueUsage {
 struct UsageErrors {
     /// Error from counting delayed and unacknowledged jobs.
     jobs: Option<ManagementError>,
-    /// Error from counting the arrivals of the last ten minutes.
+    /// Error from counting the messages that the queue received in the last ten minutes.
     arrivals: Option<ManagementError>,
 }
 
@@ -55,8 +55,8 @@ impl UsageErrors {
         self.jobs.is_none() && self.arrivals.is_none()
     }
 
-    /// Returns the errors as reasons to keep the queue. `blind` ignores all of them except job counts missing
-    /// from a working management API, because the broker reports those later.
+    /// Formats the errors as reasons to keep the queue. With `blind` (`--blind`), only one error counts: the
+    /// management API responded without job counts, which the broker will report later.
     fn reasons(&self, blind: bool) -> Vec<String> {
         let jobs = self.jobs.iter().filter_map(|why| {
             let hint = match why {

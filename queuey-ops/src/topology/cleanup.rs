@@ -98,7 +98,8 @@ impl UndeletedQueues {
     }
 }
 
-/// Deletes the delay levels and the schedule queue of `queue`. Returns those that could not be deleted.
+/// Deletes the auxiliary queues `{queue}.delay.{level}` and `{queue}.cron`. Returns the queues that could not
+/// be deleted.
 pub(crate) async fn delete_companions(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,

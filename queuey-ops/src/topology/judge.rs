@@ -96,6 +96,7 @@ pub(crate) fn delay_target(queue: &QueueSeen) -> Option<String> {
     Some(key.unwrap_or(owner).to_owned())
 }
 
+/// Builds the plan entry for a queue that the program declares. `held` counts the queue's delayed jobs.
 fn judge_declared(inspected: &Inspected, held: Option<DelayedJobs>) -> Planned {
     let Inspected { queue, level, differences, drawback, .. } = inspected;
     let (state, detail) = match level {
@@ -121,6 +122,7 @@ fn judge_declared(inspected: &Inspected, held: Option<DelayedJobs>) -> Planned {
     }
 }
 
+/// Formats the type and the arguments that a missing queue would be declared with.
 fn describe_arguments(differences: &[Difference]) -> String {
     let kind = differences.iter().find(|one| one.argument == "x-queue-type").map(|one| one.wanted.clone());
     let is_shown = |one: &&Difference| {
@@ -222,6 +224,7 @@ impl KnownQueues<'_> {
         Some((Standing::Problem, detail))
     }
 
+    /// Returns `true` if the queue exists on the broker or the program declares it.
     fn is_known(&self, name: &str) -> bool {
         self.existing.contains(name) || self.declared.contains(name)
     }
@@ -257,15 +260,15 @@ fn is_delay_level(queue: &QueueSeen) -> bool {
     check().unwrap_or(false)
 }
 
-/// Returns `true` if the queue contains the schedules of a queue. Another program may use such a name for its
-/// own queue.
+/// Returns `true` if the queue has `x-single-active-consumer`, as schedule queues do. The suffix `.cron`
+/// alone is ambiguous, because another program may use it.
 fn is_schedule_queue(queue: &QueueSeen) -> bool {
     let arguments = queue.arguments.as_ref();
     arguments.and_then(|arguments| arguments.get("x-single-active-consumer")) == Some(&Value::Bool(true))
 }
 
-/// Returns the names of deleted queues whose delay levels or schedules still exist, if the levels are empty
-/// and no worker keeps the schedules.
+/// Returns the names of deleted queues whose leftover queues are all unused. A delay queue is unused if it is
+/// empty, and a schedule queue if it has no unacknowledged messages.
 pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
     let existing: HashSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
     // Name of the deleted queue, and whether the remaining queue is certainly unused.
