@@ -138,6 +138,7 @@ impl RabbitMqBackend {
 }
 
 impl Shared {
+    /// Fails with [`Error::ShutDown`] if the backend is closed.
     fn ensure_open(&self) -> Result<()> {
         if self.context.closed.is_cancelled() { Err(Error::ShutDown) } else { Ok(()) }
     }

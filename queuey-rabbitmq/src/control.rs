@@ -47,8 +47,8 @@ const ARG_OFFSET: &str = "x-stream-offset";
 /// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
 const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// Publishing side of a control log. It uses another connection than the reader, because a broker alarm
-/// blocks a connection that publishes, including its acks.
+/// Publisher to a control log: the stream of control messages that every worker reads. It uses another
+/// connection than the reader, because a broker alarm blocks a connection that publishes, including its acks.
 struct ControlPublisher {
     connection: ConnectionHandle,
     /// Channel of the last publish. The reference is weak so that a replaced connection can close.
@@ -198,7 +198,7 @@ impl ControlPublisher {
         Ok(publish_channel)
     }
 
-    /// Publishes a message to the log and waits for the confirm.
+    /// Publishes a control message to the control log's stream and waits for the confirm.
     async fn publish(
         &self,
         PublishChannel { live, channel }: &PublishChannel,

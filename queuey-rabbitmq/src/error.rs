@@ -128,8 +128,8 @@ impl Refusal {
 pub(crate) enum RefusalDuration {
     /// An operator may fix the cause at any time.
     ForNow,
-    /// The user lacks a permission. Retried on the next connection, because the broker sends the same reply
-    /// while a virtual host is being deleted.
+    /// The user lacks a permission, so the request is retried only after a reconnect. The refusal may be
+    /// temporary, because the broker sends the same reply while a virtual host is being deleted.
     WhileConnected,
     /// The broker denies the feature, and closes the connection on every attempt.
     ForEver,

@@ -112,6 +112,7 @@ impl Message {
         Message { exchange, key, ..self.clone() }.available_at(available_at_ms)
     }
 
+    /// Sets the header with the job's due time, in milliseconds since the Unix epoch.
     fn available_at(self, ms: u64) -> Self {
         let header = AMQPValue::LongLongInt(i64::try_from(ms).unwrap_or(i64::MAX));
         self.with_header(HEADER_AVAILABLE_AT_MS, header)
@@ -255,6 +256,7 @@ fn text(value: &str) -> AMQPValue {
     AMQPValue::LongString(LongString::from(truncate(value, MAX_HEADER_BYTES)))
 }
 
+/// Truncates `value` to the 255 bytes of an AMQP short string.
 fn truncate_short(value: &str) -> ShortString {
     ShortString::from(truncate(value, MAX_SHORT_STRING_BYTES))
 }

@@ -173,6 +173,7 @@ impl Deref for Channel {
 }
 
 impl OpenChannel {
+    /// Returns true if the channel is open or still closing.
     fn is_alive(&self) -> bool {
         let status = self.channel.status();
         status.connected() || status.closing()

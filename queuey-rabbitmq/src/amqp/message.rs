@@ -17,9 +17,10 @@ pub(crate) struct Message {
     pub(crate) exchange: ShortString,
     /// Routing key: the queue name, or the route through the delay levels.
     pub(crate) key: ShortString,
-    /// The id that errors name. Nil for a message that another program wrote.
+    /// Job id, for error messages. Nil for a message that another program wrote.
     pub(crate) id: Uuid,
-    /// Attempt number for logs: that of the delivery which this message replaces, otherwise the next attempt.
+    /// Attempt number for logs. A message that replaces a delivery has the number of that delivery. Other
+    /// jobs have the number in their envelope.
     pub(crate) attempt: u32,
     pub(crate) properties: BasicProperties,
     pub(crate) body: Arc<[u8]>,

@@ -38,6 +38,7 @@ impl Shared {
         self.startup_declare(&self.services.connection, configs).declare_schedules().await
     }
 
+    /// Creates the helper that declares `configs` on `connection`. Sends nothing to the broker.
     fn startup_declare<'a>(
         &'a self,
         connection: &'a ConnectionHandle,

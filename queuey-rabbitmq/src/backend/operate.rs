@@ -27,10 +27,12 @@ use crate::{
 use delete::delete;
 
 impl RabbitMqBackend {
+    /// Returns a dialler for a dedicated connection, with `purpose` appended to the connection name.
     fn dialler(&self, purpose: &str) -> Dialler {
         self.0.dialler.named(purpose)
     }
 
+    /// Returns the publish connection.
     fn connection(&self) -> &ConnectionHandle {
         &self.0.services.connection
     }

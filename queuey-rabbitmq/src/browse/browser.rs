@@ -45,13 +45,14 @@ use crate::{
     topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
 
-/// Maximum number of windows in a scan. The broker keeps the order for at most 32 consumers.
+/// Maximum number of successive consumers in a scan. The broker requeues in order for at most 32 consumers.
 const MAX_WINDOWS: usize = 30;
 
-/// Prefetch of the first window: enough for most queues, and small enough for large messages.
+/// Prefetch of a scan's first consumer: enough for most queues, and small enough for large messages.
 const FIRST_WINDOW_SIZE: u16 = 1_000;
 
-/// Target size of later windows, estimated from the average body size so far.
+/// Target for the total body size that each consumer after the first prefetches. The prefetch count is
+/// estimated from the average body size so far.
 pub(crate) const MAX_WINDOW_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Time for which a scan may leave a message unacknowledged: one day. From RabbitMQ 4.3 on, a quorum queue
@@ -75,7 +76,7 @@ pub(crate) struct QueueBrowser {
     delivered: u64,
     /// Total body size of the delivered messages.
     bytes: u64,
-    /// Number of windows opened so far.
+    /// Number of consumers started so far.
     windows: usize,
     window: Window,
     /// Arguments for the consumer of each window.
@@ -86,7 +87,7 @@ pub(crate) struct QueueBrowser {
     nack_is_uncounted: bool,
 }
 
-/// One consumer of a scan.
+/// One consumer of a scan. When its prefetch is full, a new consumer continues the scan.
 struct Window {
     consumer: lapin::Consumer,
     /// Prefetch of the consumer.
@@ -120,6 +121,7 @@ impl QueueBrowser {
         browser
     }
 
+    /// Locks the queue and starts a scan on an existing connection.
     async fn open_on(live: Arc<LiveConnection>, queue: ShortString) -> Result<Self> {
         lock_queue(&live, &queue).await?;
         let ready = level(&live, &queue).await?.ready;
@@ -170,8 +172,8 @@ impl QueueBrowser {
         }
     }
 
-    /// Receives the next message with its delivery count. `None` after `ready` messages, after the last
-    /// window, or if the queue is empty.
+    /// Receives the next message with its delivery count. `None` after `ready` messages, after
+    /// [`MAX_WINDOWS`] consumers, or if the queue is empty.
     async fn receive(&mut self) -> Result<Option<(Read, u32)>> {
         while self.delivered < self.ready {
             if self.window.unacked == self.window.size && !self.open_next_window().await? {
@@ -198,7 +200,7 @@ impl QueueBrowser {
         Ok(None)
     }
 
-    /// Replaces the consumer with a new window. Returns false if [`MAX_WINDOWS`] is reached.
+    /// Cancels the consumer and starts the next one. Returns false if [`MAX_WINDOWS`] is reached.
     async fn open_next_window(&mut self) -> Result<bool> {
         if self.windows == MAX_WINDOWS {
             return Ok(false);

@@ -6,6 +6,7 @@
 use lapin::types::{AMQPValue, DecimalValue, FieldTable, ShortString};
 use serde_json::{Map, Value, json};
 
+/// JSON key that wraps a table which would otherwise look like a typed value, such as `{"$u8": 1}`.
 const TABLE_TAG: &str = "$table";
 
 /// Converts an AMQP table to a JSON object.
@@ -77,6 +78,7 @@ fn from_json(value: &Value) -> Option<AMQPValue> {
     })
 }
 
+/// Converts a typed value such as `{"$u8": 1}`, whose key is `kind`. `None` if key or value is invalid.
 fn from_tagged_json(kind: &str, value: &Value) -> Option<AMQPValue> {
     let signed = || value.as_i64();
     let unsigned = || value.as_u64();

@@ -81,6 +81,7 @@ fn text(headers: &FieldTable, name: &str) -> Option<String> {
     }
 }
 
+/// Converts an AMQP timestamp. `None` for another type, or a time that is out of range.
 fn time(value: &AMQPValue) -> Option<SystemTime> {
     match value {
         AMQPValue::Timestamp(seconds) => UNIX_EPOCH.checked_add(Duration::from_secs(*seconds)),

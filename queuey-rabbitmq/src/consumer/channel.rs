@@ -107,6 +107,8 @@ impl ConsumerChannel {
         self.stop_before(tokio::time::sleep(CANCEL_TIMEOUT)).await
     }
 
+    /// Cancels the consumer and returns its buffered messages. `None` if the cancel fails or `deadline`
+    /// resolves first.
     async fn stop_before(&mut self, deadline: impl Future<Output = ()>) -> Option<Vec<Received>> {
         let cancelling = self.channel.basic_cancel(self.tag.clone(), BasicCancelOptions::default());
         let drained = async {

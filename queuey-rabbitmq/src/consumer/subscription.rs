@@ -35,8 +35,8 @@ use crate::{
     topology::DeclareError,
 };
 
-/// Maximum number of channels of a subscription with unsettled deliveries. A channel is added when slow
-/// settlements congest the current one, so up to this many times the prefetch can be unsettled.
+/// Maximum number of channels with unsettled deliveries per subscription. A channel is added when slow
+/// settlements occupy half of the current channel's prefetch. Each channel has the full prefetch.
 const MAX_CHANNELS: usize = 4;
 /// Interval at which a subscription with `MAX_CHANNELS` channels checks if one has ended.
 const CHANNEL_LIMIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -168,7 +168,8 @@ impl Subscription {
         }
     }
 
-    /// Resolves when slow settlements congest `source` and the subscription is below `MAX_CHANNELS`.
+    /// Resolves when slow settlements occupy at least half of the prefetch of `source`, and the subscription
+    /// is below `MAX_CHANNELS`.
     async fn needs_extra_channel(&self, source: &DeliverySource) {
         loop {
             source.slow_settlements.congested().await;
@@ -232,6 +233,7 @@ impl Subscription {
         sources.push((Arc::downgrade(&active.source), active.ended.clone()));
     }
 
+    /// Records the reason that the queue can't be consumed. `None` clears the reason.
     fn set_suspended(&self, why: Option<String>) {
         *self.lock_suspended() = why;
     }

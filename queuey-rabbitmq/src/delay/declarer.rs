@@ -29,7 +29,7 @@ const MAX_SPARE_CHANNELS: usize = 4;
 /// Number of uses after which a channel is closed. Until then, lapin remembers every queue declared on it.
 const MAX_DECLARES_PER_CHANNEL: u32 = 1_000;
 
-/// Number of name locks above which unused ones are removed.
+/// Number of per-queue declare locks above which unused locks are removed.
 const LOCK_PRUNE_THRESHOLD: usize = 256;
 
 /// Time after which an unanswered declare is reported as a blocked settlement.

@@ -30,7 +30,8 @@ use crate::{
     topology::{DeclareError, QueueSpec, declare_queue, hold_queue_spec},
 };
 
-/// Number of publishes confirmed too late for their lease, from which each retry doubles the delay.
+/// Number of late confirms after which each retry doubles the job's delay. A confirm is late if the hold
+/// queue may have expired with the message.
 const MAX_SLOW_PUBLISHES: u32 = 2;
 
 /// Maximum number of longer delays to try if a hold queue exists with other arguments.
@@ -39,7 +40,8 @@ const MAX_NAME_CONFLICTS: u32 = 3;
 /// Minimum number of stored leases before expired ones are removed.
 const LEASE_PRUNE_THRESHOLD: usize = 256;
 
-/// Publisher to the hold queues of all queues.
+/// Publisher of delayed messages to hold queues. A hold queue is a temporary queue whose message TTL is the
+/// delay. It dead-letters expired messages to the work queue.
 pub(super) struct HoldQueues {
     publisher: Publisher,
     options: Arc<RabbitMqOptions>,
@@ -59,7 +61,7 @@ struct Leases {
 struct Lease {
     /// Time at which the declare was sent.
     sent: Moment,
-    /// Send time of the earliest declare since which the queue has existed without a gap.
+    /// Time since which the queue is known to have existed continuously.
     alive_since: Moment,
     ttl_ms: u32,
     live: Weak<LiveConnection>,

@@ -36,12 +36,13 @@ pub(super) fn is_fresh(age: Duration, ttl_ms: u32) -> bool {
     age < ttl_duration(ttl_ms) / 4
 }
 
-/// Returns `true` if a message confirmed at this lease age is safe without another declare.
+/// Returns `true` if a message confirmed `age` after the declare is certain to leave its hold queue before
+/// the queue expires. A later confirm needs another declare as proof.
 pub(super) fn is_trusted(age: Duration, ttl_ms: u32) -> bool {
     age <= ttl_duration(ttl_ms) / 2
 }
 
-/// Returns `true` if a declare answered at this lease age proves that the queue has existed without a gap.
+/// Returns `true` if a hold queue can't have expired yet, `age` after its previous declare was sent.
 pub(super) fn has_lived(age: Duration, ttl_ms: u32) -> bool {
     age < ttl_duration(ttl_ms) * 9 / 5
 }

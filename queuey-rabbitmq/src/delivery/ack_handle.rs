@@ -34,7 +34,7 @@ pub(crate) struct AckHandle(Arc<AckState>);
 struct AckState {
     source: Arc<DeliverySource>,
     tag: u64,
-    /// `None` if the message has no nonce, so that a redelivery can't be recognized.
+    /// Key for detecting a redelivery of this message. `None` if the message has no `x-nonce` header.
     key: Option<MessageKey>,
     received: Instant,
     settled: AtomicBool,
@@ -115,7 +115,7 @@ async fn sleep_until(time: Option<Instant>) {
 }
 
 impl AckState {
-    /// Remembers that the message is settled. Returns false if it can't be recognized.
+    /// Records the message as settled, to detect its redelivery. Returns false if the message has no key.
     fn remember(&self) -> bool {
         self.key.inspect(|key| self.source.recently_settled.remember(*key)).is_some()
     }

@@ -149,7 +149,8 @@ impl RabbitMqDelivery {
         self.ack_handle.publish_then_ack(successor).await
     }
 
-    /// Encodes a successor for the subscription's queue, regardless of the queue named in the envelope.
+    /// Encodes the job that replaces this delivery. The message goes to the subscription's queue, regardless
+    /// of the queue named in the envelope.
     fn encode(&self, next: &Envelope) -> Result<Message, SettleFailure> {
         let config = &self.ack_handle.source().config;
         let message = Message::job(next, &config.name, config.durable).map_err(SettleFailure::Permanent)?;

@@ -21,8 +21,8 @@ use crate::message::nonce;
 /// Maximum number of remembered messages per queue. The oldest are forgotten.
 const MAX_REMEMBERED: usize = 16_384;
 
-/// Identifies a message. Two enqueues under one job id have different nonces. A copy that counts a redelivery
-/// keeps the nonce, and has a higher count than its original.
+/// Deduplication key of a message: its random `x-nonce` header and its redelivery count. Each enqueue gets a
+/// new nonce. A job that is republished to raise its redelivery count keeps the nonce.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MessageKey {
     pub(crate) nonce: i64,
@@ -41,7 +41,7 @@ impl MessageKey {
 pub(crate) struct RecentlySettled(Mutex<VecDeque<MessageKey>>);
 
 impl RecentlySettled {
-    /// Remembers a message that is done, or whose successor the broker has confirmed.
+    /// Remembers a message that is done, or whose replacement the broker has confirmed.
     pub(super) fn remember(&self, key: MessageKey) {
         let mut keys = self.lock();
         if keys.len() == MAX_REMEMBERED {

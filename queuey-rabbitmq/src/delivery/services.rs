@@ -27,7 +27,8 @@ use crate::{
 
 /// Interval between checks of the connection while the copy of a redelivery is being published.
 const REPUBLISH_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Consecutive checks without a usable connection after which the original runs instead of its copy.
+/// Number of consecutive checks without a usable connection after which republishing a redelivered job is
+/// cancelled. The worker then runs the original delivery.
 const MAX_DISCONNECTED_POLLS: u32 = 10;
 
 /// Minimum time between two probes for a broker alarm.
@@ -156,7 +157,8 @@ impl SettleServices {
     }
 }
 
-/// Message that replaces a delivery. It must be confirmed before the original is acked.
+/// Message that replaces a delivery, such as a retry or a dead letter. It must be confirmed before the
+/// original is acked.
 #[derive(Debug, Clone)]
 pub(crate) enum Successor {
     Immediate(Message),

@@ -35,7 +35,7 @@ pub(crate) struct DeliverySource {
     pub(crate) slow_settlements: Arc<SlowSettlements>,
     /// The messages of the queue that were settled recently.
     pub(crate) recently_settled: Arc<RecentlySettled>,
-    /// Running tasks that publish a successor and ack its original.
+    /// Running tasks that each publish a delivery's replacement, such as a retry, and then ack the delivery.
     pub(super) settle_tasks: TaskTracker,
     /// Fires when the channel is lost. The broker then redelivers all its unsettled messages.
     pub(crate) lost: CancellationToken,

@@ -60,6 +60,7 @@ fn kept_headers(foreign: Option<&FieldTable>) -> FieldTable {
 /// Returns `true` for headers of the broker or of queuey. Copying them could reroute the message, cause a
 /// loop or record false data.
 fn is_reserved(name: &str) -> bool {
+    /// Headers that queuey writes, and the broker's delivery counters.
     const OWN_HEADERS: [&str; 9] = [
         HEADER_ATTEMPT,
         HEADER_DEFERRALS,

@@ -19,7 +19,7 @@ use crate::{
     topology::schedule_queue_name,
 };
 
-/// Timeout for the leader's reply.
+/// Timeout for the reply of the leader: the worker that is the schedule queue's single active consumer.
 const LEADER_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time without a message after which the schedule queue counts as fully read.
@@ -72,7 +72,8 @@ async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result
     Ok(answer.and_then(|answer| Listing::from_bytes(&answer.data)))
 }
 
-/// Reads the firings from a schedule queue without a leader. Closing the channel requeues them.
+/// Reads the record of each schedule's latest run from a schedule queue that has no consumer. Closing the
+/// channel requeues the records.
 async fn browse_firings(channel: &Channel, schedules: ShortString) -> lapin::Result<Listing> {
     let options = BasicConsumeOptions::default();
     let mut left = channel.basic_consume(schedules, "".into(), options, FieldTable::default()).await?;

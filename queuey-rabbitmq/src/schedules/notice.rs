@@ -15,16 +15,24 @@ use crate::{
     topology::headers::{HEADER_GENERATION, HEADER_SCHEDULE, HEADER_TICK},
 };
 
+/// Header with the schedule's rule as text, such as `every 15m`.
 const HEADER_RULE: &str = "x-rule";
+/// Header with the name of the worker that enqueued the scheduled run.
 const HEADER_FIRED_BY: &str = "x-fired-by";
+/// Header with the time since which the schedule is missing from the leader's configuration, in milliseconds
+/// since the Unix epoch.
 const HEADER_UNKNOWN_SINCE: &str = "x-unknown-since";
+/// Header with the id of a marker message. A new leader that receives its own marker has all earlier
+/// messages.
 const HEADER_BARRIER: &str = "x-barrier";
+/// Header that marks a scheduled job whose publish has an unknown outcome.
 const HEADER_DOUBT: &str = "x-doubt";
 
 /// Header with additional routing keys. The broker copies the message to those queues and removes the header.
 const HEADER_BCC: &str = "BCC";
 
-/// Encodes a scheduled job with its firing. One publish routes it to the work queue and the schedule queue.
+/// Encodes a scheduled job with `firing`, the record of its run. One publish routes the message to the work
+/// queue and the schedule queue.
 ///
 /// # Errors
 ///
@@ -60,6 +68,7 @@ pub(super) fn message(notice: &Notice, schedules: &str) -> Result<Message> {
     })
 }
 
+/// Adds the record of a schedule's latest run to the message's headers.
 fn with_firing(message: Message, firing: &Firing) -> Message {
     let message = message
         .with_header(HEADER_SCHEDULE, text(&firing.schedule))

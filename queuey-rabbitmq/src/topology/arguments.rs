@@ -66,17 +66,17 @@ pub(crate) struct QueueSpec {
     pub(crate) arguments: FieldTable,
     /// Alternative that is accepted if the queue already exists with those arguments.
     pub(crate) fallback: Option<Box<QueueSpec>>,
-    /// Drawback of this queue compared with one that is declared today. `None` if it has no drawback.
+    /// Warning to log if an existing queue matches this fallback spec. `None` if the spec needs no warning.
     pub(crate) drawback: Option<&'static str>,
-    /// The dead-letter queue without which the broker drops what such a queue rejects. `None` if the queue
-    /// can do without one.
+    /// Dead-letter queue to declare if an existing queue matches this fallback spec. The broker would
+    /// otherwise drop rejected messages. `None` if the spec needs no extra queue.
     pub(crate) dead_queue: Option<Box<QueueSpec>>,
 }
 
-/// The drawback of a work queue that an older version declared with `DeadLetters::Reject`.
+/// Warning for a work queue that an older version declared with `DeadLetters::Reject`.
 const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route for dead letters, which overrides your dead-letter policy: rejected jobs go to the dead-letter queue of this queue. Give the queue a new name to make your policy apply";
 
-/// The drawback of a classic dead-letter queue of a quorum queue.
+/// Warning for a quorum queue whose dead-letter queue is classic.
 const DEAD_LETTERS_ON_ONE_NODE: &str =
     "its dead letters are in a classic queue, which is on one node and is not replicated: see `upgrading.md`";
 
@@ -161,8 +161,7 @@ pub(crate) fn schedule_consumer_arguments(config: &QueueConfig) -> FieldTable {
     arguments
 }
 
-/// Returns how long a broker that applies the timeout of the consumer waits for the acknowledgement of a job.
-/// `None` on classic queues.
+/// Returns the `x-consumer-timeout` (ack timeout) for a consumer of jobs. `None` for a classic queue.
 pub(crate) fn consumer_timeout(config: &QueueConfig) -> Option<Duration> {
     (config.kind == QueueKind::Quorum).then(|| config.ack_timeout.unwrap_or(DEFAULT_CONSUMER_TIMEOUT))
 }
@@ -226,7 +225,7 @@ pub(crate) fn dead_queue_spec(queue: &str, kind: QueueKind, options: &RabbitMqOp
 }
 
 /// Returns the spec of a schedule queue of the same kind as its work queue. It is always durable, because the
-/// last firings must survive a broker restart.
+/// record of each schedule's latest run must survive a broker restart.
 pub(crate) fn schedule_queue_spec(config: &QueueConfig) -> Result<QueueSpec> {
     let spec = QueueSpec::new(&schedule_queue_name(&config.name), true, config.kind)?
         .with(ARG_SINGLE_ACTIVE_CONSUMER, AMQPValue::Boolean(true));

@@ -77,8 +77,8 @@ impl Topology {
         self.bind_to_levels(channel, channels, config).await
     }
 
-    /// Binds a queue that uses delay levels to the lowest one, because a recreated queue has lost that
-    /// binding. A refusal is `Ok`.
+    /// Binds a work queue to the exchange of delay level 0, because a recreated queue has lost that binding.
+    /// Also returns `Ok` if the queue uses no delay levels or the broker refuses.
     async fn bind_to_levels(
         &self,
         channel: &mut Option<Channel>,
@@ -171,6 +171,7 @@ impl Topology {
         .await
     }
 
+    /// Declares or verifies one queue, depending on the topology mode. Reuses an idle channel if possible.
     async fn declare_on_spare_channel(
         &self,
         channels: &Channels,

@@ -63,6 +63,7 @@ impl Topology {
         }
     }
 
+    /// Returns an error message: `refusal`, followed by the permissions that the delay queues need.
     fn permission_hint(&self, config: &QueueConfig, refusal: &str) -> String {
         let queue = &config.name;
         let holds = match has_levels(config, &self.options) {

@@ -26,8 +26,8 @@ pub const HEADER_REPLAYED_FROM: &str = "x-replayed-from";
 pub const HEADER_DELIVERY_COUNT: &str = "x-delivery-count";
 /// Number of earlier deliveries from a quorum queue, however they ended. RabbitMQ 4.3 and later write it.
 pub(crate) const HEADER_ACQUIRED_COUNT: &str = "x-acquired-count";
-/// A random number by which a process recognizes a message that it has settled. A copy that counts a
-/// redelivery has the number of its original.
+/// Random number for detecting the redelivery of a message that this process has already settled. A job that
+/// is republished to raise its redelivery count keeps the number.
 pub(crate) const HEADER_NONCE: &str = "x-nonce";
 /// W3C trace context of the enqueue, for tools that inspect messages. Workers read it from the body.
 pub const HEADER_TRACEPARENT: &str = "traceparent";
@@ -37,5 +37,5 @@ pub const HEADER_TRACESTATE: &str = "tracestate";
 pub const HEADER_SCHEDULE: &str = "x-schedule";
 /// Due time of the scheduled run, in milliseconds since the Unix epoch.
 pub const HEADER_TICK: &str = "x-tick";
-/// Sequence number of the firing within its schedule. The highest number is the current one.
+/// Version of the record of a schedule's latest run. The highest version is the current one.
 pub const HEADER_GENERATION: &str = "x-gen";

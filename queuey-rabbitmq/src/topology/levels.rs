@@ -44,9 +44,8 @@ pub(crate) fn has_levels(config: &QueueConfig, options: &RabbitMqOptions) -> boo
     config.kind == QueueKind::Quorum || options.holds == Holds::Replicated
 }
 
-/// Returns whether jobs may wait in classic hold queues if the user may not create delay levels. Before
-/// queuey had delay levels, the jobs of quorum queues waited there, and needed only permissions on
-/// `q.deferred.*`.
+/// Returns `true` if delayed jobs can use classic hold queues when the broker denies access to delay levels.
+/// Older versions used hold queues for quorum queues too, so a user may have access only to `q.deferred.*`.
 pub(crate) fn can_fall_back_to_hold_queues(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
     config.kind == QueueKind::Quorum && options.holds == Holds::AsQueue
 }
@@ -59,11 +58,12 @@ pub(crate) fn warn_of_missing_levels(queue: &str) {
     );
 }
 
-/// The levels at which a job waits, as the bits of its delay in seconds.
+/// A delay in seconds, read as a bit mask. If bit `n` is set, the job waits 2^n seconds in delay level `n`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LevelRoute(u32);
 
 impl LevelRoute {
+    /// Route for a delay of one second, which uses only level 0.
     pub(crate) const SHORTEST: LevelRoute = LevelRoute(1);
 
     /// Returns the route for `delay`, rounded up to whole seconds, at least 1. `None` above
@@ -182,6 +182,7 @@ async fn declare_level_queue(channel: &Channel, queue: &str, level: u8) -> Resul
     bound.map_err(|error| DeclareError::of(error, name.as_str()))
 }
 
+/// Returns the name that a delay level's queue and exchange share. Fails if the name is too long.
 fn level_name(queue: &str, level: u8) -> Result<ShortString, DeclareError> {
     short_name(&delay_level_name(queue, level)).map_err(local_refusal)
 }

@@ -24,7 +24,7 @@ use crate::{
 pub(crate) struct Topology {
     pub(super) options: Arc<RabbitMqOptions>,
     known: Mutex<BTreeMap<String, DeclaredQueue>>,
-    /// Queues whose drawback was logged.
+    /// Queues for which a warning about outdated arguments was logged.
     logged_drawbacks: Mutex<BTreeSet<ShortString>>,
 }
 
@@ -133,7 +133,7 @@ impl Topology {
         self.lock().values().filter(is_allowed).map(|known| known.config.clone()).collect()
     }
 
-    /// Records that the drawback of a queue is logged. Returns false if it was logged before.
+    /// Records the warning about a queue's outdated arguments as logged. Returns false if it already was.
     pub(super) fn mark_drawback_logged(&self, queue: &ShortString) -> bool {
         lock(&self.logged_drawbacks).insert(queue.clone())
     }

@@ -92,6 +92,7 @@ enum Command {
 }
 
 impl Command {
+    /// Returns true if a caller waits for the result of this command.
     fn is_waited_for(&self) -> bool {
         match self {
             Command::Settle(request) => request.reply.is_some(),
@@ -177,8 +178,8 @@ impl AckWriter {
         }
     }
 
-    /// Waits until the consumer has stopped and the channel is closed. Only this check notices the loss then,
-    /// and running jobs need to know that the broker redelivers their messages.
+    /// Waits until the consumer has stopped and the channel is closed. Without a consumer, only polling
+    /// detects a closed channel. Running jobs need to know, because the broker redelivers their messages.
     async fn closed_after_consumer_stopped(&self) {
         self.signals.consumer_stopped.cancelled().await;
         while self.channel.status().connected() {
@@ -225,6 +226,7 @@ impl AckWriter {
         }
     }
 
+    /// Requeues the deliveries that were dropped unsettled and whose requeue time satisfies `is_due`.
     async fn requeue_dropped(&mut self, is_due: impl Fn(Instant) -> bool) {
         let due = self.dropped_deliveries.iter().take_while(|(_, due)| is_due(*due)).count();
         let due = self.dropped_deliveries.drain(..due);

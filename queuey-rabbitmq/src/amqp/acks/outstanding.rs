@@ -59,10 +59,10 @@ impl Outstanding {
         Outstanding { ranges: BTreeMap::new(), highest: 0, postponed: Vec::new() }
     }
 
-    /// Returns the frames that settle `ended`, which may be unsorted. Write all frames before the next call.
-    /// Their order doesn't matter, because a run covers only its own deliveries.
+    /// Returns the frames that settle `ended`, which may be unsorted. Acks of the lowest outstanding tags
+    /// share one cumulative ack. Write all frames, in any order, before the next call.
     ///
-    /// With `may_postpone`, an ack outside the run is kept until the next call, when it may be part of a run.
+    /// With `may_postpone`, an out-of-order ack waits for the next call, whose cumulative ack may cover it.
     pub(super) fn frames_for(
         &mut self,
         ended: impl IntoIterator<Item = (u64, AckMethod)>,

@@ -82,7 +82,7 @@ pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
 pub(crate) struct DialledConnection {
     pub(crate) connection: Connection,
     pub(crate) socket: Socket,
-    /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
+    /// Socket address of the connected node. `None` if the host name resolves to only one node.
     pub(crate) node_address: Option<SocketAddr>,
     /// Time for which the password is valid. `None` if the password does not expire.
     pub(crate) valid_for: Option<Duration>,
@@ -238,8 +238,8 @@ fn attempt_timeout(left: Duration, addresses: usize) -> Duration {
     if addresses > 1 { left / 2 } else { left }
 }
 
-/// Returns true if a host name leads to other nodes than the one at `address`. One node may have an address
-/// of each IP version.
+/// Returns true if `all` has another address of the same IP version as `address`. An address of the other IP
+/// version may belong to the same node.
 fn has_other_nodes(address: SocketAddr, all: &[SocketAddr]) -> bool {
     all.iter().any(|other| *other != address && other.is_ipv4() == address.is_ipv4())
 }

@@ -103,11 +103,11 @@ pub(crate) struct LiveConnection {
     pub(crate) replaced: CancellationToken,
     /// Number of unsettled deliveries received on this connection.
     pub(crate) in_flight: Arc<AtomicUsize>,
-    /// Counter of unconfirmed publishes with a large body: each holds a clone.
+    /// Reference count of unconfirmed publishes with a large body. Each such publish holds a clone.
     pub(crate) large_publishes: Arc<()>,
     socket: Socket,
     since: Instant,
-    /// The socket address, if its host name leads to other nodes, too. `None` if it doesn't.
+    /// Socket address of the connected node. `None` if the host name resolves to only one node.
     node_address: Option<SocketAddr>,
     /// Time for which the password was valid when the connection was made. `None` if the password does not
     /// expire.
@@ -312,6 +312,7 @@ impl ConnectionHandle {
         }
     }
 
+    /// Passes an event of this connection to the log and the `on_event` callback.
     fn report(&self, event: ConnectionEvent, reason: &str) {
         self.context.reporter.report(self.label, event, reason);
     }

@@ -14,7 +14,8 @@ use super::ConnectionHandle;
 /// Interval between reports that a connection is still down.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Timer for a period in which a connection is down or blocked. Reports the remaining time on drop.
+/// Timer that reports to the observers how long a connection is down or blocked. Dropping the timer reports
+/// the time since the previous report.
 pub(super) struct OutageTimer<'a> {
     connection: &'a ConnectionHandle,
     state: fn(Duration) -> ConnectionState,

@@ -19,9 +19,8 @@ fn renewal_delay(valid_for: Duration) -> Duration {
 }
 
 impl ConnectionHandle {
-    /// Starts a task that sends a new password over a connection each time before the current one expires,
-    /// until the connection ends. A connection that was replaced still carries the jobs that came over it, so
-    /// its password is renewed as well.
+    /// Spawns a task that renews an expiring password with `connection.update-secret` until the connection
+    /// ends. Renewal continues on a replaced connection, which may still have jobs in flight.
     pub(super) fn spawn_password_renewal(&self, live: &Arc<LiveConnection>) {
         let (label, timeout, lost) = (self.label, self.dialler.timeout, live.lost.clone());
         let (Some(source), mut next) = (self.dialler.credentials.clone(), live.valid_for.map(renewal_delay))

@@ -8,7 +8,8 @@ use crate::error::{ACCESS_REFUSED, Refusal, describe, failure};
 /// Reply code for a connection that was closed by an operator or a broker shutdown.
 const CONNECTION_FORCED: u16 = 320;
 
-/// Number of connection errors with only one message in flight, after which that message counts as the cause.
+/// Number of connection errors after which a message fails as their cause. An error counts only if the
+/// message was the only recent publish in flight.
 const MAX_CONNECTION_LOSSES: u32 = 3;
 
 /// Result of [`attribute_failure`].

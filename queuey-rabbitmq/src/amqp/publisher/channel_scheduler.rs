@@ -39,11 +39,13 @@ impl<T> Batch<T> {
 /// The properties of a message that the scheduler needs.
 pub(super) trait Publishable {
     fn queue(&self) -> &ShortString;
+    /// Returns the properties that decide whether the message can share a channel.
     fn footprint(&self) -> Footprint;
+    /// Returns whether the message must be alone on its channel or connection after an error.
     fn isolation(&self) -> Isolation;
 }
 
-/// Degree to which a suspect is separated from other publishes.
+/// Separation from other publishes for a *suspect*: a message that may have closed its channel or connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Isolation {
     None,
@@ -80,9 +82,9 @@ pub(super) struct ChannelScheduler<T> {
     channels: Vec<ChannelState<T>>,
     /// Map from the name of a queue with slow confirms to the index of its reserved channel in `channels`.
     lanes: HashMap<ShortString, usize>,
-    /// The ordinary channel that is tried first in this round.
+    /// Index of the shared channel that is tried first until the next `begin_round`.
     preferred_channel: usize,
-    /// True while a suspect is in flight that must be alone on the connection.
+    /// True while a message with [`Isolation::Connection`] is in flight. All other publishes wait.
     is_isolating: bool,
     /// Time of the last publish.
     written: Instant,
@@ -92,11 +94,11 @@ pub(super) struct ChannelScheduler<T> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     Ordinary,
-    /// Publishes suspects, one at a time.
+    /// Republishes messages that may have caused a channel or connection error, one at a time.
     Probe,
     /// Reserved for queues that confirm late.
     Lane,
-    /// A former lane, whose index can be reused.
+    /// A channel that is no longer needed. Its index can be reused.
     Unused,
 }
 
@@ -147,7 +149,7 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// Queues a batch. Messages for a queue with a lane go to that lane.
+    /// Queues a batch. Messages for a slow queue go to its reserved channel (lane), if it has one.
     pub(super) fn push(&mut self, batch: Batch<T>) {
         match batch {
             Batch::One(message) => match self.lanes.get(message.queue()) {
@@ -184,7 +186,7 @@ impl<T: Publishable> ChannelScheduler<T> {
             || self.channels.iter().any(|channel| !channel.assigned.is_empty())
     }
 
-    /// Returns true if any channel is a lane.
+    /// Returns true if any channel is reserved for queues that confirm late.
     pub(super) fn has_lanes(&self) -> bool {
         self.channels.iter().any(|channel| channel.role == Role::Lane)
     }
@@ -220,6 +222,8 @@ impl<T: Publishable> ChannelScheduler<T> {
             || self.channels.iter().all(|channel| channel.load.messages() == 0)
     }
 
+    /// Returns the step that republishes the next message in isolation. `None` if there is no such message,
+    /// or the [`Role::Probe`] channel is busy.
     fn next_suspect(&mut self, now: Instant, status: &impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         let suspect = self.suspects.front()?;
         let probe = self.channels.iter().position(|channel| channel.role == Role::Probe)?;
@@ -288,8 +292,8 @@ impl<T: Publishable> ChannelScheduler<T> {
         }
     }
 
-    /// Handles a channel with nothing left in flight: ends the isolation, or closes a lane that has caught
-    /// up.
+    /// Handles a channel with nothing left in flight. For [`Role::Probe`], other publishes resume. A
+    /// [`Role::Lane`] channel is freed if its confirms were on time and no messages wait for it.
     fn on_drained(&mut self, index: usize) {
         let channel = &mut self.channels[index];
         let was_late = std::mem::take(&mut channel.late);
@@ -301,7 +305,7 @@ impl<T: Publishable> ChannelScheduler<T> {
     }
 
     /// Queues the unconfirmed messages of a closed channel again, in order and ahead of waiting messages.
-    /// Suspects go to the probe channel.
+    /// Messages that may have caused the close are queued for republishing in isolation.
     pub(super) fn on_channel_closed(&mut self, index: usize, in_doubt: Vec<T>) {
         self.channels[index].load = ChannelLoad::default();
         let is_lane = self.channels[index].role == Role::Lane;

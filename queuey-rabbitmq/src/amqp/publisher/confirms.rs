@@ -36,7 +36,8 @@ pub(super) enum ConfirmPoll<R> {
         acked: bool,
         returned: Option<R>,
     },
-    /// The confirm failed. If the message was returned, later acks on the channel stay in doubt forever.
+    /// The confirm failed. If the broker also returned the message, later acks on the channel no longer prove
+    /// that their messages were routed.
     Lost,
 }
 
@@ -48,6 +49,7 @@ enum ConfirmState {
     Lost,
 }
 
+/// A tracked publish, with the state of its confirm and its `basic.return`.
 #[derive(Debug)]
 struct Publish<T> {
     value: T,
@@ -67,7 +69,8 @@ pub(super) struct ConfirmTracker<T> {
     free: Vec<usize>,
     published: u64,
     pending: usize,
-    /// Number of returned publishes without a confirm. While above zero, all acks are in doubt.
+    /// Number of publishes with a `basic.return` but no confirm. While it is above zero, an acked message may
+    /// still turn out to be unroutable.
     unconfirmed_returns: usize,
     /// Slots for `report_outcomes` to check: changed since the last call, or acked but in doubt.
     changed: Vec<usize>,

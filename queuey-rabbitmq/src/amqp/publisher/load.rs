@@ -74,6 +74,7 @@ impl ChannelLoad {
         !self.closed && self.messages < MAX_IN_FLIGHT_MESSAGES
     }
 
+    /// Returns the number of unconfirmed messages.
     pub(super) fn messages(&self) -> usize {
         self.messages
     }

@@ -28,6 +28,7 @@ use crate::amqp::{channels::Channel, connection::LiveConnection, message::Messag
 /// Future that publishes a message and waits for its confirm. It takes a kilobyte, so its box is reused.
 type ConfirmFuture = ReusableBoxFuture<'static, lapin::Result<Confirmation>>;
 
+/// An in-flight request, and the time since which it waits for its confirm.
 struct Publish {
     request: PublishRequest,
     since: Instant,
@@ -230,6 +231,7 @@ async fn publish(channel: Channel, message: Arc<Message>) -> lapin::Result<Confi
 #[derive(Clone)]
 struct WakeSet(Arc<WokenList>);
 
+/// State shared by a [`WakeSet`] and the wakers of its slots.
 struct WokenList {
     woken: Mutex<Vec<usize>>,
     /// Waker of the task that polls the window.
@@ -242,6 +244,7 @@ struct WakeHandle {
     waker: Waker,
 }
 
+/// State of one slot's waker. `is_listed` keeps the slot from being added to the [`WakeSet`] twice.
 struct WakeState {
     index: usize,
     is_listed: AtomicBool,

@@ -50,6 +50,7 @@ struct ConfirmChannel {
 }
 
 impl ConfirmChannel {
+    /// Returns true if the channel is open on the current connection and needs no replacement.
     fn is_usable(&self) -> bool {
         let LiveConnection { lost, replaced, .. } = &*self.live;
         !self.needs_replacement
@@ -176,7 +177,8 @@ impl PublishWriter {
         Poll::Pending
     }
 
-    /// Polls the timer while requests or lanes exist. Returns `Ready` when the writer should exit.
+    /// Polls the timer while there are requests, or channels reserved for slow queues. Returns `Ready` when
+    /// the writer should exit.
     fn poll_idle(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
         if self.scheduler.is_idle() {
             if self.request_queue.is_closed() {

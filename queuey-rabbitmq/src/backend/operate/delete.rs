@@ -50,6 +50,7 @@ pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> 
     }
 }
 
+/// Makes one attempt to delete a queue, and its exchange if the queue is a delay level.
 async fn try_delete(
     live: &Arc<LiveConnection>,
     queue: &ShortString,

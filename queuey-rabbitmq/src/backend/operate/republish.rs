@@ -20,7 +20,8 @@ use crate::{
 /// Delivery count at which dead letters are republished: half of the broker's default limit.
 const REPUBLISH_AT_DELIVERY_COUNT: u32 = 10;
 
-/// Delivery count from which a failed republish also fails the read, before the broker drops messages.
+/// Delivery count from which dead letters can be read only after a successful republish. More reads could
+/// reach the delivery limit, at which the broker drops messages.
 const MAX_DELIVERY_COUNT: u32 = 16;
 
 /// Messages republished per batch. A killed process leaves at most this many duplicates.

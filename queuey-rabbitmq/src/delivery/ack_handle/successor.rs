@@ -19,7 +19,8 @@ use crate::{
     topology::DEFAULT_ACK_TIMEOUT,
 };
 
-/// Minimum time to retry a successor, even after a long job. Capped at half of the ack timeout.
+/// Minimum time to retry the publish of a [`Successor`], even after a long job. Capped at half of the ack
+/// timeout.
 const MIN_RETRY_PERIOD: Duration = Duration::from_secs(30);
 
 /// Time for which a settlement continues after its caller has dropped the future.
@@ -38,8 +39,9 @@ const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 impl AckHandle {
-    /// Publishes `successor` with retries, then acks the original. Stops retrying on a permanent error or a
-    /// lost delivery, and requeues the original after about half of the ack timeout.
+    /// Publishes the message that replaces this delivery, such as a retry or dead letter, then acks the
+    /// delivery. Retries the publish until the error is permanent or the delivery is lost. After about half
+    /// of the ack timeout, requeues the delivery instead.
     pub(crate) async fn publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
         let ack_handle = self.clone();
         self.spawn_settlement(
@@ -106,8 +108,8 @@ impl AckHandle {
         self.after_publish(published).await
     }
 
-    /// Acknowledges the delivery if its successor was published. If not, the delivery may be settled in
-    /// another way, unless it is lost.
+    /// Acks the delivery if the publish of its replacement succeeded. Otherwise fails with `Lost` if the
+    /// delivery is lost, or with `Permanent` if it can still be settled.
     async fn after_publish(&self, published: Result<()>) -> Result<(), SettleFailure> {
         match published {
             Ok(()) => self.ack_replaced().await,

@@ -9,12 +9,12 @@ use lapin::types::ShortString;
 
 use super::{Batch, ChannelScheduler, ChannelState, Publishable, Role};
 
-/// Maximum number of lanes. Further late queues stay on the ordinary channels.
+/// Maximum number of lanes: channels reserved for slow queues. Further slow queues use the shared channels.
 const MAX_LANES: usize = 16;
 
 impl<T: Publishable> ChannelScheduler<T> {
-    /// Records that `queues` confirm late on a channel, and makes the channel their lane. Returns false if
-    /// the channel is already a lane, or [`MAX_LANES`] is reached.
+    /// Records that `queues` confirm late on a channel, and reserves the channel for them as a lane. Returns
+    /// false if the channel is already reserved, or [`MAX_LANES`] is reached.
     pub(crate) fn on_late_confirms(
         &mut self,
         index: usize,

@@ -18,7 +18,7 @@ use crate::{
     error::clone_reason,
 };
 
-/// Age at which a pending confirm is late, and its queue gets a lane.
+/// Age at which a pending confirm is late, and its channel is reserved for the slow queue.
 const LATE_CONFIRM_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Time for which new requests fail immediately after the broker denied the permission to publish.
@@ -61,13 +61,14 @@ impl PublishWriter {
         count_recent == 1
     }
 
-    /// Takes the window of a slot and drops its channel, because a channel must never get a second window.
+    /// Takes the in-flight publishes of a slot. Also drops the channel, because one [`PublishWindow`] must
+    /// track all publishes of a channel.
     fn take_window(&mut self, index: usize) -> PublishWindow {
         let slot = std::mem::replace(&mut self.slots[index], ChannelSlot::new(&self.request_queue));
         slot.window
     }
 
-    /// Expires requests, moves late queues to lanes, and abandons channels whose confirms have timed out.
+    /// Expires requests, reserves channels for slow queues, and abandons channels whose confirms timed out.
     pub(super) fn on_timer(&mut self, now: Instant) {
         self.publish_timer.update(now, self.connection.is_blocked());
         self.expire_requests();
