@@ -161,7 +161,8 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
     }
 
-    /// Subscribes to the schedule queue of `queue`, which makes the worker eligible as its schedule leader.
+    /// Subscribes to the queue that stores the schedule state of `queue`. One subscriber at a time is the
+    /// leader, which enqueues the scheduled jobs.
     ///
     /// # Errors
     ///
@@ -215,8 +216,8 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
     }
 
-    /// Returns true if `queue` has a pause marker, which pauses workers that have no control log. The default
-    /// returns false.
+    /// Returns true if the marker queue `{queue}.paused` exists. Workers without a control log pause `queue`
+    /// while the marker exists. The default returns false.
     ///
     /// # Errors
     ///
@@ -226,7 +227,8 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Ok(false) })
     }
 
-    /// Returns an `Arc<dyn Operate>` in a box if operators can use this backend, and `None` by default.
+    /// Returns the queue administration interface as a boxed `Arc<dyn Operate>`. The default returns `None`,
+    /// which means that the backend has no such interface.
     ///
     /// An implementation of [`Operate`](crate::operate::Operate) returns `Some(Box::new(self as Arc<dyn
     /// Operate>))`, so that operators can use the backend that `queuey::connect` returns.

@@ -24,7 +24,9 @@ where
 macro_rules! impl_deserialize_keys {
     ($keys:ident { $($key:ident),+ $(,)? } $expecting:literal) => {
         impl<'de> serde::Deserialize<'de> for $keys {
+            /// Deserializes the whole struct from a map.
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                /// Visitor that reads each map entry into the field of the same name.
                 struct Visitor;
                 impl<'de> serde::de::Visitor<'de> for Visitor {
                     type Value = $keys;

@@ -38,7 +38,8 @@ use crate::{
 /// Time limit for reading a log to its end, and for publishing a change and reading it back.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time without entries after which a log counts as fully read, if the barrier is still unconfirmed.
+/// Idle time after which a log counts as fully read. It applies only until the broker confirms the reader's
+/// end marker, a [`Request::Barrier`].
 const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of reading the existing messages of a log.
@@ -103,8 +104,10 @@ impl Member {
         Ok(member)
     }
 
-    /// Publishes a barrier and reads the log up to it. A broker that blocks publishers still delivers, so
-    /// reading also ends after `READ_IDLE_TIMEOUT` if entries arrived but the confirm didn't.
+    /// Reads the existing messages: publishes an end marker (a barrier), and reads the log up to that marker.
+    ///
+    /// A broker that blocks publishers still delivers. Reading therefore also ends after `READ_IDLE_TIMEOUT`
+    /// if entries arrived and the marker is unconfirmed.
     async fn catch_up(&mut self) -> CatchUpOutcome {
         let barrier = Message::barrier(Uuid::now_v7().to_string());
         let (mut publishing, mut is_confirmed, mut has_received) =

@@ -84,14 +84,14 @@ pub trait Operate: Backend {
     ) -> BoxFuture<'a, Result<()>>;
 }
 
-/// A backend that may support operators: each [`Operate`], and the `dyn Backend` that `queuey::connect`
-/// returns.
+/// A backend that may support queue administration. Implemented for each [`Operate`], and for the `dyn
+/// Backend` that `queuey::connect` returns.
 pub trait Operable: Backend {
-    /// Returns the interface for operators.
+    /// Returns the queue administration interface.
     ///
     /// # Errors
     ///
-    /// [`Error::Backend`] if the backend does not support operators.
+    /// [`Error::Backend`] if the backend does not support queue administration.
     fn operate(self: Arc<Self>) -> Result<Arc<dyn Operate>>;
 }
 
@@ -277,7 +277,7 @@ pub struct Level {
 }
 
 impl Level {
-    /// Creates a level from its counts.
+    /// Creates the message and consumer counts of a queue.
     pub fn new(ready: u64, consumers: u64) -> Self {
         Level { ready, consumers }
     }

@@ -41,6 +41,7 @@ impl Rate {
         (tenth as usize).clamp(1, max)
     }
 
+    /// Returns the time that `count` jobs take at this rate.
     fn duration_of(self, count: usize) -> Duration {
         Duration::from_secs(self.seconds).mul_f64(count as f64 / f64::from(self.count.get()))
     }

@@ -31,7 +31,7 @@ pub enum Request {
     Report,
     /// Asks the worker with this id to shut down gracefully.
     Drain(String),
-    /// Asks each worker that has a schedule for the job that the schedule enqueues, as an
+    /// Requests the job that a schedule would enqueue. Each worker with that schedule replies with an
     /// [`Envelope`](crate::Envelope). No job is enqueued.
     Scheduled {
         /// The queue of the schedule.

@@ -20,31 +20,35 @@ mod shape;
 use difference::{JsonPath, first_difference};
 use shape::{ShapeError, new_fingerprints};
 
-/// Maximum number of fingerprints per job type. A type that reaches it probably uses data as field names, so
-/// new fingerprints no longer trigger a check.
+/// Maximum number of fingerprints (hashes of payload structure) per job type. A type that reaches it probably
+/// uses data as field names, so new fingerprints no longer trigger a check.
 const MAX_FINGERPRINTS: usize = 4096;
-/// Maximum total size of the payloads per job type that are checked because of new fingerprints.
+/// Total size of checked payloads per job type after which a new payload structure no longer triggers a
+/// check.
 const MAX_VERIFIED_BYTES: usize = 64 * 1024 * 1024;
 
-/// Verified shapes by job type. User code must never run while the lock is held.
+/// Cache of the payload structures (fields and kinds of values) that passed the round-trip check, by job
+/// type. User code must never run while the lock is held.
 static VERIFIED_SHAPES: LazyLock<RwLock<HashMap<TypeId, Arc<VerifiedShapes>>>> =
     LazyLock::new(RwLock::default);
 
-/// The fingerprints of all jobs of one type that passed the check.
+/// Payload structures of one job type that passed the round-trip check.
 #[derive(Clone, Default)]
 struct VerifiedShapes {
-    /// Sorted for binary search.
+    /// Hashes from [`new_fingerprints`], sorted for binary search.
     fingerprints: Vec<u64>,
     /// Total size of the checked payloads.
     verified_bytes: usize,
 }
 
 impl VerifiedShapes {
+    /// Returns a snapshot of the cache for `J`, which is empty before the first check.
     fn of<J: Job>() -> Arc<Self> {
         let known = VERIFIED_SHAPES.read().unwrap_or_else(PoisonError::into_inner);
         known.get(&TypeId::of::<J>()).cloned().unwrap_or_default()
     }
 
+    /// Adds the fingerprints and the size of a payload that passed the check to the cache for `J`.
     fn record<J: Job>(new: &[u64], verified_bytes: usize) {
         let mut known = VERIFIED_SHAPES.write().unwrap_or_else(PoisonError::into_inner);
         let known = Arc::make_mut(known.entry(TypeId::of::<J>()).or_default());
@@ -95,6 +99,7 @@ pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripErr
     Ok(())
 }
 
+/// Deserializes `text` and serializes the result again. Fails if `text` is unreadable or a value changes.
 fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) -> Result<(), RoundTripError> {
     let decoded: J = serde_json::from_str(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
     if let Some(ShapeError::NotFinite(path)) = shape_error
@@ -114,10 +119,12 @@ fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) ->
     }
 }
 
+/// Builds the error for a value at `path` that the round trip changed.
 fn changed_error(path: &JsonPath, advice: &str) -> RoundTripError {
     RoundTripError { why: format!("{path} comes back as something else; {advice}"), source: None }
 }
 
+/// Builds the error for a payload that its own job type can't deserialize.
 fn unreadable_error(text: &str, error: serde_json::Error) -> RoundTripError {
     let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     let offset = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);

@@ -103,6 +103,7 @@ struct PartialEnvelope {
 }
 
 impl PartialEnvelope {
+    /// Reads the next value of `map` into the field that `key` names.
     fn read<'de, A: MapAccess<'de>>(&mut self, key: Key, map: &mut A) -> Result<(), A::Error> {
         match key {
             Key::JobId => read_once(&mut self.job_id, "job_id", map),
@@ -165,6 +166,7 @@ fn parse_trace(traceparent: Option<&RawValue>, tracestate: Option<&RawValue>) ->
     TraceContext::new(&text(traceparent?)?, tracestate.and_then(text).as_deref())
 }
 
+/// Reads the next value of `map` into `slot`. Fails with a duplicate-field error if `slot` is already set.
 fn read_once<'de, T: Deserialize<'de>, A: MapAccess<'de>>(
     slot: &mut Option<T>,
     name: &'static str,
@@ -177,6 +179,7 @@ fn read_once<'de, T: Deserialize<'de>, A: MapAccess<'de>>(
     Ok(())
 }
 
+/// Name of a field in an envelope's JSON object.
 enum Key {
     JobId,
     JobType,

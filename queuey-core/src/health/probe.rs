@@ -102,6 +102,7 @@ impl BackendProbe {
 }
 
 impl ProbeState {
+    /// Updates the start times of connection problems from `health`, and returns the connection's status.
     fn connection(&mut self, health: &Health, now: Instant) -> ConnectionStatus {
         let outage_start = health.reconnecting.as_ref().map(|reconnecting| reconnecting.since);
         if std::mem::replace(&mut self.outage_start, outage_start) != outage_start {

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
 use crate::duration::format_short;
 
-/// Heartbeat age at which liveness fails. Even an idle dispatcher updates its heartbeat every few seconds.
+/// Heartbeat age at which liveness fails. Even an idle main loop updates its heartbeat every few seconds.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
 
 /// Time past the shutdown timeout after which liveness fails. The cleanup normally takes under a second.
@@ -179,6 +179,7 @@ fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
     }
 }
 
+/// Fails liveness if the worker's main loop has stalled for [`MAX_HEARTBEAT_AGE`].
 fn check_dispatcher(phase: Phase) -> Finding {
     match phase {
         Phase::Working { heartbeat_age, .. } if heartbeat_age >= MAX_HEARTBEAT_AGE => Finding::new(

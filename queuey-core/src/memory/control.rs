@@ -41,6 +41,7 @@ struct LogState {
 }
 
 impl ControlLogs {
+    /// Subscribes to the log `name` from its oldest entry. Creates the log if it is missing.
     pub(super) fn join(&self, name: &str, closed: Arc<Cancellation>) -> Joined {
         let log =
             self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default().clone();

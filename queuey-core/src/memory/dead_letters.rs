@@ -63,6 +63,7 @@ impl DeadLetterQueue {
         std::mem::take(&mut self.entries).len()
     }
 
+    /// Returns the dead-lettered jobs with their reasons.
     pub(super) fn jobs(&self) -> Vec<(Envelope, String)> {
         let job = |entry: &StoredDeadLetter| match &entry.body {
             Body::Job(envelope) => Some(((**envelope).clone(), entry.death.reason.clone())),
@@ -71,6 +72,7 @@ impl DeadLetterQueue {
         self.entries.iter().filter_map(job).collect()
     }
 
+    /// Returns the body and the parse error of each malformed message.
     pub(super) fn malformed(&self) -> Vec<(Vec<u8>, String)> {
         let malformed = |entry: &StoredDeadLetter| match &entry.body {
             Body::Job(_) => None,

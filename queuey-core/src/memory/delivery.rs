@@ -60,6 +60,7 @@ impl Consumer {
         Box::pin(ConsumerStream { consumer: Arc::new(consumer), next_due: None })
     }
 
+    /// Returns true if the consumer has reached its prefetch limit.
     fn is_full(&self) -> bool {
         self.unsettled.load(SeqCst) >= self.prefetch
     }

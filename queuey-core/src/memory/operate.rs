@@ -88,6 +88,7 @@ impl Shared {
             .ok_or_else(|| Error::NoQueue(name.to_owned()))
     }
 
+    /// Opens an exclusive cursor over a dead-letter queue. Fails for a job queue.
     fn read(&self, name: &str) -> Result<Box<dyn Reading>> {
         match self.find(name)? {
             ResolvedQueue::DeadLetters(queue) => match DeadLetterBrowser::begin(&queue) {
@@ -100,6 +101,7 @@ impl Shared {
         }
     }
 
+    /// Appends a raw message to the job queue or dead-letter queue `name`.
     fn put(&self, name: &str, message: &Message) -> Result<()> {
         check_size(message.body.len())?;
         let put = queue::Message::from_bytes(message.body.clone());

@@ -224,6 +224,8 @@ impl MemoryQueue {
         }
     }
 
+    /// Removes the expired messages at the head of each priority level. They are dead-lettered on a quorum
+    /// queue or with `dead_letter_expired`, and otherwise dropped.
     fn expire(&self, state: &mut State, now: Instant) {
         let is_expired =
             |message: &Message| message.meta.expires_at.is_some_and(|expires_at| expires_at <= now);
@@ -316,6 +318,7 @@ impl MemoryQueue {
 }
 
 impl State {
+    /// Returns the ready messages of one priority.
     fn ready_at(&mut self, priority: u8) -> &mut VecDeque<Message> {
         self.ready.entry(Reverse(priority)).or_default()
     }

@@ -11,7 +11,7 @@ use crate::recurring::{Listing, Notice, Received};
 /// Display name of the leader. All workers of a memory backend share one process.
 pub(super) const LEADER_NAME: &str = "this process";
 
-/// The notices of the schedules of a queue.
+/// Queue that stores the schedule state of one job queue, and delivers to a single active consumer.
 #[derive(Default)]
 pub(super) struct ScheduleQueue(Mutex<State>);
 
@@ -30,6 +30,7 @@ struct Subscriber {
 }
 
 impl ScheduleQueue {
+    /// Returns the leader's name and the last-run record of each schedule.
     pub(super) fn listing(&self) -> Listing {
         let state = self.lock();
         let notices = state.unacked.values().chain(state.ready.iter().map(|(_, notice)| notice));

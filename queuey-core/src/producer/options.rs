@@ -32,6 +32,7 @@ pub struct EnqueueOptions {
     job_id: Option<Uuid>,
 }
 
+/// Time at which a job is to enter its queue, as the caller specified it.
 #[derive(Debug, Clone, Copy, Default)]
 enum RequestedTime {
     #[default]
@@ -41,7 +42,7 @@ enum RequestedTime {
     At(SystemTime),
 }
 
-/// [`RequestedTime`] with a point in time converted to a delay from now.
+/// Timing of a publish: immediate, delayed, or deferred (delayed with the top priority).
 #[derive(Debug, Clone, Copy)]
 pub(super) enum PublishMode {
     Now,

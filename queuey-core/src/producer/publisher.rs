@@ -17,6 +17,7 @@ use crate::{
     propagator::{Propagation, Propagator},
 };
 
+/// Non-generic part of a producer. It publishes envelopes, traces them and reports the results to observers.
 #[derive(Clone)]
 pub(super) struct Publisher {
     backend: Arc<dyn Backend>,
@@ -109,6 +110,7 @@ struct PublishTimer {
 }
 
 impl PublishObservers {
+    /// Returns the observers of `queues`, with `observer` added for each queue.
     fn with(&self, queues: impl Iterator<Item = &'static str>, observer: impl Observer) -> Self {
         let observer = Arc::new(observer);
         let add_to_queue = |queue| {

@@ -20,23 +20,24 @@ pub struct Firing {
     pub rule: String,
     /// Display name of the worker that fired. Empty if the schedule has yet to fire under this rule.
     pub by: String,
-    /// Time since which the leaders have lacked this schedule, in milliseconds since the Unix epoch. `None`
-    /// if the leader has it configured.
+    /// Time since which this schedule is missing from the leader's configuration, in milliseconds since the
+    /// Unix epoch. `None` if the leader has the schedule.
     pub unknown_since: Option<u64>,
 }
 
 impl Firing {
-    /// Returns true if this firing wins over `other`, which belongs to the same schedule.
+    /// Returns true if this record replaces `other`, a record of the same schedule.
     pub(crate) fn supersedes(&self, other: &Firing) -> bool {
         // For equal generations the earlier time wins, so that no run is skipped.
         (self.generation, other.tick) > (other.generation, self.tick)
     }
 
-    /// Resets the generation to zero, so that any regular firing on the schedule queue wins over this one.
+    /// Resets the record's version to zero, so that any regular record on the schedule queue replaces it.
     pub(crate) fn into_fallback(self) -> Firing {
         Firing { generation: 0, ..self }
     }
 
+    /// Returns true if the record has version zero, so that any regular record replaces it.
     pub(crate) fn is_fallback(&self) -> bool {
         self.generation == 0
     }
@@ -46,14 +47,14 @@ impl Firing {
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Notice {
-    /// The last firing of a schedule.
+    /// The record of a schedule's last run.
     Fired(Firing),
     /// Marker with a unique id. When a new leader receives its own barrier, it has all earlier notices.
     Barrier(Uuid),
     /// A job whose publish has an unknown outcome, for example because the connection broke before the
     /// confirm.
     Doubt {
-        /// The firing that was published with the job.
+        /// The last-run record that was published with the job.
         firing: Firing,
         /// The job.
         job: Box<Envelope>,
@@ -67,7 +68,7 @@ pub enum Notice {
     Unknown,
 }
 
-/// Result of a publish through a [`Seat`](super::Seat).
+/// Result of a publish through a [schedule queue subscription](super::Seat).
 #[derive(Debug)]
 pub enum Told {
     /// All target queues confirmed the message.

@@ -14,12 +14,12 @@ use crate::clock;
 pub struct Listing {
     /// Name of the worker that fires the schedules. `None` if there is no leader.
     pub leader: Option<String>,
-    /// The last firing of each schedule, sorted by name.
+    /// The last-run record of each schedule, sorted by name.
     pub schedules: Vec<Firing>,
 }
 
 impl Listing {
-    /// Creates a listing. Keeps the firing with the highest generation for each schedule.
+    /// Creates a listing. Keeps the newest version of each schedule's last-run record.
     pub fn new(leader: Option<String>, firings: impl IntoIterator<Item = Firing>) -> Self {
         let mut schedules: Vec<Firing> = Vec::new();
         for firing in firings {

@@ -43,8 +43,8 @@ pub(crate) enum Due {
 impl CatchUp {
     /// Returns the run to fire now or the time to wait for, given that all runs up to `last` are done.
     ///
-    /// `lag` extends the allowed lateness by the milliseconds that the previous leader would have fired
-    /// later.
+    /// `lag` is added to the allowed lateness, in milliseconds. It covers a previous leader whose time zone
+    /// data made runs due later.
     pub(crate) fn due(self, rule: &Recurrence, last: u64, lag: u64, now: u64) -> Due {
         let (max_runs, within) = match self.missed {
             Missed::Skip => (1, Some(SKIP_GRACE)),

@@ -64,7 +64,7 @@ impl Recurrence {
         }
     }
 
-    /// Returns the run of this rule that another worker fired at `fired`.
+    /// Maps `fired`, the due time that another worker recorded for a run, to this worker's due time.
     ///
     /// A worker with other time zone data may have fired the next run up to three hours early. Returns that
     /// next run if `fired` is closer to it than to the run before, otherwise `fired`.

@@ -115,6 +115,7 @@ impl ScheduleRegistration {
         }
     }
 
+    /// Returns the registered schedules, each with `J::default()` as its job.
     fn scheduled<J: Job + Default>(&self) -> Vec<ScheduledJob> {
         let schedules = (self.schedules)().into_iter();
         schedules.map(|schedule| ScheduledJob::new(schedule.job(|_| J::default()), self.place)).collect()

@@ -10,11 +10,13 @@ use super::{
 };
 use crate::{BoxFuture, envelope::Envelope, error::Result};
 
-/// An unacknowledged notice with its delivery tag for [`Seat::let_go`].
+/// An unacknowledged message of a schedule queue, with the delivery tag to [acknowledge](Seat::let_go) it.
 pub type Received = (u64, Notice);
 
-/// Stream of notices from a schedule queue. Ends when the subscription is lost; the broker then redelivers
-/// the unacknowledged notices to the next subscriber.
+/// Stream of the messages of a schedule queue, which stores the last run of each schedule.
+///
+/// The stream ends when the subscription is lost. The broker then redelivers the unacknowledged messages to
+/// the next subscriber.
 pub type Notices = Pin<Box<dyn Stream<Item = Received> + Send>>;
 
 /// A subscription to a schedule queue. The broker delivers to one subscriber at a time (single active
@@ -26,17 +28,17 @@ pub trait Seat: Send + Sync {
     /// Returns the display name of the subscribed worker.
     fn name(&self) -> &str;
 
-    /// Publishes a job to its queue and its firing to the schedule queue in one step. If the worker crashes,
-    /// both arrive or neither does.
+    /// Publishes a job to its queue and the record of this run to the schedule queue in one step. If the
+    /// worker crashes, both arrive or neither does.
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told>;
 
     /// Publishes a notice to the schedule queue.
     fn tell<'a>(&'a self, notice: &'a Notice) -> BoxFuture<'a, Told>;
 
-    /// Republishes a job to its queue, without a firing.
+    /// Republishes a job to its queue, and leaves the schedule queue unchanged.
     fn repeat<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, Told>;
 
-    /// Answers a [question](Notice::Question).
+    /// Replies to a [request for the list of schedules](Notice::Question).
     fn answer<'a>(&'a self, reply_to: &'a str, listing: &'a Listing) -> BoxFuture<'a, ()>;
 
     /// Acknowledges the notice with this delivery tag.

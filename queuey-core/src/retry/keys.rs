@@ -44,6 +44,7 @@ impl_deserialize_keys!(RetryKeys {
     max_attempts, backoff, delay, base, factor, max, delays, jitter, give_up_after,
 } "the keys of a retry policy");
 
+/// Value of the `jitter` key: a boolean that switches full jitter on or off, or a fraction of the delay.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(untagged)]
 enum JitterKey {

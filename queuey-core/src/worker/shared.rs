@@ -20,9 +20,9 @@ use crate::{
     },
 };
 
-/// Settings and shutdown signals of a worker, and the state of each topic.
+/// Settings and shutdown signals of a worker, and the state of each subsystem.
 ///
-/// A topic (`pause`, `schedules`, `control`, `health`) holds only the parts that it needs, and never this
+/// A subsystem (`pause`, `schedules`, `control`, `health`) holds only the parts that it needs, and never this
 /// struct.
 pub(crate) struct WorkerShared {
     pub(crate) settings: Arc<Settings>,
@@ -41,7 +41,7 @@ pub(crate) struct WorkerShared {
 }
 
 impl WorkerShared {
-    /// Creates the state of each topic. `control_log` is `None` if the worker ignores control messages.
+    /// Creates the state of each subsystem. `control_log` is `None` if the worker ignores control messages.
     pub(crate) fn new(
         settings: Settings,
         schedules: Vec<QueueSchedules>,

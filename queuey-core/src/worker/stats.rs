@@ -76,6 +76,7 @@ impl Counts {
         self.dead.values().sum()
     }
 
+    /// Adds the counts of `other`, and keeps the larger `latency`.
     fn add(&mut self, other: &Counts) {
         self.started += other.started;
         self.succeeded += other.succeeded;

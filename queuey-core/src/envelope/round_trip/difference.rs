@@ -158,6 +158,7 @@ fn normalize_string(text: &str) -> Option<String> {
     Some(if words.is_empty() { text.split_whitespace().collect() } else { words })
 }
 
+/// Returns true for two floats within [`FLOAT_TOLERANCE`], or two strings that are equal after normalization.
 fn is_same_leaf(written: &str, reencoded: &str) -> bool {
     match (parse_float(written), parse_float(reencoded)) {
         (Some(one), Some(other)) => (one - other).abs() <= FLOAT_TOLERANCE * one.abs().max(other.abs()),

@@ -16,11 +16,15 @@ const MAX_NEW_FINGERPRINTS: usize = 1024;
 const NULL: u64 = 1;
 const BOOL: u64 = 2;
 const INTEGER: u64 = 3;
+/// Kind of an integer that needs more than 64 bits.
 const WIDE_INTEGER: u64 = 4;
 const FLOAT: u64 = 5;
 const STRING: u64 = 6;
+/// Kind of an empty list or map.
 const EMPTY: u64 = 7;
+/// Kind of a list or map with entries.
 const NON_EMPTY: u64 = 8;
+/// Kind of a struct or tuple.
 const FIELDS: u64 = 9;
 /// Flag that marks a value as an enum variant in a fingerprint. The low 32 bits hold the variant index.
 const VARIANT: u64 = 1 << 32;
@@ -54,6 +58,7 @@ pub(super) fn new_fingerprints(job: &impl Serialize, known: &[u64]) -> Result<Ve
     Ok(fingerprints.new)
 }
 
+/// Collector of the structure hashes of one job that are missing from `known`.
 struct Fingerprints<'a> {
     known: &'a [u64],
     new: Vec<u64>,
@@ -109,6 +114,7 @@ impl<'a, 'k> ShapeSerializer<'a, 'k> {
         Ok(hash)
     }
 
+    /// Returns the serializer for the content of an enum variant.
     fn variant(self, index: u32, variant: &'static str) -> Self {
         ShapeSerializer {
             hash: mix(self.hash, VARIANT | u64::from(index)),
@@ -118,6 +124,7 @@ impl<'a, 'k> ShapeSerializer<'a, 'k> {
         }
     }
 
+    /// Returns the serializer for the elements of this value. Fails if the value is nested too deeply.
     fn compound(self, has_fields: bool) -> Result<CompoundSerializer<'a, 'k>, ShapeError> {
         if self.depth >= MAX_DEPTH {
             return Err(ShapeError::Inconclusive);
@@ -158,6 +165,7 @@ impl CompoundSerializer<'_, '_> {
             .map_err(|shape_error| self.add_parent_path(shape_error, |path| path.prepend_index(index)))
     }
 
+    /// Prepends the element's name or index to the path in an error, and then the enclosing variant, if any.
     fn add_parent_path(
         &self,
         shape_error: ShapeError,
@@ -177,6 +185,7 @@ impl CompoundSerializer<'_, '_> {
         Ok(())
     }
 
+    /// Records the set of fields, if the value has fields, and returns the kind of the value.
     fn finish(self) -> u64 {
         if self.has_fields {
             self.serializer.fingerprints.record(self.serializer.hash, self.field_set_hash);

@@ -34,10 +34,11 @@ mod schedule_state;
 pub(crate) use schedule_state::ScheduleRule;
 use schedule_state::{ScheduleState, Step};
 
-/// Time that a new leader waits for late firings before it treats a schedule as new.
+/// Time that a new leader waits for a schedule's last-run record before it treats the schedule as new.
 const TAKEOVER_GRACE_MS: u64 = 2_000;
 
-/// Interval at which followers and candidates publish a barrier.
+/// Interval at which a worker that isn't the leader publishes a marker, a [`Notice::Barrier`]. The marker's
+/// delivery shows its receiver that it is the active consumer.
 const BARRIER_INTERVAL_MS: u64 = 60_000;
 
 /// Delay after a failed republish of an unconfirmed job.
@@ -46,13 +47,13 @@ const REPUBLISH_BACKOFF_MS: u64 = 1_000;
 /// An action that the caller of [`Leader::poll`] must perform.
 #[derive(Debug, PartialEq)]
 pub(crate) enum LeaderAction {
-    /// Publish the job of a scheduled run together with its firing.
+    /// Publish the job of a scheduled run together with the record of that run.
     Fire(Firing),
     PublishNotice(Notice),
     /// Republish a job that may already be on its queue.
     Republish(UnconfirmedJob),
     Ack(u64),
-    /// Drop the saved job of this firing, because the job queue definitely rejected it.
+    /// Stop tracking this run's job as unconfirmed, because the job queue definitely rejected the job.
     ForgetRejected(Firing),
     /// Send the listing to this reply address.
     ReplyWithListing(String, Listing),
@@ -167,7 +168,7 @@ impl Leader {
         }
     }
 
-    /// Handles the result of publishing a firing, with or without a job.
+    /// Handles the result of publishing a last-run record, with or without a job.
     pub(crate) fn on_publish_result(&mut self, firing: &Firing, outcome: &Told, now: u64) {
         self.adjust_for_clock_rollback(now);
         if let Some(state) = self.schedules.get_mut(&firing.schedule) {
@@ -198,8 +199,8 @@ impl Leader {
         }
     }
 
-    /// Returns the last firings after a lost subscription; empty unless this worker was the leader. The
-    /// worker publishes them for the next leader, because they are the only copy if the queue was deleted.
+    /// Returns the last-run records after a lost subscription; empty unless this worker was the leader. The
+    /// worker publishes the records for the next leader, in case the schedule queue was deleted.
     pub(crate) fn into_last_firings(self) -> Vec<Firing> {
         match self.role {
             LeaderRole::Leader { .. } => {
@@ -309,7 +310,8 @@ impl Leader {
         LeaderPoll::WaitUntil(until)
     }
 
-    /// Starts each configured schedule that has no firing. Its first run is the next one after `now`.
+    /// Starts each configured schedule that has no last-run record. Its first run is the next one after
+    /// `now`.
     fn start_new_schedules(&mut self, now: u64) {
         for rule in &*self.rules {
             if !self.schedules.contains_key(&rule.name) {
@@ -326,10 +328,11 @@ impl Leader {
         }
     }
 
-    /// Decides whether to republish an unconfirmed job. Its notice is only acked in two cases:
+    /// Returns the action for an unconfirmed job: a republish, or only an ack of its [`Notice::Doubt`].
     ///
-    /// - The firing was lost too, so the run is fired again anyway.
-    /// - The rejection came from the deletion of the schedule queue, so the job reached its own queue.
+    /// The ack is enough if the record of the run was lost too, because the run is then fired again. It is
+    /// also enough if the deletion of the schedule queue caused a rejection, because the job then reached its
+    /// queue.
     fn resolve_unconfirmed(&self, unconfirmed: UnconfirmedJob) -> LeaderAction {
         match self.schedules.get(&unconfirmed.firing.schedule) {
             Some(state) if state.tick_at_takeover < unconfirmed.firing.tick || state.is_fallback => {

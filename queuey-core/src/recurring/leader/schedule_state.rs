@@ -9,8 +9,8 @@ use crate::{
     },
 };
 
-/// Time limit for the delivery of a confirmed firing. After it, the leader assumes that another worker
-/// received the firing or the queue was purged.
+/// Time limit for the leader to receive its own last-run record after the confirm. The leader then assumes
+/// that another worker received the record or the queue was purged.
 const NOTICE_DELIVERY_TIMEOUT_MS: u64 = 10_000;
 
 /// Retention of the last-run record of a schedule that is missing from the leader's configuration. Longer
@@ -38,17 +38,19 @@ pub(crate) struct ScheduleRule {
 /// lifted.
 const MAX_REJECTIONS: u32 = 5;
 
+/// The leader's state of one schedule: its last run, the publish in flight and the backoff.
 pub(super) struct ScheduleState {
-    /// The latest firing that was published or received.
+    /// The newest last-run record that was published or received.
     pub(super) firing: Firing,
-    /// Value of `firing.tick` when this worker became the leader.
+    /// Due time of the last recorded run when this worker became the leader.
     pub(super) tick_at_takeover: u64,
-    /// True if the firing at takeover was a previous leader's fallback, so the schedule queue had lost its
-    /// own.
+    /// True if the schedule queue had lost its last-run record when this worker became the leader. The record
+    /// then came from a previous leader: see [`Firing::into_fallback`].
     pub(super) is_fallback: bool,
     held: Option<HeldNotice>,
     pending: Option<PendingPublish>,
-    /// A rejected firing, kept until it is clear which of the two queues rejected it.
+    /// Record of a run whose publish was rejected, kept while either the job queue or the schedule queue may
+    /// be the cause.
     rejected: Option<Firing>,
     /// Time at which to publish `firing` because the schedule queue lacks it. `None` if no update is needed.
     publish_again_at: Option<u64>,
@@ -59,17 +61,18 @@ pub(super) struct ScheduleState {
     pub(super) next_check_at: u64,
 }
 
-/// The unacked message with the last firing of this schedule. Only the worker that holds it may fire.
+/// The unacked message that records this schedule's last run. It acts as a lock: only its holder may enqueue
+/// the next run.
 struct HeldNotice {
     tag: u64,
     firing: Firing,
     since: u64,
 }
 
-/// A published firing that awaits its confirm, its delivery to the leader, or both.
+/// A published last-run record that awaits its confirm, its delivery to the leader, or both.
 struct PendingPublish {
     generation: u64,
-    /// The firing to restore after a rejection. `None` if the publish has no job.
+    /// The last-run record to restore after a rejection. `None` if the publish has no job.
     rollback_to: Option<Firing>,
     confirmed_at: Option<u64>,
     is_delivered: bool,
@@ -84,7 +87,8 @@ pub(super) enum Step {
     Publish(Firing),
     /// Ack this tag and forget the schedule, which has been unknown for `UNKNOWN_SCHEDULE_TTL_MS`.
     Remove(u64),
-    /// Subscribe again, because a confirmed firing never arrived or too many publishes were rejected.
+    /// Subscribe again, because a confirmed last-run record never arrived or too many publishes were
+    /// rejected.
     Resubscribe,
     /// Wait until this time.
     Wait(u64),
@@ -111,8 +115,8 @@ impl ScheduleState {
         }
     }
 
-    /// Holds the winner of the received and the held firing. Returns the loser's tag to ack, or `None` if
-    /// this is the first notice.
+    /// Handles a delivered last-run record, and keeps only the newest version unacked. Returns the delivery
+    /// tag of the outdated record to ack, or `None` for the first delivery.
     pub(super) fn on_notice(&mut self, tag: u64, firing: Firing, now: u64) -> Option<u64> {
         if let Some(pending) = &mut self.pending {
             pending.is_delivered |= firing.generation >= pending.generation;
@@ -129,7 +133,7 @@ impl ScheduleState {
         to_ack
     }
 
-    /// Takes the rejected firing if the schedule queue delivered that generation or a later one. Such a
+    /// Takes the record of a rejected run if the schedule queue delivered that version or a later one. Such a
     /// delivery shows that the rejection came from the job queue.
     pub(super) fn take_rejected_by_job_queue(&mut self, delivered_generation: u64) -> Option<Firing> {
         self.rejected.take_if(|rejected| rejected.generation <= delivered_generation)
@@ -180,8 +184,8 @@ impl ScheduleState {
         (self.pending, self.publish_again_at) = (None, Some(0));
     }
 
-    /// Returns the firing to pass to the next leader. An unconfirmed run is rolled back, and an ambiguously
-    /// rejected run becomes a fallback.
+    /// Returns the last-run record for the next leader. An unconfirmed run is rolled back. A run that either
+    /// queue may have rejected gets version zero, so that any stored record replaces it.
     pub(super) fn into_last_firing(self) -> Firing {
         if let Some(rejected) = self.rejected {
             // The firing was never delivered. If the schedule queue was deleted, the deletion caused the
@@ -253,8 +257,8 @@ impl ScheduleState {
         }
     }
 
-    /// Returns the time up to which no scheduled run is missing. A previous leader with other time zone data
-    /// may have fired the next run of this worker already.
+    /// Returns the time up to which all scheduled runs are done. It is later than the recorded time if a
+    /// previous leader with other time zone data fired a run early.
     pub(super) fn done_until(&self, rule: &ScheduleRule) -> u64 {
         if self.was_fired(rule) { rule.recurrence.tick_fired_at(self.firing.tick) } else { self.firing.tick }
     }
@@ -264,7 +268,8 @@ impl ScheduleState {
         !self.firing.by.is_empty() && self.firing.rule == rule.text
     }
 
-    /// Renews the firing of a schedule that this worker lacks, until its retention ends.
+    /// Returns the next action for a schedule that is missing from this worker's configuration. Its last-run
+    /// record is republished at `renew_at`, and removed after [`UNKNOWN_SCHEDULE_TTL_MS`].
     fn step_without_rule(&mut self, now: u64, renew_at: u64) -> Step {
         let since = *self.firing.unknown_since.get_or_insert(now);
         match &self.held {
@@ -274,6 +279,7 @@ impl ScheduleState {
         }
     }
 
+    /// Records the run that is due at `tick`, and returns the action that publishes its job.
     fn fire(&mut self, tick: u64, by: &str) -> Step {
         let firing =
             Firing { tick, generation: self.firing.generation + 1, by: by.to_owned(), ..self.firing.clone() };
@@ -284,6 +290,7 @@ impl ScheduleState {
         Step::Fire(firing)
     }
 
+    /// Increments the version of the last-run record, and returns the action that publishes it without a job.
     fn publish(&mut self) -> Step {
         self.firing.generation += 1;
         self.publish_again_at = None;

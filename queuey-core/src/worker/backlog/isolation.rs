@@ -5,40 +5,42 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum time that a suspect waits for the running jobs to finish.
+/// Maximum time that a suspected poison job waits for the running jobs to finish.
 pub(crate) const ISOLATION_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Maximum time that a suspect runs in isolation. A poison job usually crashes its worker at once, but a job
-/// that was redelivered because it hangs would block the worker forever.
+/// Maximum time that a suspected poison job runs in isolation. A poison job usually crashes its worker at
+/// once, but a job that was redelivered because it hangs would block the worker forever.
 const MAX_ISOLATION: Duration = Duration::from_secs(5 * 60);
 
-/// Time after a timed-out wait during which suspects start without waiting, because the long jobs still run.
+/// Time for which suspected poison jobs skip the wait for isolation after such a wait has timed out. The long
+/// jobs that caused the timeout still run.
 const WAIT_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 
-/// Interval at which waiting suspects are checked for lost deliveries.
+/// Interval of the check for lost deliveries among the waiting suspected poison jobs.
 const LOST_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// State machine that decides whether ordinary jobs or a suspected poison job may start.
 #[derive(Debug)]
 pub(crate) struct IsolationTurns {
-    /// Quota at the start of each ordinary turn.
+    /// Number of ordinary jobs that may start between two suspected poison jobs.
     full_quota: StartQuota,
     turn: Turn,
-    /// Time at which the isolated suspect began to block ordinary jobs, including its wait.
+    /// Time at which the isolated job began to block other jobs, including its wait for isolation.
     ordinary_blocked_since: Option<Instant>,
     /// Deadline of the current isolation. `None` if no job is isolated.
     isolated_until: Option<Instant>,
-    /// Time until which fresh jobs may exceed their quota, to make up for the time that they were blocked.
+    /// Time until which first deliveries may start beyond their quota, to make up for the last isolation.
     ordinary_turn_until: Option<Instant>,
     /// End of the [`WAIT_COOLDOWN`] after a timed-out wait.
     cooldown_until: Option<Instant>,
 }
 
+/// Kind of job that starts next: a suspected poison job, or an ordinary job (any other).
 #[derive(Debug, Clone, Copy)]
 enum Turn {
     /// Ordinary jobs may start, up to the remaining quota.
     Ordinary(StartQuota),
-    /// A suspect waits for the running jobs to finish.
+    /// A suspected poison job waits for the running jobs to finish.
     Suspect { since: Instant, next_poll: Instant },
 }
 
@@ -47,19 +49,19 @@ enum Turn {
 pub(crate) struct StartQuota {
     /// Starts left for jobs that were never redelivered.
     pub(crate) fresh: usize,
-    /// Starts left for redelivered jobs. They go before suspects, because another crash would raise their
-    /// count.
+    /// Starts left for redelivered jobs. They go before suspected poison jobs, because another crash would
+    /// raise their redelivery count.
     pub(crate) redelivered: usize,
 }
 
 /// State of a suspected poison job's wait for the running jobs to finish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IsolationWait {
-    /// The suspect keeps waiting.
+    /// The job keeps waiting.
     Pending,
-    /// An earlier wait timed out recently, so the suspect starts without isolation.
+    /// An earlier wait timed out recently, so the job starts without isolation.
     Skipped,
-    /// This wait has just timed out. The suspect starts without isolation, and the executor logs a warning.
+    /// This wait has just timed out. The job starts without isolation, and the executor logs a warning.
     TimedOut,
 }
 
@@ -79,7 +81,8 @@ impl IsolationTurns {
         matches!(self.turn, Turn::Ordinary(_))
     }
 
-    /// Returns `true` if the current turn lets one more ordinary job of this kind start.
+    /// Returns `true` if one more ordinary job may start before the next suspected poison job. Redelivered
+    /// jobs have a separate quota.
     pub(crate) fn ordinary_may_start(&self, redelivered: bool, now: Instant) -> bool {
         match self.turn {
             Turn::Ordinary(quota) if redelivered => quota.redelivered > 0,
@@ -90,7 +93,7 @@ impl IsolationTurns {
         }
     }
 
-    /// Counts a start against the quota. Does nothing during a suspect's turn.
+    /// Counts a start against the quota. Does nothing while a suspected poison job waits for isolation.
     pub(crate) fn ordinary_started(&mut self, redelivered: bool) {
         if let Turn::Ordinary(quota) = &mut self.turn {
             let quota = if redelivered { &mut quota.redelivered } else { &mut quota.fresh };
@@ -98,12 +101,12 @@ impl IsolationTurns {
         }
     }
 
-    /// Gives ordinary jobs a turn with a full quota.
+    /// Lets ordinary jobs start, and resets the number that may start before the next suspected poison job.
     pub(crate) fn begin_ordinary_turn(&mut self) {
         self.turn = Turn::Ordinary(self.full_quota);
     }
 
-    /// Records that a suspect started in isolation. Ordinary jobs get the next turn.
+    /// Records that a suspected poison job started in isolation. Ordinary jobs start next.
     pub(crate) fn isolation_started(&mut self, now: Instant) {
         self.ordinary_blocked_since = match self.turn {
             Turn::Suspect { since, .. } => Some(since),
@@ -127,11 +130,12 @@ impl IsolationTurns {
         self.isolated_until.is_some_and(|until| until <= now)
     }
 
+    /// Stops starting ordinary jobs, so that a suspected poison job can run once the worker is idle.
     pub(crate) fn begin_suspect_turn(&mut self, now: Instant) {
         self.turn = Turn::Suspect { since: now, next_poll: now + LOST_POLL_INTERVAL };
     }
 
-    /// Makes suspects wait for isolation again. Called when all running jobs have finished.
+    /// Makes suspected poison jobs wait for isolation again. Called when all running jobs have finished.
     pub(crate) fn end_cooldown(&mut self) {
         self.cooldown_until = None;
     }
@@ -151,7 +155,8 @@ impl IsolationTurns {
         }
     }
 
-    /// Returns `true` if a check for lost suspects is due, and then schedules the next check.
+    /// Returns `true` if it is time to check suspected poison jobs for lost deliveries, and then schedules
+    /// the next check.
     pub(crate) fn take_due_poll(&mut self, now: Instant) -> bool {
         match &mut self.turn {
             Turn::Suspect { next_poll, .. } if *next_poll <= now => {

@@ -15,7 +15,7 @@ pub(crate) struct Backlog<T> {
     queues: Vec<QueueBacklog<T>>,
     /// Indexes of the queues with waiting ordinary jobs, in serving order.
     round_robin: VecDeque<usize>,
-    /// Indexes of the queues with waiting suspects, in serving order.
+    /// Indexes of the queues in which suspected poison jobs wait, in round-robin order.
     suspect_round_robin: VecDeque<usize>,
     next_sequence: u64,
     /// Lower bound on the `overdue_at` of all entries.
@@ -26,7 +26,7 @@ pub(crate) struct Backlog<T> {
 
 /// Waiting deliveries of one queue.
 struct QueueBacklog<T> {
-    /// Ordinary jobs by lane, each lane in order of arrival.
+    /// All jobs except suspected poison jobs, grouped by [`Lane`]. Each group is in order of arrival.
     lanes: Vec<(Lane, VecDeque<Entry<T>>)>,
     /// Total number of entries in `lanes`.
     lane_entries: usize,
@@ -37,7 +37,8 @@ struct QueueBacklog<T> {
     throttled_until: Option<Instant>,
 }
 
-/// Key of a group of deliveries that the scheduler treats alike, so that it only has to check the oldest.
+/// Key that groups deliveries by handler limit, priority and redelivery state. The scheduler only has to
+/// check the oldest delivery of each group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lane {
     /// Index of the handler's concurrency limit. `None` if the handler has no limit.
@@ -50,7 +51,8 @@ pub(crate) struct Lane {
 /// Sort key within a queue. The lowest rank starts first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// False for awaited copies of redeliveries, so that they sort first.
+    /// False for redelivered jobs that this worker republished to the front of the queue, so that they sort
+    /// first.
     behind_republished: bool,
     priority: Reverse<u8>,
 }
@@ -73,7 +75,7 @@ pub(crate) struct Arrival {
     /// Effective priority; 0 on a queue without priorities.
     pub(crate) priority: u8,
     pub(crate) poison_risk: PoisonRisk,
-    /// True if the delivery will be replaced by a copy when it gets a slot.
+    /// True if the job will be republished with a higher redelivery count when it gets a slot.
     pub(crate) needs_republish: bool,
     /// Time at which the delivery is requeued if it still waits.
     pub(crate) overdue_at: Instant,
@@ -138,10 +140,10 @@ impl<T> Backlog<T> {
         None
     }
 
-    /// Removes the next suspect that `may_start` accepts. Skips paused and throttled queues.
+    /// Removes the next suspected poison job that `may_start` accepts. Skips paused and throttled queues.
     ///
-    /// Suspects that are already counted go first. Otherwise several copies would wait at once, and one crash
-    /// would raise the count of them all.
+    /// Jobs that need no republish go first. Otherwise several republished jobs would wait at once, and one
+    /// crash would raise the redelivery count of them all.
     pub(crate) fn pop_suspect(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
         for _ in 0..self.suspect_round_robin.len() {
             let index = self.suspect_round_robin.pop_front()?;
@@ -170,13 +172,13 @@ impl<T> Backlog<T> {
         suspects.map(|entry| &entry.arrival).any(may_start)
     }
 
-    /// Returns `true` if a suspect waits in a queue that is throttled but not paused.
+    /// Returns `true` if a suspected poison job waits because of its queue's `rate`. Ignores paused queues.
     pub(crate) fn has_throttled_suspects(&self) -> bool {
         let mut queues = self.suspect_round_robin.iter().map(|queue| &self.queues[*queue]);
         queues.any(|queue| !queue.is_paused && queue.throttled_until.is_some())
     }
 
-    /// Returns the number of waiting suspects of a queue.
+    /// Returns the number of suspected poison jobs that wait in a queue.
     pub(crate) fn suspect_count(&self, queue: usize) -> usize {
         self.queues[queue].suspects.len()
     }
@@ -212,7 +214,7 @@ impl<T> Backlog<T> {
         self.next_throttle_end = self.queues.iter().filter_map(|queue| queue.throttled_until).min();
     }
 
-    /// Drops the suspects for which `is_lost` returns `true`.
+    /// Drops the suspected poison jobs for which `is_lost` returns `true`.
     pub(crate) fn drop_suspects(&mut self, is_lost: impl Fn(&T) -> bool) {
         for queue in &mut self.queues {
             queue.suspects.retain(|entry| !is_lost(&entry.item));
@@ -270,6 +272,7 @@ impl Lane {
 }
 
 impl<T> QueueBacklog<T> {
+    /// Returns `false` while the queue is paused or throttled by its `rate`.
     fn can_start(&self) -> bool {
         !self.is_paused && self.throttled_until.is_none()
     }
@@ -296,6 +299,7 @@ impl<T> QueueBacklog<T> {
         Some(entry)
     }
 
+    /// Returns the earliest time at which a waiting delivery must be requeued. `None` if no delivery waits.
     fn earliest_overdue(&self) -> Option<Instant> {
         let heads = self.lanes.iter().filter_map(|(_, entries)| entries.front());
         heads.chain(self.suspects.front()).map(|entry| entry.arrival.overdue_at).min()

@@ -50,8 +50,7 @@ pub(crate) enum PoisonRisk {
     Suspect,
 }
 
-/// Decision, made on arrival, whether a delivery runs, is republished or is given up, and whether it is
-/// isolated.
+/// Decision to run, republish or dead-letter a delivery, with its need for isolation. Made on arrival.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RedeliveryDecision {
     pub(crate) admission: Admission,

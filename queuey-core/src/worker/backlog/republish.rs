@@ -8,13 +8,14 @@ use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// Maximum time to wait for a published copy. Another worker may receive it.
+/// Maximum time to wait for the delivery of a republished job, which another worker may receive instead.
 pub(crate) const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum number of tracked copies. The scheduler doesn't wait for further copies.
+/// Maximum number of republished jobs that the scheduler waits for. Further jobs are untracked.
 const MAX_TRACKED: usize = 1024;
 
-/// Copies that this worker republishes and has yet to receive, by job id.
+/// Redelivered jobs that this worker republishes and has yet to receive again, by job id. The republished
+/// message is called a copy.
 #[derive(Debug, Default)]
 pub(crate) struct RepublishTracker(HashMap<Uuid, ExpectedCopy>);
 
@@ -74,12 +75,14 @@ impl RepublishTracker {
         self.0.get(&job_id).is_some_and(|copy| copy.comes_first)
     }
 
-    /// Returns `true` if a copy is expected from the front of any queue. Isolation waits for such copies.
+    /// Returns `true` if a job that is republished to the front of its queue has yet to arrive. A suspected
+    /// poison job waits for that arrival.
     pub(crate) fn expects_copy_at_front(&self) -> bool {
         self.0.values().any(|copy| copy.comes_first)
     }
 
-    /// Returns the queue index of each expected copy of a suspect that goes to the back of its queue.
+    /// Returns the queue index of each suspected poison job that is republished to the back of its queue and
+    /// has yet to arrive.
     pub(crate) fn queues_with_suspect_copy_at_back(&self) -> impl Iterator<Item = usize> {
         self.0.values().filter(|copy| copy.is_suspect && !copy.comes_first).map(|copy| copy.queue)
     }

@@ -51,8 +51,8 @@ pub(crate) struct Scheduler<T> {
     slots: Slots,
     turns: IsolationTurns,
     republishes: RepublishTracker,
-    /// Copies that arrived before their originals were acked. They are held back, because a crash at that
-    /// point would leave both messages on the queue, and each further crash would add a duplicate.
+    /// Republished jobs that arrived before their originals were acked. They wait here, because a crash at
+    /// that point would leave both messages on the queue, and each further crash would add a duplicate.
     early_copies: Vec<(Arrival, T)>,
     reserved: Option<ReservedSlot>,
 }
@@ -74,8 +74,8 @@ pub(crate) struct SlotGrant {
     pub(crate) wait_timed_out: bool,
 }
 
-/// Slot of an isolated suspect, kept until its copy arrives. Jobs that started in between could crash with
-/// it.
+/// Slot that is kept for an isolated job between its republish and its next delivery. Other jobs that started
+/// in between could crash with the isolated job.
 struct ReservedSlot {
     slot: Slot,
     until: Instant,
@@ -98,7 +98,7 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// Adds a received delivery. A copy is held back while its original is unsettled.
+    /// Adds a received delivery. A republished job enters the backlog only after its original is settled.
     pub(crate) fn push(&mut self, arrival: Arrival, item: T) {
         if self.republishes.is_publishing(arrival.job_id) {
             self.early_copies.push((arrival, item));
@@ -108,7 +108,7 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// Moves the held-back copies of a job into the backlog.
+    /// Moves a republished job into the backlog if it arrived before its original was settled.
     fn accept_early_copies(&mut self, job_id: Uuid) {
         while let Some(at) = self.early_copies.iter().position(|(arrival, _)| arrival.job_id == job_id) {
             let (arrival, item) = self.early_copies.swap_remove(at);
@@ -148,8 +148,10 @@ impl<T> Scheduler<T> {
         self.slots.release(slot);
     }
 
-    /// Expires waits for copies and drops lost suspects. Returns the deliveries to requeue: the whole backlog
-    /// of each queue with an overdue delivery, in order of arrival.
+    /// Ends the expired waits for republished jobs, and drops suspected poison jobs whose delivery is lost.
+    ///
+    /// Returns the deliveries to requeue: the whole backlog of each queue with an overdue delivery, in order
+    /// of arrival.
     #[must_use]
     pub(crate) fn on_timer(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Vec<Vec<T>> {
         self.republishes.expire(now);
@@ -230,7 +232,8 @@ impl<T> Scheduler<T> {
         None
     }
 
-    /// Grants the reserved slot to its copy, if the copy is ready. Frees the slot if the copy is lost.
+    /// Grants the reserved slot to the republished job that it was kept for. Returns `None` unless that job
+    /// can start. Frees the slot if the job's delivery is lost.
     fn next_reserved(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
         let job_id = self.reserved.as_ref()?.slot.job_id;
         let entry = self.backlog.pop_suspect(|arrival| arrival.job_id == job_id)?;
@@ -248,7 +251,8 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// Removes the next ordinary job or suspect from the backlog, according to the turn.
+    /// Removes the next job to start from the backlog, alternating between ordinary and suspected poison
+    /// jobs. Returns `None` if no job may start.
     fn choose(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
         let awaiting_copy = self.queues_awaiting_copy();
         if !self.backlog.has_suspect(|arrival| !awaiting_copy.contains(&arrival.queue)) {
@@ -261,16 +265,17 @@ impl<T> Scheduler<T> {
         self.next_ordinary_in_turn(now).or_else(|| self.next_suspect(now, &awaiting_copy))
     }
 
-    /// Returns the queues whose suspects wait for another suspect's copy. If all were copied at once, one
-    /// crash would raise the count of them all. A queue whose suspects fill the prefetch is left out, because
-    /// the copy could never arrive.
+    /// Returns the queues whose suspected poison jobs must wait until a republished one has arrived.
+    ///
+    /// If all were republished at once, one crash would raise all their redelivery counts. A queue is left
+    /// out if such jobs fill its prefetch, because the republished job could never arrive.
     fn queues_awaiting_copy(&self) -> Vec<usize> {
         let has_free_prefetch =
             |queue: &usize| self.backlog.suspect_count(*queue) < self.queues[*queue].prefetch;
         self.republishes.queues_with_suspect_copy_at_back().filter(has_free_prefetch).collect()
     }
 
-    /// Removes the next ordinary job that the current turn allows while suspects wait.
+    /// Removes the next ordinary job that may start ahead of the waiting suspected poison jobs, if any.
     fn next_ordinary_in_turn(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
         if !self.turns.is_ordinary_turn() {
             // Copies that were published during the ordinary turn still belong to that turn.
@@ -281,14 +286,16 @@ impl<T> Scheduler<T> {
         self.next_ordinary(|lane| if lane.redelivered { redelivered } else { fresh })
     }
 
+    /// Removes the next job that `in_turn` accepts and whose handler is below its concurrency limit, if any.
+    /// Skips suspected poison jobs.
     fn next_ordinary(&mut self, in_turn: impl Fn(&Lane) -> bool) -> Option<(Entry<T>, StartMode)> {
         let slots = &self.slots;
         let entry = self.backlog.pop(|lane| slots.handler_has_free(lane.limit_index) && in_turn(lane))?;
         Some((entry, StartMode::Ordinary))
     }
 
-    /// Begins or continues the suspects' turn, and removes the next suspect. Returns `None` while it has to
-    /// wait. Falls back to an ordinary job if handler limits block all suspects.
+    /// Stops starting ordinary jobs, and removes the next suspected poison job. Returns `None` while that job
+    /// has to wait. Falls back to an ordinary job if handler limits block all suspected poison jobs.
     fn next_suspect(&mut self, now: Instant, awaiting_copy: &[usize]) -> Option<(Entry<T>, StartMode)> {
         if self.turns.is_ordinary_turn() {
             self.turns.begin_suspect_turn(now);
@@ -306,7 +313,8 @@ impl<T> Scheduler<T> {
         self.next_ordinary_in_turn(now)
     }
 
-    /// Decides whether the next suspect starts with or without isolation. Returns `None` if it has to wait.
+    /// Decides whether the next suspected poison job starts in isolation. Returns `None` if the job has to
+    /// wait.
     fn suspect_start_mode(&mut self, now: Instant) -> Option<StartMode> {
         if self.slots.is_idle() {
             self.turns.end_cooldown();
@@ -360,10 +368,10 @@ impl<T> Scheduler<T> {
 enum StartMode {
     /// An ordinary job, which runs concurrently with others.
     Ordinary,
-    /// A suspect that runs as the worker's only job.
+    /// A suspected poison job that runs as the worker's only job.
     Isolated,
-    /// A suspect that runs concurrently with others, because its own wait (`wait_timed_out`) or a recent one
-    /// timed out.
+    /// A suspected poison job that runs concurrently with others, because a wait for isolation timed out.
+    /// `wait_timed_out` is true for the job's own wait, and false for an earlier job's.
     SuspectWithoutIsolation { wait_timed_out: bool },
 }
 

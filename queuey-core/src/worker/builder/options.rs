@@ -45,10 +45,10 @@ use crate::{
     },
 };
 
-/// Less than the 30 s after which container platforms kill a process.
+/// Default time for running jobs to finish in a shutdown. Container platforms kill a process after 30 s.
 const DEFAULT_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Longer than most deploys take.
+/// Default time that a job waits for a worker with its handler. It is longer than most deploys take.
 const DEFAULT_HANDLER_WAIT: Duration = Duration::from_secs(15 * 60);
 
 /// Description of a worker's queue set, without its type parameter.

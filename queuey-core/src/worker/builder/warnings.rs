@@ -106,6 +106,7 @@ fn warn_of_limited_handlers(settings: &Settings, queue: &ConsumedQueue) {
     }
 }
 
+/// Returns the handlers whose jobs belong to `queue`.
 fn handlers<'a>(
     settings: &'a Settings,
     queue: &ConsumedQueue,

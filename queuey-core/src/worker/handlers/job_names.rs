@@ -61,6 +61,7 @@ fn name_conflicts(known: &[KnownJob]) -> Vec<BuildError> {
     name_conflicts
 }
 
+/// Warns of each job of another queue set that uses both a queue and a job name of this set.
 fn warn_of_shared_queues(set: TypeId, has_queue: &dyn Fn(&str) -> bool, known: &[KnownJob]) {
     for other in JobRegistration::all_others(set).filter(|other| has_queue(other.queue())) {
         if let Some(own) = known.iter().find(|own| own.job == other.name) {

@@ -25,7 +25,7 @@ pub(crate) struct Liveness {
     /// Time of the main loop's last iteration, in milliseconds since `built_at`. Atomic, because it is
     /// written often.
     heartbeat_ms: AtomicU64,
-    /// Last time at which the runtime ran another task than a job. Real time, because tests may pause tokio's
+    /// Last time at which the runtime polled the health task. Real time, because tests may pause tokio's
     /// clock.
     runtime_ran_at: Mutex<std::time::Instant>,
     stage: Mutex<(RunStage, Instant)>,
@@ -95,7 +95,7 @@ impl Liveness {
         now.saturating_duration_since(self.built_at).saturating_sub(last)
     }
 
-    /// Records that the runtime runs other tasks than jobs.
+    /// Records that the runtime polled the health task, which shows that no job blocks the whole runtime.
     pub(crate) fn record_runtime_progress(&self) {
         *lock(&self.runtime_ran_at) = std::time::Instant::now();
     }

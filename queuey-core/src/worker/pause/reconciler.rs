@@ -73,7 +73,7 @@ impl PauseReconciler {
         self.applied[queue].is_some()
     }
 
-    /// Waits until the requests change, a run-time query arrives, or a pause expires.
+    /// Waits until a pause is requested, withdrawn or expired, or the oldest job's run time is requested.
     pub(crate) async fn wait_for_change(&self) {
         let next_expiry = async {
             match self.next_expiry {
@@ -87,8 +87,8 @@ impl PauseReconciler {
         }
     }
 
-    /// Pauses and resumes queues as requested, and answers run-time queries. The main loop calls this in
-    /// every iteration, so that a busy worker pauses as quickly as an idle one.
+    /// Pauses and resumes queues as requested, and replies to requests for the oldest job's run time. The
+    /// main loop calls this in every iteration, so that a busy worker pauses as quickly as an idle one.
     pub(crate) fn reconcile(
         &mut self,
         backend: &Arc<dyn Backend>,

@@ -22,7 +22,8 @@ use crate::{
 /// again.
 const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(15 * 60);
 
-/// Requested pauses of a worker's queues, by queue index. It also carries run-time queries to the main loop.
+/// Requested pauses of a worker's queues, by queue index. It also passes requests for the oldest job's run
+/// time to the main loop.
 pub(crate) struct Pauses {
     requests: Mutex<Vec<PauseRequests>>,
     /// Change counter, which lets the main loop detect changes without a lock.
@@ -106,7 +107,7 @@ impl Pauses {
         receiver.await.ok().flatten()
     }
 
-    /// Takes the reply channels of the pending run-time queries.
+    /// Takes the reply channels of the pending [`longest_run_time`](Self::longest_run_time) calls.
     pub(crate) fn take_run_time_queries(&self) -> Vec<oneshot::Sender<Option<Duration>>> {
         std::mem::take(&mut lock(&self.run_time_queries))
     }
@@ -116,7 +117,7 @@ impl Pauses {
         self.lock().iter().any(|requests| *requests != PauseRequests::default())
     }
 
-    /// Returns the longest active pause of each queue, or `None` for an active queue.
+    /// Returns the active pause that ends last for each queue, or `None` for a queue that isn't paused.
     pub(crate) fn current(&self) -> Vec<Option<Pause>> {
         let now = clock::now_ms();
         self.lock().iter().map(|requests| requests.longest_active(now).cloned()).collect()

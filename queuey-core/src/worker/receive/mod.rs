@@ -49,7 +49,7 @@ pub(crate) struct Consumers {
     streams: SelectAll<ReadyChunks<Consumer>>,
     /// Prefetch limits by queue index. They outlive a consumer, so its deliveries still count after a resume.
     prefetches: Vec<Arc<Prefetch>>,
-    /// Prefetch limits of the drained old queues, by the index of the queue that drains them.
+    /// Prefetch limits of the old queues named by `QueueConfig::drains`, by the index of the replacing queue.
     old_prefetches: Vec<Arc<Prefetch>>,
 }
 

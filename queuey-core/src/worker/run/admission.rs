@@ -71,8 +71,8 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, mut execution: Execut
     Disposition::Finished
 }
 
-/// Returns the next delay of a job that has waited for a handler for `waited`. The delay is about as long as
-/// the job has waited, in steps that double. Returns `None` if the job has waited for `limit`.
+/// Returns the next delay of a job without a handler. The delay doubles as `waited` grows, within
+/// [`UNHANDLED_DELAY_RANGE`]. Returns `None` once `waited` reaches `limit`.
 fn unhandled_delay(waited: Duration, limit: Duration) -> Option<Duration> {
     let mut delay = UNHANDLED_DELAY_RANGE.0;
     while delay * 2 <= waited && delay < UNHANDLED_DELAY_RANGE.1 {

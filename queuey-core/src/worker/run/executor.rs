@@ -104,7 +104,7 @@ impl Executor {
         result
     }
 
-    /// Looks up the handler of a delivery, decides on its admission, and adds it to the backlog.
+    /// Adds a delivery to the backlog, with its handler and the decision to run, republish or dead-letter it.
     fn accept(&mut self, mut execution: Execution) {
         let Settings { queues, registry, .. } = &*self.shared.settings;
         let (queue, delivery) = (&queues[execution.queue], &*execution.delivery);
@@ -322,8 +322,8 @@ impl Pausable for Executor {
     }
 }
 
-/// Returns true if the broker has taken a pending delivery back. The scheduler then drops the delivery, so
-/// the observers are notified here.
+/// Returns true if a waiting delivery is lost, for example with its channel. The scheduler then drops the
+/// delivery, so the observers are notified here.
 fn notify_if_lost(shared: &WorkerShared, execution: &Execution) -> bool {
     let delivery = &*execution.delivery;
     let is_lost = delivery.is_lost();

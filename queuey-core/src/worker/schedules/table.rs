@@ -65,10 +65,10 @@ impl QueueSchedules {
     }
 }
 
-/// Validates the declared and the `added` schedules, and groups them by queue.
+/// Validates the schedules from `#[job]` attributes and from the builder (`added`), and groups them by queue.
 ///
-/// A schedule needs a handler and a consumed queue in this worker. Otherwise a declared schedule is skipped,
-/// and an added schedule is an error.
+/// This worker must handle a schedule's job and consume its queue. Otherwise a schedule from an attribute is
+/// skipped, and a schedule from the builder is an error.
 pub(crate) fn collect_schedules(
     set: TypeId,
     queues: &[&'static str],

@@ -29,8 +29,8 @@ const RESUBSCRIBE_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50)
 /// Maximum time to wait for outstanding confirms before leaving the schedule queue.
 const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum age of a [`Carryover`] whose firings are republished. After that, a recreated schedule queue may
-/// have newer firings.
+/// Time after the end of a subscription within which its last-run records are republished. Later, a recreated
+/// schedule queue may have newer records.
 const MAX_CARRYOVER_AGE_MS: u64 = 30_000;
 
 /// Maximum sleep, so that the task notices changes of the system clock.
@@ -39,7 +39,8 @@ const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval of the checks for a frozen process while confirms are outstanding.
 const FREEZE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Oversleep after which the process counts as frozen. It is shorter than a freeze that loses the connection.
+/// Lateness of a wake-up above which the process counts as having been suspended. A suspension that loses the
+/// connection is longer.
 const FREEZE_THRESHOLD: Duration = Duration::from_secs(2);
 
 /// Lateness above which a scheduled run is reported as caught up.
@@ -109,7 +110,7 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
 /// State from an ended subscription, which the worker publishes on its next subscription.
 #[derive(Default)]
 struct Carryover {
-    /// Last known firing of each schedule.
+    /// Last-run record of each schedule.
     firings: Vec<Firing>,
     /// Unix time at which the subscription ended.
     ended_at_ms: u64,
@@ -346,6 +347,7 @@ impl<'a> ScheduleTask<'a> {
         self.unconfirmed.retain(|(unconfirmed, _)| unconfirmed != firing);
     }
 
+    /// Logs the confirm or the rejection of a scheduled job, and reports it to the observers.
     fn notify_fired(&self, firing: &Firing, result: &Told, since: Instant) {
         let (queue, schedule) = (self.queue.name, firing.schedule.as_str());
         let (operation, took) = (Operation::Fire, since.elapsed());

@@ -193,7 +193,8 @@ fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool
     !is_lost
 }
 
-/// Converts the result of a settlement, and logs a warning if the delivery was lost.
+/// Returns the error and the delivery if another settlement can be tried. Returns `None` if the delivery was
+/// settled or lost, and logs a warning for a loss.
 fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
     let SettleError { error, delivery } = settled.err()?;
     let error = format_error_chain(&error);
