@@ -42,7 +42,7 @@ impl SourceQueue {
 
     /// Polls the number of ready messages until two polls agree, at most [`MAX_COUNT_POLLS`] times. The
     /// broker requeues the messages of a pass a moment after the pass has ended.
-    pub(super) async fn stable_count(&self) -> Result<u64> {
+    pub(crate) async fn stable_count(&self) -> Result<u64> {
         let mut last = self.count().await?;
         for _ in 0..MAX_COUNT_POLLS {
             tokio::time::sleep(COUNT_POLL_INTERVAL).await;

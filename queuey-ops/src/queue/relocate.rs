@@ -57,6 +57,7 @@ pub struct MoveReport {
     /// Number of delayed jobs that were moved. They keep their remaining delay.
     pub held: u64,
     /// Number of ready jobs left on the source queue after a failed publish, a stop or new arrivals.
+    /// Includes the jobs left on delay queues that the move read only in part.
     pub remaining: u64,
     /// Number of jobs that were sent but not confirmed, because the connection broke or the move was stopped.
     /// They stay, and may be on the other queue as well.
@@ -104,6 +105,7 @@ pub async fn relocate(
         unconfirmed_bodies: HashSet::new(),
         refused: None,
     };
+    let mut delayed_left = 0;
     // Move delayed jobs first. After that, only publishers can add jobs to the source queue.
     if let Some(api) = holds {
         let queues = api.queues().await.map_err(|error| Error::backend(error.to_string()))?;
@@ -116,7 +118,7 @@ pub async fn relocate(
             match mover.move_from(&hold).await {
                 // The hold queue may have expired in the meantime.
                 Err(Error::NoQueue(_)) => {}
-                done => done?,
+                left => delayed_left += left?,
             }
         }
     }
@@ -138,6 +140,7 @@ pub async fn relocate(
         let remaining = backend.level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || progress.is_stopped() {
             let Mover { moved, unconfirmed, refused, .. } = mover;
+            let remaining = remaining + delayed_left;
             return Ok(MoveReport { moved, held, remaining, unconfirmed, refused });
         }
     }
@@ -159,10 +162,14 @@ struct Mover<'a> {
 }
 
 impl Mover<'_> {
-    /// Moves the jobs that are on `queue` now.
-    async fn move_from(&mut self, queue: &str) -> Result<()> {
+    /// Moves the jobs that are on `queue` now. Returns 0 if all were read, otherwise the number left there.
+    async fn move_from(&mut self, queue: &str) -> Result<u64> {
         let source = SourceQueue::new(self.backend.clone(), queue.to_owned(), self.progress.clone());
-        sweep(&source, self).await.map(drop)
+        match sweep(&source, self).await? {
+            0 => Ok(0),
+            // Count again, because unread delayed jobs may have become due and left the queue.
+            _ => source.stable_count().await,
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! Tests of the `queuey` binary with unusual broker settings, alarms and restricted users.
 
-use std::{net::TcpListener, path::Path, process::Stdio, time::Duration};
+use std::{net::TcpListener, path::Path, process::Stdio, sync::Arc, time::Duration};
 
 use queuey::{
     Backend, Envelope, Error, QueueConfig, QueueKind,
     control::control_names,
-    ops::{Fleet, Management, plan},
+    operate::Operate,
+    ops::{Fleet, Management, Move, Progress, plan, relocate},
 };
 use queuey_broker_tests::{Graveyard, Node, eventually};
 use serde_json::Value;
@@ -171,4 +172,19 @@ async fn schedules_of_a_queue_that_is_gone_are_pruned() {
     let mut left = node.queues().await;
     left.sort_unstable();
     assert_eq!(left, ["denied.cron", "other.cron"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_counts_unread_delayed_jobs_as_remaining() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let backend: Arc<dyn Operate> = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
+    let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
+    let (from, to) = (QueueConfig::new("unread.from"), QueueConfig::new("unread.to"));
+    backend.declare(&[from.clone(), to.clone()]).await.unwrap();
+    let job = Envelope::raw("job", &from.name, Default::default());
+    backend.publish(&job, Some(Duration::from_secs(600))).await.unwrap();
+    let progress = Progress::default();
+    progress.stop();
+    let report = relocate(&backend, Some(&api), &Move::new(&from.name, to), &progress).await.unwrap();
+    assert_eq!((report.held, report.remaining), (0, 1));
 }
