@@ -83,7 +83,7 @@ impl UsageErrors {
 ///
 /// # Errors
 ///
-/// [`Error::NoQueue`], or a connection error.
+/// [`Error::NoQueue`], a failure to count the dead letters, or a connection error.
 pub async fn retire(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
@@ -105,17 +105,18 @@ pub async fn retire(
     if !reasons.is_empty() {
         return Ok(Retired::Refused(reasons));
     }
+    let dead = backend.dead_letter_queue(queue);
+    let dead_letters = match backend.level(&dead).await {
+        Ok(level) => level.ready,
+        Err(Error::NoQueue(_)) => 0,
+        Err(error) => return Err(error),
+    };
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
             return Ok(Retired::Refused(vec!["a job or a consumer arrived during the check".to_owned()]));
         }
         deleted => deleted?,
     }
-    let dead = backend.dead_letter_queue(queue);
-    let dead_letters = match backend.level(&dead).await {
-        Ok(level) => level.ready,
-        Err(_) => 0,
-    };
     // The queue is already deleted, so later errors are reported as a partial deletion.
     let mut left = delete_companions(backend, management, queue).await;
     if dead_letters == 0

@@ -6,9 +6,9 @@ use queuey::{
     Backend, Envelope, Error, QueueConfig, QueueKind,
     control::control_names,
     operate::Operate,
-    ops::{Fleet, Management, Move, Progress, plan, relocate},
+    ops::{Fleet, Management, Move, Progress, plan, relocate, retire},
 };
-use queuey_broker_tests::{Graveyard, Node, eventually};
+use queuey_broker_tests::{Graveyard, Node, eventually, shared_broker, unique};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -187,4 +187,21 @@ async fn a_move_counts_unread_delayed_jobs_as_remaining() {
     progress.stop();
     let report = relocate(&backend, Some(&api), &Move::new(&from.name, to), &progress).await.unwrap();
     assert_eq!((report.held, report.remaining), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retire_keeps_a_queue_whose_dead_letters_cannot_be_counted() {
+    let Some(url) = shared_broker() else { return };
+    let (admin, queue) = (queuey_broker_tests::Admin::new(&url), unique("retire", "uncounted"));
+    admin.declare(&queue, Default::default()).await.unwrap();
+    // The broker refuses to count an exclusive queue of another connection.
+    let owner = lapin::Connection::connect(&url, Default::default()).await.unwrap();
+    let channel = owner.create_channel().await.unwrap();
+    let exclusive = lapin::options::QueueDeclareOptions { exclusive: true, ..Default::default() };
+    channel.queue_declare(format!("{queue}.dead").into(), exclusive, Default::default()).await.unwrap();
+    let backend = queuey::RabbitMqBackend::connect(&url).await.unwrap();
+    let error = retire(&backend, None, &queue, true).await.unwrap_err();
+    assert!(error.to_string().contains(&format!("{queue}.dead")), "{error}");
+    backend.level(&queue).await.unwrap();
+    admin.delete(&queue).await;
 }
