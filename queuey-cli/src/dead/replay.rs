@@ -39,11 +39,11 @@ pub(super) async fn run(
     let letters = context.dead_letters(&args.queue.name).await?;
     if !args.dry_run && !context.assume_yes {
         let question =
-            with_progress(output, letters.progress(), confirmation_question(&letters, &filter, args)).await?;
+            with_progress(output, letters.progress(), confirmation_question(&letters, &filter, args)).await;
         if letters.progress().is_stopped() {
             return Ok(Exit::Interrupted);
         }
-        match question {
+        match question? {
             Some(question) => prompt::confirm(context, &question).await?,
             None => return Err(Failure::new(Exit::Failed, "no such dead letters")),
         }
@@ -78,7 +78,7 @@ fn replay_options(filter: Filter, args: &arguments::ReplayArgs) -> Replay {
 }
 
 /// Builds the confirmation prompt with the number and types of the matching jobs. `None` if the scan finds no
-/// match.
+/// match among all dead letters. An incomplete scan without a match is an error.
 async fn confirmation_question(
     letters: &DeadLetters,
     filter: &Filter,
@@ -95,6 +95,12 @@ async fn confirmation_question(
     // Once the limit is reached, unread dead letters can't add to the count.
     let unseen = if Some(all) == args.limit { 0 } else { unseen };
     let of = match types.len() {
+        0 if unseen > 0 => {
+            return Err(Error::backend(format!(
+                "no dead letter matched, and {} were not scanned: the scan reached its time or size limit",
+                format_count(unseen)
+            )));
+        }
         0 => return Ok(None),
         1..=3 => types.into_keys().collect::<Vec<_>>().join(", "),
         many => format!("{many} types"),
@@ -151,4 +157,32 @@ fn print_report(
         _ => Exit::PartlyDone,
     };
     Ok(interrupted_or(letters, otherwise))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+    use queuey_core::{
+        Backend, MemoryBackend, QueueConfig,
+        operate::{Message, Operate},
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_incomplete_scan_without_a_match_reports_the_unread_dead_letters() {
+        let backend = std::sync::Arc::new(MemoryBackend::new());
+        backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
+        backend.put("mails.dead", &[Message::new("a"), Message::new("b")]).await;
+        let letters = DeadLetters::open(&backend, "mails").await.unwrap();
+        let command = arguments::ReplayArgs::augment_args(Command::new("replay"));
+        let matches = command.get_matches_from(["replay", "mails"]);
+        let args = arguments::ReplayArgs::from_arg_matches(&matches).unwrap();
+        let filter = Filter::new().cause("expired");
+        assert_eq!(confirmation_question(&letters, &filter, &args).await.unwrap(), None);
+        // A stop ends the scan early, as its limits do.
+        letters.progress().stop();
+        let error = confirmation_question(&letters, &filter, &args).await.unwrap_err();
+        assert!(error.to_string().contains("2 were not scanned"), "{error}");
+    }
 }
