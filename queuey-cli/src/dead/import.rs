@@ -31,6 +31,10 @@ pub(super) async fn run(
                 "an import from standard input needs `--yes`, because the answer would be read from there";
             return Err(Failure::new(Exit::Refused, why));
         }
+        if !context.assume_yes && args.file.metadata().is_ok_and(|file| !file.is_file() && !file.is_dir()) {
+            let why = "an import from a pipe needs `--yes`, because the count for the prompt would empty it";
+            return Err(Failure::new(Exit::Refused, why));
+        }
     }
     let mut reader = open(&args.file)?;
     let backend = context.connect_to_publish().await?;

@@ -11,7 +11,7 @@ use queuey::{
     Backend, Envelope, QueueConfig, RabbitMqBackend,
     operate::{Death, Message, Operate},
 };
-use queuey_broker_tests::Node;
+use queuey_broker_tests::{Graveyard, Node, shared_broker};
 use serde_json::value::RawValue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
@@ -134,4 +134,17 @@ async fn every_session_of_the_documents_prints_what_they_show() {
         return;
     }
     assert_eq!(trimmed(&seen), trimmed(&shown), "the documents show something else");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_from_a_pipe_needs_yes() {
+    let Some(url) = shared_broker() else { return };
+    let yard = Graveyard::dig(&url, "pipe", queuey::QueueKind::Classic, 3).await;
+    let import = format!("queuey dead import <(queuey dead export {} 2>/dev/null)", yard.queue);
+    let command = format!("{import}; echo exit $?; wait $!; {import} --yes");
+    let run = move || on_a_terminal((&url, ""), &std::env::temp_dir(), &command, "y\n");
+    let printed = spawn_blocking(run).await.unwrap();
+    assert!(printed.contains("needs `--yes`") && printed.contains("exit 5"), "{printed}");
+    assert_eq!(yard.admin.ready(&yard.queue).await, 3, "{printed}");
+    yard.end().await;
 }
