@@ -122,7 +122,9 @@ impl SweepState {
 /// unread, or 0 if the processor chose [`Selection::Stop`].
 pub(crate) async fn sweep(source: &SourceQueue, processor: &mut impl LetterProcessor) -> Result<u64> {
     let mut failures = ConsecutiveFailures::new();
-    let mut pass = start_pass_with_retry(source, &mut failures, false).await?;
+    let Some(mut pass) = start_pass_with_retry(source, &mut failures, false).await? else {
+        return source.count().await;
+    };
     let mut state = SweepState { remaining: pass.unseen(), unconfirmed_removals: Vec::new() };
     loop {
         let before = state.remaining;
@@ -144,25 +146,29 @@ pub(crate) async fn sweep(source: &SourceQueue, processor: &mut impl LetterProce
                 failures.record(error)?;
             }
         }
-        pass = start_pass_with_retry(source, &mut failures, true).await?;
+        let Some(next) = start_pass_with_retry(source, &mut failures, true).await? else { return Ok(unseen) };
+        pass = next;
     }
 }
 
-/// Starts a pass, retrying after transient errors.
+/// Starts a pass, retrying after transient errors. Returns `None` if a stop ends the retries.
 async fn start_pass_with_retry(
     source: &SourceQueue,
     failures: &mut ConsecutiveFailures,
     is_later_pass: bool,
-) -> Result<Pass> {
+) -> Result<Option<Pass>> {
     loop {
         match source.start_pass().await {
-            Ok(pass) => return Ok(pass),
+            Ok(pass) => return Ok(Some(pass)),
             // On the first pass this means another reader. Later, the broker may still be closing the
             // previous pass.
             Err(error @ Error::InUse { .. }) if !is_later_pass => return Err(error),
             Err(error) => failures.record(error)?,
         }
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        tokio::select! {
+            () = tokio::time::sleep(RETRY_INTERVAL) => {}
+            () = source.progress.stopped() => return Ok(None),
+        }
     }
 }
 
@@ -235,4 +241,29 @@ async fn process_batch(
         state.unconfirmed_removals.extend(messages);
         PassOutcome::BrokerError(error)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use queuey_core::{Backend, Envelope, MemoryBackend, QueueConfig};
+
+    use super::*;
+    use crate::{dead::remove::remove, filter::Filter, progress::Progress};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stop_ends_the_retries_to_start_a_pass() {
+        let backend = std::sync::Arc::new(MemoryBackend::new());
+        backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
+        backend.publish(&Envelope::raw("job", "mails", Default::default()), None).await.unwrap();
+        // The memory backend fails each read of a work queue.
+        let source = SourceQueue::new(backend, "mails".to_owned(), Progress::default());
+        let (start, delay) = (Instant::now(), RETRY_INTERVAL * 5 / 2);
+        let stop = async {
+            tokio::time::sleep(delay).await;
+            source.progress.stop();
+        };
+        let (report, ()) = tokio::join!(remove(&source, Filter::new()), stop);
+        assert_eq!(start.elapsed(), delay);
+        assert_eq!(report.unwrap(), SweepReport { done: 0, unseen: 1 });
+    }
 }
