@@ -241,6 +241,12 @@ pub async fn import(
             }
         }
     }
+    if !batch.is_empty() {
+        tokio::select! {
+            () = throttle.wait(batch.len()) => {}
+            () = options.progress.stopped() => return report,
+        }
+    }
     publish_batch(backend, &options, &mut batch, &mut report).await;
     if report.stopped.is_none() {
         report.is_cut_off = is_cut_off;
@@ -391,6 +397,17 @@ mod tests {
             let queue = if before { "mails.dead" } else { "mails" };
             let there = backend.level(queue).await.unwrap().ready;
             assert_eq!(there, if is_dry_run { 0 } else { imported });
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_last_partial_batch_waits_for_the_rate_limit() {
+        // At this rate, a batch has two jobs.
+        for (payloads, waits) in [(&["1", "2"][..], false), (&["1", "2", "3"], true)] {
+            let (file, start) = (exported(payloads).concat(), tokio::time::Instant::now());
+            let options = Import::as_jobs().rate("20/s".parse().unwrap());
+            let report = import(&backend().await, file.as_bytes(), options).await;
+            assert_eq!((report.imported, start.elapsed().as_millis() >= 100), (payloads.len() as u64, waits));
         }
     }
 
