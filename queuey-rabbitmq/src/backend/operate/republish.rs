@@ -55,6 +55,8 @@ impl RabbitMqBackend {
                     "the dead letters in `{queue}` were redelivered {returns} times, and the broker may drop them after 20; they must be republished \
                      before the next read: clear any broker alarm and grant the permission to publish ({error})"
                 );
+                // The error must be permanent for every cause, including a timeout. Callers retry after a
+                // transient error, and each retry counts towards the delivery limit.
                 return Err(Error::AccessRefused { what });
             }
         }
