@@ -14,7 +14,7 @@ use queuey_core::{
 
 use super::notice;
 use crate::{
-    amqp::{channels::Channel, connection::ConnectionHandle},
+    amqp::{channels::Channel, connection::ConnectionHandle, message::short_name},
     error::{Refusal, describe, failure},
     topology::schedule_queue_name,
 };
@@ -32,13 +32,13 @@ const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 ///
 /// # Errors
 ///
-/// Fails if the connection is lost or the broker refuses a request.
+/// Fails if the schedule queue's name is too long, the connection is lost or the broker refuses a request.
 pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Result<Listing> {
+    let schedules = short_name(&schedule_queue_name(queue))?;
     let live = connection.ready().await?;
     let failed =
         |error| failure(format!("cannot list the schedules of queue `{queue}`: {}", describe(&error)));
     let channel = live.channel().await.map_err(failed)?;
-    let schedules = ShortString::from(schedule_queue_name(queue));
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     match channel.queue_declare(schedules.clone(), passive, FieldTable::default()).await {
         Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_missing()) => {

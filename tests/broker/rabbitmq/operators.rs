@@ -205,3 +205,10 @@ async fn retire_keeps_a_queue_whose_dead_letters_cannot_be_counted() {
     backend.level(&queue).await.unwrap();
     admin.delete(&queue).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listing_the_schedules_of_an_overlong_queue_name_is_an_error() {
+    let Some(url) = shared_broker() else { return };
+    let ran = run(&url, &["schedules", &"q".repeat(251)]).await;
+    assert!(ran.code == 1 && ran.talk.contains("at most 255 bytes"), "{}: {}", ran.code, ran.talk);
+}
