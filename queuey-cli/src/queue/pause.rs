@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Args;
-use queuey_core::{Pause, control::control_names, operate::Operate};
+use queuey_core::{Backend, Pause, control::control_names, operate::Operate};
 use queuey_ops::{Fleet, Reached};
 use serde_json::json;
 
@@ -88,7 +88,12 @@ async fn pause_or_resume(
         prompt::ensure_confirmable(context, &format!("to {} queues", verb.to_lowercase()))?;
     }
     let backend = Arc::new(context.connect().await?);
-    let mut targets = resolve_targets(selection, pause, context, &backend).await?;
+    let targets = resolve_targets(selection, pause, context, &backend).await;
+    // The broker reports an alarm only after a publish, and joining a control log publishes.
+    if targets.is_err() || !selection.dry_run {
+        ensure_unblocked(&*backend, "nothing was changed").await?;
+    }
+    let mut targets = targets?;
     let queues: Vec<String> = targets.iter().flat_map(|(_, queues)| queues.clone()).collect();
     if queues.is_empty() {
         return Err(Failure::new(
@@ -105,10 +110,14 @@ async fn pause_or_resume(
     }
     prompt::confirm(context, &format!("{verb} {names} on all workers?")).await?;
     for (fleet, queues) in &mut targets {
-        match pause {
-            Some(pause) => fleet.pause(queues.clone(), pause.clone()).await?,
-            None => fleet.resume(queues.clone()).await?,
+        let changed = match pause {
+            Some(pause) => fleet.pause(queues.clone(), pause.clone()).await,
+            None => fleet.resume(queues.clone()).await,
+        };
+        if changed.is_err() {
+            ensure_unblocked(&*backend, "the change may still apply").await?;
         }
+        changed?;
     }
     let Reached { workers, done, running, .. } = tokio::select! {
         biased;
@@ -133,6 +142,13 @@ async fn pause_or_resume(
         );
     }
     Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
+}
+
+/// Fails with [`Exit::NoAccess`] if the broker blocks publishers. The message includes `outcome`.
+async fn ensure_unblocked(backend: &impl Backend, outcome: &str) -> Result<(), Failure> {
+    let Some(reason) = backend.health().await.blocked else { return Ok(()) };
+    let why = format!("the broker blocks publishers ({reason}): {outcome}; clear the alarm and try again");
+    Err(Failure::new(Exit::NoAccess, why))
 }
 
 /// Waits up to [`APPLY_TIMEOUT`] per fleet for its workers to apply the change, and sums the results.

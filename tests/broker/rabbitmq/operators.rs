@@ -212,3 +212,21 @@ async fn listing_the_schedules_of_an_overlong_queue_name_is_an_error() {
     let ran = run(&url, &["schedules", &"q".repeat(251)]).await;
     assert!(ran.code == 1 && ran.talk.contains("at most 255 bytes"), "{}: {}", ran.code, ran.talk);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pause_and_resume_report_that_the_broker_blocks_publishers() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let backend = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
+    backend.declare(&[QueueConfig::new("alarm.work")]).await.unwrap();
+    let log = "alarm.control";
+    Fleet::join(&backend, log, "ana").await.unwrap();
+    node.memory_alarm(true).await;
+    let change =
+        async |verb, log| run(node.url(), &["queue", verb, "alarm.work", "--log", log, "--yes"]).await;
+    // During an alarm, joining succeeds only for a log that has messages.
+    let (paused, resumed) = tokio::join!(change("pause", log), change("resume", "empty.control"));
+    node.memory_alarm(false).await;
+    for ran in [paused, resumed] {
+        assert!(ran.code == 6 && ran.talk.contains("blocks publishers"), "{}: {}", ran.code, ran.talk);
+    }
+}
