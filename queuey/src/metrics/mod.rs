@@ -57,7 +57,6 @@ pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Default)]
 pub struct Metrics {
     // Created lazily: a worker's observer gets no connection events, and would report the connection as down.
     slots: OnceLock<Gauge>,
@@ -69,7 +68,7 @@ impl Metrics {
     /// Creates the observer and registers the metric descriptions with the installed recorder.
     pub fn new() -> Self {
         names::describe();
-        Metrics::default()
+        Metrics { slots: OnceLock::new(), publish: OnceLock::new(), consume: OnceLock::new() }
     }
 
     fn slots(&self) -> &Gauge {
@@ -79,6 +78,12 @@ impl Metrics {
     fn connection(&self, role: Role) -> &ConnectionMetrics {
         let connection = if role == Role::Publish { &self.publish } else { &self.consume };
         connection.get_or_init(|| ConnectionMetrics::new(role))
+    }
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Metrics::new()
     }
 }
 
@@ -111,5 +116,52 @@ impl Observer for Metrics {
 impl fmt::Debug for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Metrics")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use metrics::{Counter, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+
+    use super::*;
+
+    /// Recorder that counts descriptions.
+    struct Descriptions(Cell<usize>);
+
+    impl Recorder for Descriptions {
+        fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {
+            self.0.set(self.0.get() + 1);
+        }
+
+        fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {
+            self.0.set(self.0.get() + 1);
+        }
+
+        fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {
+            self.0.set(self.0.get() + 1);
+        }
+
+        fn register_counter(&self, _: &Key, _: &Metadata<'_>) -> Counter {
+            Counter::noop()
+        }
+
+        fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
+            Gauge::noop()
+        }
+
+        fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
+            Histogram::noop()
+        }
+    }
+
+    #[test]
+    fn default_and_new_describe_all_metrics() {
+        for create in [Metrics::new, Metrics::default] {
+            let recorder = Descriptions(Cell::new(0));
+            metrics::with_local_recorder(&recorder, create);
+            assert_eq!(recorder.0.get(), ALL.len());
+        }
     }
 }
