@@ -1,13 +1,14 @@
 //! Tests of the `queuey` binary with unusual broker settings, alarms and restricted users.
 
-use std::{net::TcpListener, path::Path, process::Stdio, time::Duration};
+use std::{net::TcpListener, path::Path, process::Stdio, sync::Arc, time::Duration};
 
 use queuey::{
     Backend, Envelope, Error, QueueConfig, QueueKind,
     control::control_names,
-    ops::{Fleet, Management, plan},
+    operate::Operate,
+    ops::{Fleet, Management, Move, Progress, plan, relocate, retire},
 };
-use queuey_broker_tests::{Graveyard, Node, eventually};
+use queuey_broker_tests::{Graveyard, Node, eventually, shared_broker, unique};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -171,4 +172,61 @@ async fn schedules_of_a_queue_that_is_gone_are_pruned() {
     let mut left = node.queues().await;
     left.sort_unstable();
     assert_eq!(left, ["denied.cron", "other.cron"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_counts_unread_delayed_jobs_as_remaining() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let backend: Arc<dyn Operate> = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
+    let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
+    let (from, to) = (QueueConfig::new("unread.from"), QueueConfig::new("unread.to"));
+    backend.declare(&[from.clone(), to.clone()]).await.unwrap();
+    let job = Envelope::raw("job", &from.name, Default::default());
+    backend.publish(&job, Some(Duration::from_secs(600))).await.unwrap();
+    let progress = Progress::default();
+    progress.stop();
+    let report = relocate(&backend, Some(&api), &Move::new(&from.name, to), &progress).await.unwrap();
+    assert_eq!((report.held, report.remaining), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retire_keeps_a_queue_whose_dead_letters_cannot_be_counted() {
+    let Some(url) = shared_broker() else { return };
+    let (admin, queue) = (queuey_broker_tests::Admin::new(&url), unique("retire", "uncounted"));
+    admin.declare(&queue, Default::default()).await.unwrap();
+    // The broker refuses to count an exclusive queue of another connection.
+    let owner = lapin::Connection::connect(&url, Default::default()).await.unwrap();
+    let channel = owner.create_channel().await.unwrap();
+    let exclusive = lapin::options::QueueDeclareOptions { exclusive: true, ..Default::default() };
+    channel.queue_declare(format!("{queue}.dead").into(), exclusive, Default::default()).await.unwrap();
+    let backend = queuey::RabbitMqBackend::connect(&url).await.unwrap();
+    let error = retire(&backend, None, &queue, true).await.unwrap_err();
+    assert!(error.to_string().contains(&format!("{queue}.dead")), "{error}");
+    backend.level(&queue).await.unwrap();
+    admin.delete(&queue).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listing_the_schedules_of_an_overlong_queue_name_is_an_error() {
+    let Some(url) = shared_broker() else { return };
+    let ran = run(&url, &["schedules", &"q".repeat(251)]).await;
+    assert!(ran.code == 1 && ran.talk.contains("at most 255 bytes"), "{}: {}", ran.code, ran.talk);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pause_and_resume_report_that_the_broker_blocks_publishers() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let backend = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
+    backend.declare(&[QueueConfig::new("alarm.work")]).await.unwrap();
+    let log = "alarm.control";
+    Fleet::join(&backend, log, "ana").await.unwrap();
+    node.memory_alarm(true).await;
+    let change =
+        async |verb, log| run(node.url(), &["queue", verb, "alarm.work", "--log", log, "--yes"]).await;
+    // During an alarm, joining succeeds only for a log that has messages.
+    let (paused, resumed) = tokio::join!(change("pause", log), change("resume", "empty.control"));
+    node.memory_alarm(false).await;
+    for ran in [paused, resumed] {
+        assert!(ran.code == 6 && ran.talk.contains("blocks publishers"), "{}: {}", ran.code, ran.talk);
+    }
 }
