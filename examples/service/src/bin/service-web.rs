@@ -56,18 +56,22 @@ async fn receipt(State(jobs): State<Jobs>, Json(job): Json<SendReceipt>) -> Resp
     match jobs.enqueue(&job).await {
         Ok(job_id) => (StatusCode::ACCEPTED, format!("{job_id}\n")).into_response(),
         // The job may have been enqueued. Retrying is safe, because the provider deduplicates by order.
-        Err(
-            error @ (Error::Unconfirmed { .. }
-            | Error::Refused { .. }
-            | Error::NotConnected
-            | Error::Blocked { .. }),
-        ) => {
+        Err(error @ (Error::Unconfirmed { .. } | Error::Refused { .. })) => {
             tracing::warn!(%error, "it is not certain that the job was enqueued");
-            (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "try again\n").into_response()
+            try_again()
+        }
+        Err(error @ (Error::NotConnected | Error::Blocked { .. })) => {
+            tracing::warn!(%error, "the job was not enqueued");
+            try_again()
         }
         Err(error) => {
             tracing::error!(%error, "jobs can't be enqueued");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }
+}
+
+/// Asks the client to repeat its request in five seconds.
+fn try_again() -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "try again\n").into_response()
 }
