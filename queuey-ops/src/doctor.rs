@@ -130,13 +130,11 @@ fn check_version(version: Option<&str>) -> Finding {
     let Some(version) = version else {
         return finding(Severity::Unseen, "version", "the broker does not report its version");
     };
+    let untested = format!("RabbitMQ {version} is untested: queuey is tested with 3.10, 4.0 and 4.3");
     match major_and_minor(version) {
-        Some((3, 10..) | (4, _)) => finding(Severity::Fine, "version", format!("RabbitMQ {version}")),
-        _ => finding(
-            Severity::Problem,
-            "version",
-            format!("RabbitMQ {version} is untested: use a version from 3.10 to 4.3"),
-        ),
+        Some((3, 10) | (4, 0 | 3)) => finding(Severity::Fine, "version", format!("RabbitMQ {version}")),
+        Some((3, 11..) | (4, _)) => finding(Severity::Fine, "version", untested),
+        _ => finding(Severity::Problem, "version", untested),
     }
 }
 
@@ -419,5 +417,12 @@ mod tests {
             assert_eq!(check_version(Some(text)).severity, severity, "{text}");
         }
         assert_eq!(check_version(None).severity, Severity::Unseen);
+    }
+
+    #[test]
+    fn only_untested_broker_versions_are_called_untested() {
+        for (text, is_untested) in [("3.10.8", false), ("3.13.7", true), ("4.0.5", false), ("4.2.0", true)] {
+            assert_eq!(check_version(Some(text)).detail.contains("untested"), is_untested, "{text}");
+        }
     }
 }

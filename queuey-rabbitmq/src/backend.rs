@@ -40,7 +40,7 @@ use crate::{
 /// Time that `close` waits for pending acks to reach the broker.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A [`Backend`] for RabbitMQ 3.10 to 4.3.
+/// A [`Backend`] for RabbitMQ, tested with versions 3.10, 4.0 and 4.3.
 ///
 /// Clones share the connections. They close when the backend is closed or its last clone is dropped.
 ///
