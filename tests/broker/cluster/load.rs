@@ -286,7 +286,7 @@ impl Scene {
         println!("{} jobs ended more than once", ledger.assert_balanced(&[]));
         let late = late.into_inner();
         println!("{late} jobs waited for a node");
-        // On 3.x a delay level may stall until the node returns; see docs/rabbitmq.md.
+        // On 3.x a delay level may stall until the node returns; see docs/clusters.md.
         assert!(late == 0 || version.starts_with("3."), "{late} jobs waited for a node of {version}");
         assert_ended_as_they_should(&tasks.into_inner().unwrap(), &ledger, &dead);
     }
