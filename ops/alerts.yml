@@ -10,58 +10,58 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of {{ $labels.queue }} wait {{ $value | humanizeDuration }} before they start'
-          runbook: docs/observing.md#jobs-wait-long
+          runbook: docs/alerts.md#queueyjobswaitlong
       - alert: QueueyNothingEnds
         expr: sum by (queue) (rabbitmq_detailed_queue_messages_ready) > 0 and on (queue) sum by (queue) (queuey_worker_jobs{state="running"}) > 0 unless on (queue) sum by (queue) (increase(queuey_jobs_settled_total[5m])) > 0
         for: 15m
         labels: { severity: critical }
         annotations:
           summary: 'Jobs of {{ $labels.queue }} are waiting and running, but none has finished for 15 minutes'
-          runbook: docs/observing.md#nothing-ends
+          runbook: docs/alerts.md#queueynothingends
       # `increase` misses the first value of a new series, so a new series counts with its full value.
       - alert: QueueyJobsDie
         expr: sum by (queue, cause) ((queuey_jobs_settled_total{outcome="dead"} unless last_over_time(queuey_jobs_settled_total{outcome="dead"}[1d] offset 10m)) or increase(queuey_jobs_settled_total{outcome="dead"}[10m])) > 10
         labels: { severity: critical }
         annotations:
           summary: '{{ $value | humanize }} jobs of {{ $labels.queue }} were dead-lettered in 10 minutes: {{ $labels.cause }}'
-          runbook: docs/observing.md#jobs-die
+          runbook: docs/alerts.md#queueyjobsdie
       - alert: QueueyJobDied
         expr: sum by (queue, cause) ((queuey_jobs_settled_total{outcome="dead"} unless last_over_time(queuey_jobs_settled_total{outcome="dead"}[1d] offset 10m)) or increase(queuey_jobs_settled_total{outcome="dead"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.queue }} has new dead letters: {{ $labels.cause }}'
-          runbook: docs/observing.md#jobs-die
+          runbook: docs/alerts.md#queueyjobdied
       - alert: QueueyBrokerTakesNoMessages
         expr: max by (instance, role) (queuey_connection_blocked) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'The broker blocks publishes from {{ $labels.instance }}: it is short of memory or disk'
-          runbook: docs/observing.md#the-broker-takes-no-messages
+          runbook: docs/alerts.md#queueybrokertakesnomessages
       - alert: QueueyNotConnected
         expr: min by (instance, role) (queuey_connection_up) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} has no connection to the broker'
-          runbook: docs/observing.md#no-connection
+          runbook: docs/alerts.md#queueynotconnected
       - alert: QueueyNobodyConsumes
         expr: rabbitmq_detailed_queue_consumers == 0 and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|cron|control)"} > 0 unless on (queue) max by (queue) (queuey_paused) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: 'Jobs wait on {{ $labels.queue }}, and no worker consumes it'
-          runbook: docs/observing.md#nobody-consumes
+          runbook: docs/alerts.md#queueynobodyconsumes
       - alert: QueueySettlementsFail
         expr: sum by (queue, reason) ((queuey_settle_failures_total unless last_over_time(queuey_settle_failures_total[1d] offset 10m)) or increase(queuey_settle_failures_total[10m])) > 10
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of {{ $labels.queue }} could not be settled and will run again: {{ $labels.reason }}'
-          runbook: docs/observing.md#settlements-fail
+          runbook: docs/alerts.md#queueysettlementsfail
       - alert: QueueyWaitsAreLate
         expr: histogram_quantile(0.95, sum by (queue, kind, le) (rate(queuey_job_hold_late_seconds_bucket[5m]))) > 10
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'Delayed jobs of {{ $labels.queue }} ({{ $labels.kind }}) are delivered {{ $value | humanizeDuration }} late'
-          runbook: docs/observing.md#waits-are-late
+          runbook: docs/alerts.md#queueywaitsarelate

@@ -45,7 +45,7 @@ fn the_dashboard_shows_every_metric_and_the_guide_explains_it() {
 
 #[test]
 fn every_alert_leads_to_a_section_that_says_what_to_do() {
-    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/observing.md"));
+    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/alerts.md"));
     let sections: BTreeSet<String> = guide
         .lines()
         .filter_map(|line| line.strip_prefix("### "))
@@ -53,7 +53,7 @@ fn every_alert_leads_to_a_section_that_says_what_to_do() {
         .collect();
     let led: Vec<&str> = alerts
         .lines()
-        .filter_map(|line| line.split_once("observing.md#"))
+        .filter_map(|line| line.split_once("alerts.md#"))
         .map(|(_, section)| section)
         .collect();
     assert_eq!(led.len(), alerts.matches("- alert:").count());
