@@ -23,6 +23,7 @@ mod pause;
 mod job;
 mod trace_context;
 mod envelope;
+mod job_span;
 mod dead_letter;
 pub mod recurring;
 mod control_log;

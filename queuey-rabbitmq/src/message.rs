@@ -185,7 +185,7 @@ impl Message {
 }
 
 /// Logs a warning about a message, with id, type and attempt if it is a job. The fields are explicit because
-/// the job's span is disabled at log level WARN.
+/// the current span may be disabled, or belong to another job whose handler enqueues this one.
 macro_rules! warn_about_message {
     ($message:expr, $queue:expr, $($rest:tt)+) => {{
         let (message, queue): (&$crate::amqp::message::Message, &str) = ($message, $queue);

@@ -51,6 +51,7 @@ async fn every_job_can_be_followed_by_its_id_and_no_payload_is_shown() {
     assert!(said(&ids[3], "INFO", "nobody asks"));
     assert!(log.lines().any(|line| line.contains("ERROR") && line.contains("malformed message")));
     assert_eq!(line_that_shows(&log, "hunter2"), None);
+    assert_eq!(log.lines().find(|line| line.matches("job_id=").count() > 1), None);
 }
 
 queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use slab::Slab;
 use tokio::{task::JoinSet, time::Instant};
-use tracing::{Span, error, info_span, warn};
+use tracing::{Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
@@ -15,6 +15,7 @@ use crate::{
     clock,
     dead_letter::Malformed,
     error::{Error, Result, format_error_chain},
+    job_span::job_span,
     observe::{JobOutcome, Subject},
     propagator::Starting,
     rate::RateLimiter,
@@ -208,8 +209,8 @@ impl Executor {
     fn start(&mut self, execution: Execution, SlotGrant { slot, wait_timed_out }: SlotGrant) {
         let envelope = execution.delivery.envelope();
         let queue_name = self.shared.settings.queues[execution.queue].name;
-        let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
         if wait_timed_out {
+            let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
             warn!(
                 %job_id, job_type, queue = queue_name, attempt,
                 "other jobs still run after a minute; starting suspected poison jobs without isolation"
@@ -217,8 +218,7 @@ impl Executor {
         }
         let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
-        let span =
-            traced.unwrap_or_else(|| info_span!("job", %job_id, job_type, queue = queue_name, attempt));
+        let span = traced.unwrap_or_else(|| job_span(envelope, queue_name));
         let slot = SlotGuard::new(slot, &self.completions);
         let execution = execution.start(slot, self.shared.shutdown.clone());
         let runner =
