@@ -15,7 +15,7 @@ use tracing_subscriber::{filter::Targets, prelude::*};
 enum Shop {
     #[queue(prefetch = 10, retry(max_attempts = 3, backoff = "fixed", delay = "300ms"))]
     Mails,
-    #[queue(max_priority = 5)]
+    #[queue(prefetch = 2, max_priority = 5, retry(max_attempts = 5))]
     Images,
 }
 

@@ -41,6 +41,14 @@ fn quickstart_adds_up() {
 }
 
 #[test]
+fn quickstart_warns_only_of_the_attempts_that_fail_on_purpose() {
+    let output = Command::new(program("quickstart")).env_remove("AMQP_URL").output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("WARN")).collect();
+    assert!(warnings.len() == 2 && warnings.iter().all(|line| line.contains("mail server is down")), "{log}");
+}
+
+#[test]
 fn quickstart_prints_its_error_without_lines_of_the_client_library() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("amqp://{}", server.local_addr().unwrap());
