@@ -50,15 +50,15 @@ fn unique_messages(error: &(dyn Error + 'static)) -> Vec<String> {
     texts
 }
 
-/// Removes the quoted value from serde's `invalid type` and `invalid value` errors, because payloads may be
-/// confidential.
+/// Removes the quoted value from serde's `invalid type`, `invalid value` and `unknown variant` errors, because
+/// payloads may be confidential.
 ///
 /// ```text
 /// invalid type: string "hunter2", expected u32 at line 1 column 9
 /// invalid type: string, expected u32 at line 1 column 9
 /// ```
 pub(crate) fn redact_values(text: &str) -> String {
-    let quoted = ["invalid type: ", "invalid value: "].iter().find_map(|what| {
+    let quoted = ["invalid type: ", "invalid value: ", "unknown variant "].iter().find_map(|what| {
         let start = text.find(what)? + what.len();
         let (quote, end) = (text[start..].find(['"', '`'])? + start, text.rfind(", expected ")?);
         (quote < end).then_some((quote, end))
@@ -92,6 +92,10 @@ mod tests {
             (error(r#"["a, expected \"b\" `c`"]"#), "invalid type: string, expected u8 at line 1 column 24"),
             (error("[4111]"), "invalid value: integer, expected u8 at line 1 column 5"),
             (error("[null]"), "invalid type: null, expected u8 at line 1 column 5"),
+            (
+                serde_json::from_str::<Result<u8, u8>>(r#""hunter2""#).unwrap_err().to_string(),
+                "unknown variant, expected `Ok` or `Err` at line 1 column 9",
+            ),
             (error("["), "EOF while parsing a list at line 1 column 1"),
         ] {
             assert_eq!(redact_values(&text), said, "{text}");
