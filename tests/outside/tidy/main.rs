@@ -1,4 +1,4 @@
-//! Checks the layout, the imports and the comments of the code.
+//! Checks the layout, the imports and the comments of the code, and the documents.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -7,6 +7,7 @@ mod graph;
 
 mod comments;
 mod imports;
+mod manual;
 
 use std::fs;
 

@@ -1,0 +1,81 @@
+//! The documents stay short, and agree with the code.
+
+use std::fs;
+
+use syn::{Item, LitStr, Variant, parse::ParseStream};
+
+use crate::sources::{all_files, crates, root, rust_files};
+
+fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).unwrap()
+}
+
+/// Returns the paths of the manual's pages, relative to the workspace.
+fn pages() -> Vec<String> {
+    let files = all_files(&root().join("docs"));
+    let paths = files.iter().map(|path| path.strip_prefix(root()).unwrap().display().to_string());
+    paths.filter(|path| path.ends_with(".md")).chain(["README.md".to_owned()]).collect()
+}
+
+#[test]
+fn pages_are_short() {
+    let limits = pages().into_iter().map(|page| (page, 1_500));
+    for (page, limit) in limits.chain([("ARCHITECTURE.md".to_owned(), 2_500)]) {
+        let words = read(&page).split_whitespace().count();
+        assert!(words <= limit, "{page} has {words} words");
+    }
+}
+
+#[test]
+fn every_page_runs_as_doctests() {
+    let included = read("tests/outside/documents.rs");
+    assert_eq!(pages().into_iter().find(|page| !included.contains(page)), None);
+}
+
+#[test]
+fn every_test_that_a_document_names_exists() {
+    let folders = crates().into_iter().chain(["examples", "tests"].map(str::to_owned));
+    let files = folders.flat_map(|folder| rust_files(&root().join(folder)));
+    let code: String = files.map(|path| fs::read_to_string(path).unwrap()).collect();
+    let text = read("ARCHITECTURE.md") + &read("tests/README.md");
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+    // Only the names of tests are whole sentences.
+    let missing: Vec<_> = words.filter(|word| word.matches('_').count() > 3 && !code.contains(word)).collect();
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn the_troubleshooting_page_quotes_every_error() {
+    let page = read("docs/troubleshooting.md");
+    let items = syn::parse_file(&read("queuey-core/src/error.rs")).unwrap().items;
+    for name in ["Error", "BuildError"] {
+        let variants = items.iter().find_map(|item| match item {
+            Item::Enum(errors) if errors.ident == name => Some(&errors.variants),
+            _ => None,
+        });
+        for variant in variants.unwrap() {
+            let (name, message) = (format!("`{}`", variant.ident), message(variant));
+            let mut rows = page.lines().filter(|row| row.starts_with('|') && row.contains(&name));
+            let is_quoted = rows.any(|row| message.as_ref().is_none_or(|message| quotes(row, message)));
+            assert!(is_quoted, "no row quotes {name}: {message:?}");
+        }
+    }
+}
+
+/// Returns the message of an error with `…` for each placeholder, or `None` if the error is transparent.
+fn message(variant: &Variant) -> Option<String> {
+    let attribute = variant.attrs.iter().find(|attribute| attribute.path().is_ident("error")).unwrap();
+    let format = attribute.parse_args_with(|input: ParseStream<'_>| {
+        let format: Option<LitStr> = input.parse()?;
+        // The arguments of the format are not needed.
+        while input.step(|cursor| Ok(cursor.token_tree().map_or((false, *cursor), |(_, rest)| (true, rest))))? {}
+        Ok(format)
+    });
+    Some(format.unwrap()?.value().split(['{', '}']).step_by(2).collect::<Vec<_>>().join("…"))
+}
+
+/// Returns `true` if `row` has the beginning of `message` in double quotes: at least three words.
+fn quotes(row: &str, message: &str) -> bool {
+    let mut quotes = row.split('"').skip(1).step_by(2);
+    quotes.any(|quote| quote.split(' ').count() >= 3 && message.starts_with(quote))
+}
