@@ -3,8 +3,20 @@
 #[doc = include_str!("../../README.md")]
 mod readme {}
 
+#[doc = include_str!("../../docs/alerts.md")]
+mod alerts {}
+
 #[doc = include_str!("../../docs/cli.md")]
 mod cli {}
+
+#[doc = include_str!("../../docs/clusters.md")]
+mod clusters {}
+
+#[doc = include_str!("../../docs/concepts.md")]
+mod concepts {}
+
+#[doc = include_str!("../../docs/configuration.md")]
+mod configuration {}
 
 #[doc = include_str!("../../docs/dead-letters.md")]
 mod dead_letters {}
@@ -12,11 +24,20 @@ mod dead_letters {}
 #[doc = include_str!("../../docs/delays-and-deferrals.md")]
 mod delays_and_deferrals {}
 
+#[doc = include_str!("../../docs/deployment.md")]
+mod deployment {}
+
+#[doc = include_str!("../../docs/enqueueing.md")]
+mod enqueueing {}
+
 #[doc = include_str!("../../docs/faq.md")]
 mod faq {}
 
 #[doc = include_str!("../../docs/from-celery.md")]
 mod from_celery {}
+
+#[doc = include_str!("../../docs/from-delayed-message-plugin.md")]
+mod from_delayed_message_plugin {}
 
 #[doc = include_str!("../../docs/from-lapin.md")]
 mod from_lapin {}
@@ -30,6 +51,9 @@ mod getting_started {}
 #[doc = include_str!("../../docs/guarantees.md")]
 mod guarantees {}
 
+#[doc = include_str!("../../docs/handlers.md")]
+mod handlers {}
+
 #[doc = include_str!("../../docs/health.md")]
 mod health {}
 
@@ -39,11 +63,17 @@ mod jobs_and_queues {}
 #[doc = include_str!("../../docs/macros.md")]
 mod macros {}
 
+#[doc = include_str!("../../docs/message-format.md")]
+mod message_format {}
+
 #[doc = include_str!("../../docs/observing.md")]
 mod observing {}
 
 #[doc = include_str!("../../docs/operating.md")]
 mod operating {}
+
+#[doc = include_str!("../../docs/pausing.md")]
+mod pausing {}
 
 #[doc = include_str!("../../docs/performance.md")]
 mod performance {}
@@ -57,6 +87,9 @@ mod recurring {}
 #[doc = include_str!("../../docs/retries.md")]
 mod retries {}
 
+#[doc = include_str!("../../docs/security.md")]
+mod security {}
+
 #[doc = include_str!("../../docs/shutdown.md")]
 mod shutdown {}
 
@@ -65,6 +98,9 @@ mod testing {}
 
 #[doc = include_str!("../../docs/tracing.md")]
 mod tracing {}
+
+#[doc = include_str!("../../docs/troubleshooting.md")]
+mod troubleshooting {}
 
 #[doc = include_str!("../../docs/upgrading.md")]
 mod upgrading {}

@@ -51,11 +51,8 @@ fn every_alert_leads_to_a_section_that_says_what_to_do() {
         .filter_map(|line| line.strip_prefix("### "))
         .map(|title| title.to_lowercase().replace(' ', "-"))
         .collect();
-    let led: Vec<&str> = alerts
-        .lines()
-        .filter_map(|line| line.split_once("alerts.md#"))
-        .map(|(_, section)| section)
-        .collect();
+    let led: Vec<&str> =
+        alerts.lines().filter_map(|line| line.split_once("alerts.md#")).map(|(_, section)| section).collect();
     assert_eq!(led.len(), alerts.matches("- alert:").count());
     let missing: Vec<_> = led.iter().filter(|section| !sections.contains(**section)).collect();
     assert!(missing.is_empty(), "{missing:?} of {sections:?}");

@@ -40,7 +40,8 @@ fn every_test_that_a_document_names_exists() {
     let text = read("ARCHITECTURE.md") + &read("tests/README.md");
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
     // Only the names of tests are whole sentences.
-    let missing: Vec<_> = words.filter(|word| word.matches('_').count() > 3 && !code.contains(word)).collect();
+    let missing: Vec<_> =
+        words.filter(|word| word.matches('_').count() > 3 && !code.contains(word)).collect();
     assert!(missing.is_empty(), "{missing:#?}");
 }
 
@@ -68,7 +69,10 @@ fn message(variant: &Variant) -> Option<String> {
     let format = attribute.parse_args_with(|input: ParseStream<'_>| {
         let format: Option<LitStr> = input.parse()?;
         // The arguments of the format are not needed.
-        while input.step(|cursor| Ok(cursor.token_tree().map_or((false, *cursor), |(_, rest)| (true, rest))))? {}
+        while input
+            .step(|cursor| Ok(cursor.token_tree().map_or((false, *cursor), |(_, rest)| (true, rest))))?
+        {
+        }
         Ok(format)
     });
     Some(format.unwrap()?.value().split(['{', '}']).step_by(2).collect::<Vec<_>>().join("…"))
