@@ -27,6 +27,7 @@ const PAGE_SIZE: usize = 500;
 
 /// Maximum number of attempts to get message counts for all queues.
 const MAX_COUNT_ATTEMPTS: u32 = 3;
+/// Pause before the queues are listed again because some message counts were missing.
 const COUNT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum size of a response body.

@@ -116,7 +116,8 @@ pub(super) struct QueueStats {
     messages_details: Samples,
 }
 
-/// Maximum lag, in samples, between the broker's ack counter and its queue length.
+/// Number of initial samples whose acks are ignored when arrivals are counted. The broker updates the ack
+/// counter and the queue length up to this many samples apart.
 const MAX_LAG_SAMPLES: usize = 3;
 
 impl QueueStats {

@@ -68,6 +68,7 @@ struct Lease {
 }
 
 impl Lease {
+    /// Returns the time since the declare was sent.
     fn age(&self) -> Duration {
         self.sent.age()
     }

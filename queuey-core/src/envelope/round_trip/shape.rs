@@ -32,7 +32,7 @@ const VARIANT: u64 = 1 << 32;
 /// Path segment shared by all entries of a list or a map.
 const ENTRY_SEGMENT: u64 = 1 << 33;
 
-/// Flag on the kind of a map key that is not a string.
+/// Flag that marks a non-string map key in a fingerprint. The other bits hold the kind of the key.
 const NON_STRING_KEY: u64 = 1 << 34;
 
 /// A reason to check a job's round trip regardless of its fingerprints.

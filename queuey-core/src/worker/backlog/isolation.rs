@@ -12,8 +12,8 @@ pub(crate) const ISOLATION_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// once, but a job that was redelivered because it hangs would block the worker forever.
 const MAX_ISOLATION: Duration = Duration::from_secs(5 * 60);
 
-/// Time for which suspected poison jobs skip the wait for isolation after such a wait has timed out. The long
-/// jobs that caused the timeout still run.
+/// Maximum time after an [`ISOLATION_WAIT_TIMEOUT`] in which suspected poison jobs start without isolation.
+/// Another wait would probably time out too, because the same long jobs still run.
 const WAIT_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 
 /// Interval of the check for lost deliveries among the waiting suspected poison jobs.
@@ -155,8 +155,8 @@ impl IsolationTurns {
         }
     }
 
-    /// Returns `true` if it is time to check suspected poison jobs for lost deliveries, and then schedules
-    /// the next check.
+    /// Returns `true` once per [`LOST_POLL_INTERVAL`] while a suspected poison job waits for isolation. The
+    /// caller then drops the suspected poison jobs whose delivery was lost.
     pub(crate) fn take_due_poll(&mut self, now: Instant) -> bool {
         match &mut self.turn {
             Turn::Suspect { next_poll, .. } if *next_poll <= now => {

@@ -61,7 +61,8 @@ pub(crate) struct Scheduler<T> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QueueProperties {
     pub(crate) prefetch: usize,
-    /// True if the queue has priorities, so that the copy of a redelivery goes to its front.
+    /// True if a redelivered job goes to the front of the queue when the worker republishes the job. Only
+    /// queues with priorities support this.
     pub(crate) copies_come_first: bool,
 }
 

@@ -200,8 +200,10 @@ impl<T: Publishable> ChannelScheduler<T> {
             .unwrap_or(self.preferred_channel);
     }
 
-    /// Returns the next step: for suspects first, then assigned messages, then waiting batches. `None` if
-    /// nothing can be done now.
+    /// Returns the next step, or `None` if nothing can be done now.
+    ///
+    /// Messages that may have caused a channel or connection error go first. Messages already assigned to a
+    /// channel follow, and then unassigned batches.
     pub(super) fn next(&mut self, now: Instant, status: impl Fn(usize) -> ChannelStatus) -> Option<Step<T>> {
         let wants_connection =
             self.suspects.front().is_some_and(|next| next.isolation() == Isolation::Connection);

@@ -41,6 +41,7 @@ pub(super) enum ConfirmPoll<R> {
     Lost,
 }
 
+/// The broker's confirm for one publish. `Lost` means that the confirm failed without an ack or a nack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConfirmState {
     Pending,

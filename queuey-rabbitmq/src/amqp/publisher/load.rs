@@ -38,6 +38,8 @@ pub(super) struct ChannelLoad {
 }
 
 impl Footprint {
+    /// Returns true for a large message or one that isn't a job. Such a message must be the only unconfirmed
+    /// publish on its channel.
     fn needs_own_channel(&self) -> bool {
         self.is_foreign || self.bytes > LARGE_BODY_BYTES
     }

@@ -35,6 +35,7 @@ struct ReplyState {
     waker: Option<Waker>,
 }
 
+/// Shared handle to the stage and the result of a single publish.
 type SharedReply = Arc<Mutex<ReplyState>>;
 
 /// The writer's side of a publish: the message, and the means to reply to the caller.
@@ -173,11 +174,12 @@ impl Drop for PublishFuture {
     }
 }
 
-/// Reading of the [`PublishTimeout`] clock when a request started to wait.
+/// Start of a request's timeout, as recorded by [`PublishTimeout::start`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WaitStart {
     at: Instant,
-    /// Total unblocked time on the clock at that moment.
+    /// Total time up to `at` in which the broker accepted publishes. `publish_timeout` counts from this
+    /// value.
     unblocked_time: Duration,
 }
 

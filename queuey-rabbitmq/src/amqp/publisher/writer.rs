@@ -282,6 +282,8 @@ impl PublishWriter {
         any
     }
 
+    /// Publishes the request on channel `index`. Only releases the request's capacity if the request is
+    /// finished or the slot has no channel.
     fn publish(&mut self, index: usize, request: PublishRequest, now: Instant) {
         let ChannelSlot { current, window, .. } = &mut self.slots[index];
         match current {

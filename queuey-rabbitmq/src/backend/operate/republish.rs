@@ -64,7 +64,8 @@ impl RabbitMqBackend {
         QueueBrowser::open(&dialler, queue).await
     }
 
-    /// Republishes all messages of `browser` in order, removes the originals and returns their number.
+    /// Resets the delivery counts in `queue`, which `browser` reads. Republishes all messages in order to the
+    /// same queue, removes the originals and returns their number.
     ///
     /// The first batch has one message, so that a broker that blocks publishers causes only one duplicate.
     async fn republish_all(&self, browser: &mut QueueBrowser, queue: &str) -> Result<usize> {
