@@ -96,7 +96,7 @@ pub struct QueueConfig {
     pub ack_timeout: Option<Duration>,
     /// Maximum number of deferrals before a job is dead-lettered. Default: `None`, no limit.
     pub max_deferrals: Option<u32>,
-    /// Maximum rate at which each process starts jobs of this queue. Default: `None`, no limit.
+    /// Maximum rate at which each worker starts jobs of this queue. Default: `None`, no limit.
     pub rate: Option<Rate>,
     /// Retry policy for jobs without their own. Default: no retries.
     pub retry: RetryPolicy,
@@ -182,7 +182,7 @@ impl QueueConfig {
         Self { max_deferrals: Some(max), ..self }
     }
 
-    /// Sets the maximum rate at which each process starts jobs. The quota of 100 ms may start in one burst.
+    /// Sets the maximum rate at which each worker starts jobs. The quota of 100 ms may start in one burst.
     /// Default: no limit.
     #[must_use]
     pub fn rate(self, rate: Rate) -> Self {

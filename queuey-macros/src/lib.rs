@@ -62,7 +62,7 @@ use syn::DeriveInput;
 /// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
 /// | `ack_timeout = "2h"` | 30 min; a day on RabbitMQ 4.3 | time limit to ack a delivery; quorum only |
 /// | `max_deferrals = 50` | no limit | maximum deferrals before a job is dead-lettered |
-/// | `rate = "100/s"` | no limit | limit on job starts in each process: `/s`, `/m` or `/h` |
+/// | `rate = "100/s"` | no limit | limit on job starts in each worker: `/s`, `/m` or `/h` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
 ///
@@ -205,7 +205,7 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 ///
 /// | key | default | meaning |
 /// |---|---|---|
-/// | `concurrency = 4` | the worker's | maximum concurrent jobs of this type per process, at least 1 |
+/// | `concurrency = 4` | the worker's | maximum concurrent jobs of this type per worker, at least 1 |
 /// | `timeout = "30s"` | the job's, then the worker's | time limit of one attempt |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
