@@ -13,9 +13,10 @@ use uuid::Uuid;
 
 use crate::scene::{SECOND, SLACK, clear, connect, is_long};
 
-/// Returns the idle time after which the proxy resets connections.
+/// Returns the idle time after which the proxy resets connections. It must be shorter than the five seconds
+/// between the backend's probes of the broker.
 fn idle_limit() -> Duration {
-    if is_long() { 10 * SECOND } else { SECOND }
+    if is_long() { 3 * SECOND } else { SECOND }
 }
 
 /// Resets all connections whenever they reach the idle limit, and counts the resets in `cuts`.
