@@ -143,7 +143,8 @@ async fn refusal(backend: &RabbitMqBackend, api: Option<&Management>, queue: &st
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_in_use_is_not_retired() {
-    let Some(node) = Node::options().management().start().await else { return };
+    // A configuration of its own gets a new node. A reused node may be older than ten minutes.
+    let Some(node) = Node::options().management().conf("# retire").start().await else { return };
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (api, admin) = (Some(&api), Admin::new(node.url()));
