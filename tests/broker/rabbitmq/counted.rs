@@ -115,7 +115,10 @@ async fn metrics_match_the_statistics_and_the_ledger_despite_connection_cuts() {
         tokio::join!(join_all(enqueues), cut);
     }
     // A job runs again if its ack was lost in a cut.
-    until("all jobs have ended", || worker.ended() >= jobs as u64 + 2).await;
+    // Each thousand jobs have their own deadline, so that the long run asserts no speed.
+    for count in (1_000..=jobs as u64).step_by(1_000) {
+        worker.until_ended(count + 2).await;
+    }
     until("nothing is under way", || worker.stats().in_flight == 0).await;
     let handle = worker.handle.clone();
     worker.stop().await;
