@@ -368,7 +368,7 @@ fn table(list: &str, columns: &[&str]) -> String {
             (rabbit_classic_queue) -> "classic";
             (Value) when is_binary(Value) -> Value;
             (Value) when is_pid(Value) -> rabbit_misc:pid_to_string(Value);
-            (Value) -> io_lib:format("~p", [Value])
+            (Value) -> io_lib:format("~0p", [Value])
         end,
         [io:format("~ts~n", [lists:join("\t", [Text(Value) || {{_, Value}} <- Row])]) || Row <- {list}],
         ok."#
