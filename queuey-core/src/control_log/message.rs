@@ -101,6 +101,10 @@ pub struct WorkerReport {
     /// True if the worker is shutting down.
     #[serde(default)]
     pub drains: bool,
+    /// True if the worker reads the counters and due times that RabbitMQ's `retry_in_place` option writes,
+    /// with that option on or off. False for older workers, which omit the field.
+    #[serde(default)]
+    pub understands_retry_in_place: bool,
     /// Status of each consumed queue, by name.
     pub queues: BTreeMap<String, QueueReport>,
 }

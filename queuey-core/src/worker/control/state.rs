@@ -86,6 +86,7 @@ impl Control {
             running: stats.in_flight,
             oldest_ms: oldest.map(clock::millis),
             drains: self.shutdown.is_cancelled(),
+            understands_retry_in_place: true,
             queues: queues.collect(),
         }
     }
