@@ -6,11 +6,13 @@ use queuey_core::{Envelope, Health, operate::Operate};
 use regex::Regex;
 use uuid::Uuid;
 
+mod in_place;
+
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
     policies::{effective_policies, harmful_policies},
     queue_role::QueuesByRole,
-    version::major_and_minor,
+    version::{major_and_minor, supports_retry_in_place},
 };
 
 /// Time limit for the publish that probes for a broker alarm.
@@ -55,7 +57,8 @@ fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -
     Finding { severity, about, detail: detail.into() }
 }
 
-/// Checks a broker's alarms, version, queue settings and policies, and the user's permissions.
+/// Checks a broker's alarms, version, queue settings and policies, and the user's permissions. On RabbitMQ
+/// 4.3 and later, also asks the workers of quorum queues if they support `retry_in_place`.
 ///
 /// Without the management API, only the connection and alarms are checked. The rest is reported as
 /// [`Severity::Unseen`].
@@ -84,7 +87,13 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
         Ok(vhost) => vec![check_default_queue_type(vhost.default_queue_type.as_deref())],
         Err(error) => unseen("default queue type", error),
     });
-    let queues = api.queues().await.map(|queues| {
+    let queues = api.queues().await;
+    if let Ok(queues) = &queues
+        && known_version.as_deref().is_some_and(supports_retry_in_place)
+    {
+        findings.extend(in_place::check(backend, api, queues).await);
+    }
+    let queues = queues.map(|queues| {
         findings.extend(check_dead_letter_replication(&queues, &backend.dead_letter_queue("")));
         findings.extend(check_ack_timeouts(&queues, known_version.as_deref()));
         findings.extend(check_durability(&queues, &backend.dead_letter_queue("")));

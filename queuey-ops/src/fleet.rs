@@ -63,7 +63,16 @@ impl Fleet {
     ///
     /// Fails if the log can't be declared or read, or on a connection error.
     pub async fn join(backend: &Arc<impl Backend + ?Sized>, log: &str, by: &str) -> Result<Self> {
-        Ok(Fleet { member: Member::join(&**backend, log, ControlState::default()).await?, by: by.to_owned() })
+        Self::join_borrowed(&**backend, log, by).await
+    }
+
+    /// Subscribes like [`join`](Self::join), with a backend that is outside an `Arc`.
+    pub(crate) async fn join_borrowed(
+        backend: &(impl Backend + ?Sized),
+        log: &str,
+        by: &str,
+    ) -> Result<Self> {
+        Ok(Fleet { member: Member::join(backend, log, ControlState::default()).await?, by: by.to_owned() })
     }
 
     /// Returns the name of a queue's control log, or `None` if the broker has none.

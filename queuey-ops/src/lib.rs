@@ -48,6 +48,8 @@ pub use fleet::{Fleet, Reached};
 pub use letter::{DeadLetterInfo, Letter};
 pub use management::{Management, ManagementError, QueueSeen, Rates};
 pub use progress::Progress;
-pub use queue::{Move, MoveReport, Retired, peek, relocate, retire};
+pub use queue::{Move, MoveReport, Retired, is_quorum, peek, relocate, retire};
 pub use queuey_core::Rate;
-pub use topology::{CleanUp, Plan, Planned, Standing, clean_up, declare, held_for, plan, prune};
+pub use topology::{
+    CleanUp, Plan, Planned, Standing, clean_up, declare, delayed_in_place, held_for, plan, prune,
+};

@@ -13,6 +13,7 @@ use url::Url;
 
 mod error;
 mod client;
+mod in_place;
 mod responses;
 mod statistics;
 

@@ -116,3 +116,36 @@ pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Ve
     }
     harms
 }
+
+/// Effect of a length limit. RabbitMQ 4.3.6 loops forever if `drop-head` finds only delayed jobs to drop.
+const LENGTH_LIMIT_IN_PLACE: &str = "delayed jobs count towards the limit, and can hang the queue permanently unless overflow is reject-publish";
+
+/// Policy keys that are harmful with `retry_in_place`, with their effects.
+const HARMFUL_IN_PLACE: [(&str, &str); 3] = [
+    ("message-ttl", "the TTL includes all delays and attempts, so delayed jobs expire"),
+    ("max-length", LENGTH_LIMIT_IN_PLACE),
+    ("max-length-bytes", LENGTH_LIMIT_IN_PLACE),
+];
+
+/// Describes the policies that harm jobs which wait inside the quorum queue `queue`.
+pub(crate) fn harmful_in_place(policies: &[Policy], queue: &str) -> Vec<String> {
+    let matches = |policy: &&Policy| {
+        !["exchanges", "streams", "classic_queues"].contains(&&*policy.apply_to)
+            && Regex::new(&policy.pattern).is_ok_and(|matcher| matcher.is_match(queue))
+    };
+    let matching: Vec<_> = policies.iter().filter(matches).collect();
+    let mut harms = Vec::new();
+    for Policy { name, definition, priority, is_operator_policy, .. } in &matching {
+        if matching
+            .iter()
+            .any(|other| other.is_operator_policy == *is_operator_policy && other.priority > *priority)
+        {
+            continue;
+        }
+        harms.extend(HARMFUL_IN_PLACE.iter().filter_map(|(key, harm)| {
+            let value = definition.get(*key)?;
+            Some(format!("policy `{name}` sets {key} {value} on `{queue}`: {harm}; narrow its pattern"))
+        }));
+    }
+    harms
+}

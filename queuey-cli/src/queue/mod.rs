@@ -36,7 +36,7 @@ pub(crate) enum QueueCommand {
     Wait {
         /// The queue, such as myapp.emails
         queue: String,
-        /// Wait until no job is ready or in flight. Delayed jobs are ignored
+        /// Wait until no job is ready, in flight or delayed in place. Jobs in delay queues are ignored
         #[arg(long, required = true)]
         empty: bool,
         /// Exit with code 3 after this time: 30s, 10m

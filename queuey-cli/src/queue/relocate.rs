@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use queuey_core::{QueueConfig, Rate, operate::Operate};
-use queuey_ops::{Move, Progress, held_for, relocate};
+use queuey_ops::{Move, Progress, delayed_in_place, held_for, relocate};
 use serde_json::json;
 
 use crate::{
@@ -21,7 +21,8 @@ pub(crate) struct MoveArgs {
     from: String,
     /// The destination queue, which must exist
     to: String,
-    /// Also move delayed jobs, keeping their remaining delay. Needs the management API
+    /// Also move delayed jobs, keeping their remaining delay. Jobs that `retry_in_place` delays stay.
+    /// Needs the management API
     #[arg(long)]
     holds: bool,
     /// The maximum rate: 50/s, 100/m, 10/h
@@ -40,13 +41,14 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     let ready = backend.level(&args.from).await?.ready;
     backend.level(&args.to).await?;
     let management = if args.holds { Some(context.management()?) } else { None };
-    let held = match &management {
+    let (held, in_place) = match &management {
         Some(api) => {
             let queues =
                 api.queues().await.map_err(|error| Failure::new(Exit::NoAccess, error.to_string()))?;
-            held_for(&queues, &args.from)
+            let in_place = delayed_in_place(&queues, &args.from).unwrap_or_default();
+            (held_for(&queues, &args.from).map(|all| all - in_place), in_place)
         }
-        None => None,
+        None => (None, 0),
     };
     let all = match held {
         Some(held) => format!("{} jobs, {} of them delayed,", format_count(ready + held), format_count(held)),
@@ -56,6 +58,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     if args.dry_run {
         let object = json!({ "dry_run": true, "moved": ready, "held": held, "remaining": ready });
         output.report(&format!("{all} would be moved"), &object)?;
+        explain_delayed_in_place(output, &args.from, in_place);
         return Ok(Exit::Done);
     }
     prompt::confirm(context, &format!("Move {all} of {} to {}?", args.from, args.to)).await?;
@@ -78,6 +81,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
         "unconfirmed": report.unconfirmed,
     });
     output.report(&sentence, &object)?;
+    explain_delayed_in_place(output, &args.from, report.delayed_in_place);
     if let Some(why) = &report.refused {
         output.print_message(&format!("queuey: some jobs were not moved: {why}"));
     }
@@ -93,4 +97,14 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
         0 if report.refused.is_none() => Exit::Done,
         _ => Exit::PartlyDone,
     })
+}
+
+/// Prints advice if any `jobs` wait inside `queue`.
+fn explain_delayed_in_place(output: &Output, queue: &str, jobs: u64) {
+    if jobs > 0 {
+        let jobs = format_count(jobs);
+        output.print_message(&format!(
+            "queuey: {jobs} delayed jobs wait inside {queue} and can't be moved yet: repeat the move when they are due"
+        ));
+    }
 }

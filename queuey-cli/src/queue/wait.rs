@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey_core::operate::{Level, Operate};
-use queuey_ops::{Fleet, Management};
+use queuey_ops::{Fleet, Management, is_quorum};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
@@ -31,6 +31,14 @@ enum InFlightSource {
     Unavailable,
 }
 
+/// Numbers of the jobs in a queue that aren't ready.
+#[derive(Clone, Copy)]
+struct UnreadyJobs {
+    in_flight: u64,
+    /// Jobs that `retry_in_place` delays. `None` if the source can't count them.
+    in_place: Option<u64>,
+}
+
 pub(crate) async fn run(
     queue: &str,
     timeout: Duration,
@@ -40,6 +48,12 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
+    if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
+    {
+        output.print_message(&format!(
+            "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
+        ));
+    }
     let deadline = Instant::now() + timeout;
     // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
@@ -59,20 +73,29 @@ pub(crate) async fn run(
             let why = "no job is ready, but the jobs in flight can't be counted: this needs `WorkerBuilder::control(true)` or the management API";
             return Err(Failure::new(Exit::NoAccess, why));
         }
-        // A queue without ready jobs may still have jobs in flight.
-        let in_flight = if ready == 0 { source.in_flight(queue, consumers).await } else { None };
-        let seems_empty = ready == 0 && in_flight == Some(0);
+        // A queue without ready jobs may still have jobs in flight or delayed in place.
+        let counts = if ready == 0 { source.count(queue, consumers).await } else { None };
+        let (in_flight, in_place) =
+            (counts.map(|jobs| jobs.in_flight), counts.and_then(|jobs| jobs.in_place));
+        let delayed = in_place.filter(|jobs| *jobs > 0);
+        let seems_empty = ready == 0 && in_flight == Some(0) && delayed.is_none();
         refresh = refresh.filter(|_| seems_empty).or_else(|| seems_empty.then(|| source.refresh()));
         let is_empty = refresh.as_ref().is_some_and(JoinHandle::is_finished);
         if is_empty || Instant::now() >= deadline {
-            let object = json!({ "queue": queue, "empty": is_empty, "ready": ready, "in_hand": in_flight });
+            let object = json!({
+                "queue": queue, "empty": is_empty, "ready": ready, "in_hand": in_flight, "delayed_in_place": in_place,
+            });
+            let delayed =
+                delayed.map(|jobs| format!(", {} delayed in place", format_count(jobs))).unwrap_or_default();
             let in_flight = in_flight.map_or_else(|| "an unknown number".to_owned(), format_count);
             let sentence = match (is_empty, seems_empty) {
                 (true, _) => format!("{queue} is empty"),
                 (_, true) => format!(
                     "{queue} seems empty, but the broker's statistics lag by a few seconds: wait longer"
                 ),
-                _ => format!("{queue} still has {} ready, {in_flight} in flight", format_count(ready)),
+                _ => {
+                    format!("{queue} still has {} ready, {in_flight} in flight{delayed}", format_count(ready))
+                }
             };
             output.report(&sentence, &object)?;
             return Ok(if is_empty { Exit::Done } else { Exit::ProblemFound });
@@ -118,8 +141,8 @@ impl InFlightSource {
         })
     }
 
-    /// Returns the number of the queue's jobs in flight, or `None` if it is unknown.
-    async fn in_flight(&mut self, queue: &str, consumers: u64) -> Option<u64> {
+    /// Counts the queue's jobs that aren't ready. Returns `None` if their number is unknown.
+    async fn count(&mut self, queue: &str, consumers: u64) -> Option<UnreadyJobs> {
         match self {
             InFlightSource::Workers(fleet) => {
                 let workers = fleet.workers().await.ok()?;
@@ -127,12 +150,17 @@ impl InFlightSource {
                 // Workers report only running jobs. A worker with all slots busy may have prefetched more,
                 // and so may a consumer that did not reply.
                 let is_busy = consuming.iter().any(|worker| worker.running >= worker.slots as u64);
+                let in_flight = consuming.iter().map(|worker| worker.queues[queue].running).sum();
                 (!is_busy && consumers <= consuming.len() as u64)
-                    .then(|| consuming.iter().map(|worker| worker.queues[queue].running).sum())
+                    .then_some(UnreadyJobs { in_flight, in_place: None })
             }
             InFlightSource::Management(management) => {
                 let queues = management.queues().await.ok()?;
-                queues.iter().find(|seen| seen.name == queue)?.messages_unacknowledged
+                let seen = queues.iter().find(|seen| seen.name == queue)?;
+                Some(UnreadyJobs {
+                    in_flight: seen.messages_unacknowledged?,
+                    in_place: Some(seen.delayed_in_place()?),
+                })
             }
             InFlightSource::Unavailable => None,
         }

@@ -21,12 +21,22 @@ pub struct QueueSeen {
     pub messages_ready: Option<u64>,
     /// Number of messages that were delivered and not acknowledged yet.
     pub messages_unacknowledged: Option<u64>,
-    /// Total number of messages: ready, unacknowledged, and expired but stuck in a delay queue because the
-    /// destination queue is missing.
+    /// Total number of messages: ready, unacknowledged, delayed in place, and expired but stuck in a delay
+    /// queue because the destination queue is missing.
     pub messages: Option<u64>,
 }
 
 impl QueueSeen {
+    /// Returns the number of jobs that wait inside a quorum queue because of `retry_in_place`. Includes dead
+    /// letters that the broker has yet to route. `None` if the counts of a quorum queue are unknown.
+    pub fn delayed_in_place(&self) -> Option<u64> {
+        if !self.is_quorum() {
+            return Some(0);
+        }
+        // The broker records the three counts together. Its `messages_delayed` needs the full statistics.
+        Some(self.messages?.saturating_sub(self.messages_ready? + self.messages_unacknowledged?))
+    }
+
     pub(crate) fn is_quorum(&self) -> bool {
         let kind = self.arguments.as_ref().and_then(|arguments| arguments.get("x-queue-type"));
         kind.and_then(Value::as_str) == Some("quorum")

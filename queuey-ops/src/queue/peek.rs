@@ -62,8 +62,12 @@ async fn peek_via_management(
 
 /// Returns `true` for a quorum queue, detected by comparing it with a classic declaration. Falls back to the
 /// management API if the user lacks the configure permission.
-pub(super) async fn is_quorum(
-    backend: &dyn Operate,
+///
+/// # Errors
+///
+/// [`Error::NoQueue`], [`Error::AccessRefused`] if both ways are refused, or a connection error.
+pub async fn is_quorum(
+    backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
     queue: &str,
 ) -> Result<bool> {

@@ -14,11 +14,12 @@ use crate::{
         LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry, sweep,
     },
     letter::Letter,
-    management::Management,
+    management::{Management, ManagementError},
     progress::Progress,
     queue::peek::is_quorum,
     rate::Throttle,
-    topology::delay_queues_of,
+    topology::{delay_queues_of, delayed_in_place},
+    version::supports_retry_in_place,
 };
 
 /// Header with the time at which a delayed job is due, in Unix milliseconds.
@@ -57,17 +58,21 @@ pub struct MoveReport {
     /// Number of delayed jobs that were moved. They keep their remaining delay.
     pub held: u64,
     /// Number of ready jobs left on the source queue after a failed publish, a stop or new arrivals.
-    /// Includes the jobs left on delay queues that the move read only in part.
+    /// Includes the jobs left on delay queues that the move read only in part, and `delayed_in_place`.
     pub remaining: u64,
+    /// Number of jobs that stay because they wait inside the source queue, where the broker delivers them only
+    /// when they are due. Counted only if delayed jobs were to be moved.
+    pub delayed_in_place: u64,
     /// Number of jobs that were sent but not confirmed, because the connection broke or the move was stopped.
     /// They stay, and may be on the other queue as well.
     pub unconfirmed: u64,
-    /// Error of the first publish that definitely failed, if any.
+    /// Error of the first publish that definitely failed, or else of counting `delayed_in_place`.
     pub refused: Option<String>,
 }
 
 /// Moves all jobs of a queue to another queue, preserving priorities and headers. Ready jobs stay ready. If
-/// `holds` is given, delayed jobs are moved too and keep their remaining delay.
+/// `holds` is given, delayed jobs are moved too and keep their remaining delay. Jobs that `retry_in_place`
+/// delays stay. Counting them takes 12 s or [longer](Management::refreshed) for a quorum queue on RabbitMQ 4.3.
 ///
 /// When the program is killed nothing is lost, and up to 256 jobs may be on both queues.
 ///
@@ -140,10 +145,51 @@ pub async fn relocate(
         let remaining = backend.level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || progress.is_stopped() {
             let Mover { moved, unconfirmed, refused, .. } = mover;
-            let remaining = remaining + delayed_left;
-            return Ok(MoveReport { moved, held, remaining, unconfirmed, refused });
+            let mut report = MoveReport { moved, held, remaining, delayed_in_place: 0, unconfirmed, refused };
+            if let Some(api) = holds {
+                tokio::select! {
+                    biased;
+                    () = progress.stopped() => {}
+                    added = add_delayed_in_place(&**backend, api, &request.from, &mut report) => added?,
+                }
+            }
+            report.remaining += delayed_left;
+            return Ok(report);
         }
     }
+}
+
+/// Adds the jobs that wait inside `queue` to `report`, or the reason why their number is unknown.
+async fn add_delayed_in_place(
+    backend: &dyn Operate,
+    api: &Management,
+    queue: &str,
+    report: &mut MoveReport,
+) -> Result<()> {
+    match count_delayed_in_place(api, queue).await {
+        Ok(None) => {}
+        Ok(Some(jobs)) => {
+            // Count the ready jobs again, because delayed jobs may have become due in the meantime.
+            report.remaining = jobs + backend.level(queue).await?.ready;
+            report.delayed_in_place = jobs;
+        }
+        Err(error) => {
+            report.refused.get_or_insert(format!("delayed jobs may still wait inside `{queue}`: {error}"));
+        }
+    }
+    Ok(())
+}
+
+/// Counts the jobs that wait inside `queue` with fresh statistics. `None` if the queue can't have such jobs.
+async fn count_delayed_in_place(api: &Management, queue: &str) -> Result<Option<u64>, ManagementError> {
+    let is_quorum = api.queues().await?.iter().any(|seen| seen.name == queue && seen.is_quorum());
+    if !is_quorum || !api.overview().await?.rabbitmq_version.as_deref().is_none_or(supports_retry_in_place) {
+        return Ok(None);
+    }
+    api.refreshed().await?;
+    let uncounted =
+        || ManagementError::NoFigures { why: "the broker does not report their number".to_owned() };
+    delayed_in_place(&api.queues().await?, queue).map(Some).ok_or_else(uncounted)
 }
 
 /// Processor that republishes jobs to the destination queue and counts the results.

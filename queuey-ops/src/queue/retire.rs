@@ -7,8 +7,13 @@ use queuey_core::{
 
 use crate::{
     management::{Management, ManagementError},
-    topology::{delete_companions, held_for},
+    queue::peek::is_quorum,
+    topology::{delayed_in_place, delete_companions, held_for},
 };
+
+/// Reason to keep a quorum queue if the management API is unavailable.
+const UNCOUNTED_QUORUM_QUEUE: &str = "delayed jobs may wait inside this quorum queue, and only the management API counts them: give \
+     `--mgmt-url`, or check `rabbitmqctl list_queues name messages` and delete the queue with `rabbitmqctl`";
 
 /// Result of [`retire()`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +43,8 @@ struct QueueUsage {
     level: Level,
     unacknowledged: Option<u64>,
     delayed: Option<u64>,
+    /// Part of `delayed` that waits inside the queue.
+    in_place: Option<u64>,
     recent_arrivals: Option<u64>,
 }
 
@@ -79,7 +86,8 @@ impl UsageErrors {
 /// queue is then kept, unless `blind` is set.
 ///
 /// `blind` also allows deletion without the management API. Delayed jobs and retries of a classic queue then
-/// go undetected and are lost. If the API responds but omits their count, the queue is always kept.
+/// go undetected and are lost. If the API responds but omits their count, the queue is always kept. A quorum
+/// queue is kept without that API, because only the API counts the jobs that `retry_in_place` delays.
 ///
 /// # Errors
 ///
@@ -102,6 +110,11 @@ pub async fn retire(
     }
     let mut reasons = reasons_to_keep(&seen);
     reasons.extend(errors.reasons(blind));
+    // A backend without companion queues, such as the memory backend, has no management API to ask.
+    let is_uncounted = seen.in_place.is_none() && !backend.companions(queue).is_empty();
+    if reasons.is_empty() && is_uncounted && is_quorum(backend, None, queue).await? {
+        reasons.push(UNCOUNTED_QUORUM_QUEUE.to_owned());
+    }
     if !reasons.is_empty() {
         return Ok(Retired::Refused(reasons));
     }
@@ -141,6 +154,7 @@ async fn fetch_usage(
         let this = queues.iter().find(|seen| seen.name == queue);
         usage.unacknowledged = this.and_then(|seen| seen.messages_unacknowledged);
         usage.delayed = held_for(&queues, queue);
+        usage.in_place = delayed_in_place(&queues, queue);
         if usage.unacknowledged.is_none() || usage.delayed.is_none() {
             let why = "the broker does not report the number of jobs of each queue that belongs to it; try again when all \
                        nodes run and none is overloaded";
@@ -177,15 +191,20 @@ async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -
 
 /// Returns a message with advice for each sign that the queue is in use.
 fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
-    let QueueUsage { level, unacknowledged, delayed, recent_arrivals } = usage;
+    let QueueUsage { level, unacknowledged, delayed, in_place, recent_arrivals } = usage;
     let seen = |number: Option<u64>| number.unwrap_or_default();
     [
         (level.ready, "jobs are ready on it", "run a worker that consumes it, or move them"),
         (seen(*unacknowledged), "jobs are in flight", "wait until they end"),
         (
-            seen(*delayed),
+            seen(*delayed).saturating_sub(seen(*in_place)),
             "delayed jobs are waiting for it",
             "wait until they are due, or move them with `--holds`",
+        ),
+        (
+            seen(*in_place),
+            "delayed jobs are waiting inside it",
+            "keep a worker that consumes or `drains` it until they are due",
         ),
         (level.consumers, "workers consume it", "stop them, or deploy them without `drains`"),
         (

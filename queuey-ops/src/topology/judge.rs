@@ -57,18 +57,21 @@ pub(super) fn judge(
     planned
 }
 
-/// Number of delayed jobs for one queue, and of the delay queues that contain them.
+/// Number of delayed jobs for one queue, and of the queues that contain them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct DelayedJobs {
     jobs: u64,
     queues: u64,
 }
 
-/// Counts delayed jobs by destination queue. A value is `None` if one of its delay queues has no count.
+/// Counts delayed jobs by destination queue. A value is `None` if a queue that may have some has no count.
 fn delayed_by_target(queues: &[QueueSeen]) -> BTreeMap<String, Option<DelayedJobs>> {
     let mut held = BTreeMap::new();
     for queue in queues {
-        let (Some(to), jobs) = (delay_target(queue), queue.total_messages()) else { continue };
+        let (to, jobs) = match delay_target(queue) {
+            Some(to) => (to, queue.total_messages()),
+            None => (queue.name.clone(), queue.delayed_in_place()),
+        };
         if jobs != Some(0) {
             let all = held.entry(to).or_insert(Some(DelayedJobs::default()));
             let more = |(all, jobs): (DelayedJobs, u64)| DelayedJobs {
@@ -242,7 +245,11 @@ fn name_prefix(name: &str) -> Option<&str> {
 }
 
 fn describe_ready(queue: &QueueSeen) -> String {
-    format!("{} ready", describe_count(queue.messages_ready))
+    let ready = describe_count(queue.messages_ready);
+    match queue.delayed_in_place() {
+        Some(delayed @ 1..) => format!("{ready} ready, {delayed} delayed in place"),
+        _ => format!("{ready} ready"),
+    }
 }
 
 /// Formats a message count, which is unknown while the queue's node is down.

@@ -16,11 +16,16 @@ use crate::{
     policies::effective_policies,
 };
 
-/// Returns the number of delayed jobs for `queue`. `None` if one of its delay queues has no count, for
-/// example because its node is down.
+/// Returns the number of delayed jobs for `queue`, in its delay queues and in the queue itself. `None` if
+/// one of these queues has no count, for example because its node is down.
 pub fn held_for(queues: &[QueueSeen], queue: &str) -> Option<u64> {
     let holds = queues.iter().filter(|hold| judge::delay_target(hold).as_deref() == Some(queue));
-    holds.map(QueueSeen::total_messages).sum()
+    holds.map(QueueSeen::total_messages).chain([delayed_in_place(queues, queue)]).sum()
+}
+
+/// Returns the number of delayed jobs inside `queue` itself. `None` if the queue is listed without counts.
+pub fn delayed_in_place(queues: &[QueueSeen], queue: &str) -> Option<u64> {
+    queues.iter().find(|seen| seen.name == queue).map_or(Some(0), QueueSeen::delayed_in_place)
 }
 
 /// Returns the delay queues of `queue`, highest level first, because jobs move down the levels. Includes
