@@ -87,6 +87,9 @@ mod recurring {}
 #[doc = include_str!("../../docs/retries.md")]
 mod retries {}
 
+#[doc = include_str!("../../docs/retry-in-place.md")]
+mod retry_in_place {}
+
 #[doc = include_str!("../../docs/security.md")]
 mod security {}
 
