@@ -5,6 +5,8 @@ use std::fmt;
 use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo};
 use queuey_core::{Error, Result, backend::trim_address};
 
+use crate::credentials::Credentials;
+
 /// Description of the address format, appended to every parse error.
 const FORMAT_HINT: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
 
@@ -50,9 +52,16 @@ impl Address {
         format!("{host}:{}", self.port)
     }
 
-    /// Returns the address with another login.
-    pub(crate) fn with_login(&self, user: &str, password: &str) -> Self {
-        Address { user: user.to_owned(), password: password.to_owned(), ..self.clone() }
+    /// Returns the address with the login of `credentials`. `None` keeps the login.
+    pub(crate) fn with_credentials(&self, credentials: Option<&Credentials>) -> Self {
+        match credentials.cloned() {
+            Some(Credentials { user, password, .. }) => Address { user, password, ..self.clone() },
+            None => self.clone(),
+        }
+    }
+
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.tls
     }
 
     /// Returns the host and the port for name resolution.

@@ -29,7 +29,7 @@ use crate::{
     consumer::Consumers,
     context::BackendContext,
     control::{is_marked, join_control, prepare_control},
-    delay::DelayRequest,
+    delay::{DelayRequest, due_at_ms},
     delivery::{ConsumeTarget, SettleServices},
     error::{failure, format_error_chain},
     options::RabbitMqOptions,
@@ -115,7 +115,7 @@ impl RabbitMqBackend {
         let close_guard = closed.drop_guard();
         let connection =
             ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish")).await?;
-        let services = Arc::new(SettleServices::new(context.clone(), connection));
+        let services = Arc::new(SettleServices::new(context.clone(), connection, &dialler));
         let (consuming, consumers) = (OnceCell::new(), Consumers::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             context,
@@ -190,6 +190,11 @@ impl Shared {
         envelope.check()?;
         let config = self.declared_config(&envelope.queue)?;
         let message = Message::job(envelope, &config.name, config.durable)?;
+        if self.context.options.retries_in_place(&config) {
+            // The broker can delay only a returned message, so the first worker returns this job.
+            let due = due_at_ms(if delay.is_zero() { granularity } else { delay })?;
+            return self.services.publisher.publish(message.not_before(due)).await;
+        }
         let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
         self.services.delay_queues.publish(&message, &wait, self.services.connection.caller_timeout()).await
     }

@@ -15,6 +15,7 @@ pub mod topology;
 mod context;
 mod message;
 mod blocked_settlements;
+mod amqp1;
 mod delay;
 mod delivery;
 mod consumer;

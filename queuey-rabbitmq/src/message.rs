@@ -12,13 +12,18 @@ use lapin::{
 use queuey_core::{Envelope, Result, backend::now_ms};
 use uuid::Uuid;
 
+mod counters;
 mod foreign;
+mod received;
+
+pub(crate) use counters::{Counters, Return};
+pub(crate) use received::{ForeignMessage, Received, ReceivedHeaders, count};
 
 use crate::{
     amqp::message::{Message, short_name},
     topology::headers::{
         HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
-        HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_DELIVERY_COUNT, HEADER_NONCE,
+        HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_NONCE, HEADER_NOT_BEFORE_MS,
         HEADER_ORIGINAL_QUEUE, HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_TRACEPARENT,
         HEADER_TRACESTATE,
     },
@@ -110,6 +115,11 @@ impl Message {
         available_at_ms: u64,
     ) -> Self {
         Message { exchange, key, ..self.clone() }.available_at(available_at_ms)
+    }
+
+    /// Sets the time before which no worker runs the job, in milliseconds since the Unix epoch.
+    pub(crate) fn not_before(self, ms: u64) -> Self {
+        self.with_header(HEADER_NOT_BEFORE_MS, AMQPValue::LongLongInt(i64::try_from(ms).unwrap_or(i64::MAX)))
     }
 
     /// Sets the header with the job's due time, in milliseconds since the Unix epoch.
@@ -212,48 +222,14 @@ pub(crate) struct Death<'a> {
     pub(crate) detail: Option<&'a str>,
 }
 
-/// Properties and body of a received message that is not a valid envelope.
-#[derive(Debug, Clone)]
-pub(crate) struct ForeignMessage {
-    pub(crate) properties: BasicProperties,
-    pub(crate) body: Vec<u8>,
-}
-
-/// Returns the due time in milliseconds since the Unix epoch. `None` if the header is missing or invalid.
-pub(crate) fn available_at_ms(properties: &BasicProperties) -> Option<u64> {
-    match properties.headers().as_ref()?.inner().get(HEADER_AVAILABLE_AT_MS)? {
-        AMQPValue::LongLongInt(ms) => u64::try_from(*ms).ok(),
-        _ => None,
-    }
-}
-
-/// Returns the nonce of a message, or `None` if its publisher has written none.
-pub(crate) fn nonce(properties: &BasicProperties) -> Option<i64> {
-    match properties.headers().as_ref()?.inner().get(HEADER_NONCE)? {
-        AMQPValue::LongLongInt(nonce) => Some(*nonce),
-        _ => None,
-    }
-}
-
-/// Returns the broker's count of earlier deliveries. `None` if the header is missing or invalid.
-pub(crate) fn delivery_count(properties: &BasicProperties) -> Option<u32> {
-    let value = properties.headers().as_ref()?.inner().get(HEADER_DELIVERY_COUNT)?;
-    let count = match value {
-        AMQPValue::ShortShortInt(n) => i64::from(*n),
-        AMQPValue::ShortShortUInt(n) => i64::from(*n),
-        AMQPValue::ShortInt(n) => i64::from(*n),
-        AMQPValue::ShortUInt(n) => i64::from(*n),
-        AMQPValue::LongInt(n) => i64::from(*n),
-        AMQPValue::LongUInt(n) => i64::from(*n),
-        AMQPValue::LongLongInt(n) => *n,
-        _ => return None,
-    };
-    Some(u32::try_from(count.max(0)).unwrap_or(u32::MAX))
+/// Truncates the text of a header to `MAX_HEADER_BYTES`.
+pub(crate) fn truncate_header(value: &str) -> &str {
+    truncate(value, MAX_HEADER_BYTES)
 }
 
 /// Returns a header value, truncated to `MAX_HEADER_BYTES`.
 fn text(value: &str) -> AMQPValue {
-    AMQPValue::LongString(LongString::from(truncate(value, MAX_HEADER_BYTES)))
+    AMQPValue::LongString(LongString::from(truncate_header(value)))
 }
 
 /// Truncates `value` to the 255 bytes of an AMQP short string.

@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    Error, MAX_DELAY, Result,
+    Error, MAX_DELAY, QueueConfig, QueueKind, Result,
     backend::QueueSuffixes,
     observe::{Observer, Observers},
 };
@@ -88,6 +88,7 @@ pub struct RabbitMqOptions {
     pub(crate) dead_letters: DeadLetters,
     pub(crate) deferred_suffix: String,
     pub(crate) holds: Holds,
+    retry_in_place: bool,
     pub(crate) retry_granularity: Duration,
     pub(crate) deferred_granularity: Duration,
     pub(crate) publish_channels: u16,
@@ -111,6 +112,7 @@ impl Default for RabbitMqOptions {
             dead_letters: DeadLetters::Declare,
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::AsQueue,
+            retry_in_place: false,
             retry_granularity: Duration::from_secs(1),
             deferred_granularity: Duration::from_secs(1),
             publish_channels: 2,
@@ -195,6 +197,19 @@ impl RabbitMqOptions {
         Self { holds, ..self }
     }
 
+    /// Lets retries, deferrals and delayed jobs wait in their own queue, without copies or delay queues.
+    /// Applies to quorum queues without a `message_ttl`, and needs RabbitMQ 4.3. Default: `false`.
+    ///
+    /// A due job runs before all ready jobs, and due times rely on synchronized clocks. **Upgrade all workers
+    /// first:** a version without this option runs such delayed jobs early, and counts attempts from 1 again.
+    ///
+    /// **A length limit on such a queue needs `overflow = reject-publish`.** Otherwise RabbitMQ 4.3.6 hangs
+    /// the queue permanently once the waiting jobs exceed the limit.
+    #[must_use]
+    pub fn retry_in_place(self, enabled: bool) -> Self {
+        Self { retry_in_place: enabled, ..self }
+    }
+
     /// Sets the step to which hold queues round up retries and delayed jobs. Zero means 1 ms. Default: 1 s.
     #[must_use]
     pub fn retry_granularity(self, granularity: Duration) -> Self {
@@ -271,6 +286,11 @@ impl RabbitMqOptions {
         Self { observers: self.observers.with(observer), ..self }
     }
 
+    /// Returns `true` if the jobs of a queue are retried in place. A TTL would expire them during the delay.
+    pub(crate) fn retries_in_place(&self, config: &QueueConfig) -> bool {
+        self.retry_in_place && config.kind == QueueKind::Quorum && config.message_ttl.is_none()
+    }
+
     /// Returns the suffixes of dead-letter and hold queues.
     pub(crate) fn names(&self) -> QueueSuffixes<'_> {
         QueueSuffixes { dead: &self.dead_suffix, hold: &self.deferred_suffix }
@@ -320,6 +340,7 @@ impl fmt::Debug for RabbitMqOptions {
             .field("dead_letters", &self.dead_letters)
             .field("deferred_suffix", &self.deferred_suffix)
             .field("holds", &self.holds)
+            .field("retry_in_place", &self.retry_in_place)
             .field("retry_granularity", &self.retry_granularity)
             .field("deferred_granularity", &self.deferred_granularity)
             .field("publish_channels", &self.publish_channels)

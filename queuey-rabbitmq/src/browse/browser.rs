@@ -41,7 +41,7 @@ use crate::{
         message::short_name,
     },
     error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure},
-    message::delivery_count,
+    message::ReceivedHeaders,
     topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
 
@@ -187,7 +187,7 @@ impl QueueBrowser {
                     let headers = delivery.properties.headers().as_ref();
                     self.nack_is_uncounted |=
                         headers.is_some_and(|headers| headers.contains_key(HEADER_ACQUIRED_COUNT));
-                    let count = delivery_count(&delivery.properties).unwrap_or(0);
+                    let count = ReceivedHeaders::of(&delivery.properties).delivery_count.unwrap_or(0);
                     let message = from_amqp(&delivery.properties, delivery.data);
                     return Ok(Some((Read::new(delivery.delivery_tag, message), count)));
                 }

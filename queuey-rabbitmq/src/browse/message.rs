@@ -18,21 +18,30 @@ use serde_json::{Map, Value};
 use super::json::{object, table};
 use crate::{
     amqp::message::Message as Outgoing,
+    message::{ReceivedHeaders, count},
     topology::headers::{
-        HEADER_ACQUIRED_COUNT, HEADER_ATTEMPTS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL,
-        HEADER_DEATH_REASON, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_ORIGINAL_QUEUE,
+        HEADER_ACQUIRED_COUNT, HEADER_ATTEMPTS, HEADER_COUNTERS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
+        HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_ORIGINAL_QUEUE,
     },
 };
 
-/// Headers that belong to one message and not to its copies: the broker's counters of deliveries, and the
-/// nonce.
-const UNCOPIED_HEADERS: [&str; 3] = [HEADER_DELIVERY_COUNT, HEADER_ACQUIRED_COUNT, HEADER_NONCE];
+/// Headers that belong to one message and not to its copies: the broker's counters of deliveries, the
+/// nonce, and the counters of a retry in place.
+const UNCOPIED_HEADERS: [&str; 4] =
+    [HEADER_COUNTERS, HEADER_DELIVERY_COUNT, HEADER_ACQUIRED_COUNT, HEADER_NONCE];
 
 /// Headers that would route a republished message to additional queues.
 const ROUTING_HEADERS: [&str; 2] = ["CC", "BCC"];
 
-/// Converts a received message, without its [`UNCOPIED_HEADERS`].
-pub(super) fn from_amqp(properties: &BasicProperties, body: Vec<u8>) -> Message {
+/// Converts a received message, without its [`UNCOPIED_HEADERS`]. The counters of a retry in place move
+/// into the body.
+pub(super) fn from_amqp(properties: &BasicProperties, mut body: Vec<u8>) -> Message {
+    if let Some(counters) = ReceivedHeaders::of(properties).counters
+        && let Ok(mut envelope) = Envelope::from_bytes(&body)
+    {
+        counters.apply_to(&mut envelope);
+        body = envelope.to_bytes();
+    }
     let mut message = Message::new(body);
     if let Some(headers) = properties.headers() {
         message.death = death_by_worker(headers).or_else(|| death_by_broker(headers));
@@ -51,10 +60,7 @@ fn death_by_worker(headers: &FieldTable) -> Option<Death> {
     if let Some(detail) = text(headers, HEADER_DEATH_DETAIL) {
         reason = format!("{reason}: {detail}");
     }
-    let attempts = match headers.inner().get(HEADER_ATTEMPTS) {
-        Some(AMQPValue::LongUInt(attempts)) => Some(*attempts),
-        _ => None,
-    };
+    let attempts = headers.inner().get(HEADER_ATTEMPTS).and_then(count);
     let at = headers.inner().get(HEADER_DEAD_AT).and_then(time);
     Some(Death::new(queue, cause, reason).with_attempts(attempts).with_time(at))
 }
@@ -85,6 +91,10 @@ fn text(headers: &FieldTable, name: &str) -> Option<String> {
 fn time(value: &AMQPValue) -> Option<SystemTime> {
     match value {
         AMQPValue::Timestamp(seconds) => UNIX_EPOCH.checked_add(Duration::from_secs(*seconds)),
+        // The broker turns an annotation of AMQP 1.0 into a plain number.
+        AMQPValue::LongLongInt(seconds) => {
+            UNIX_EPOCH.checked_add(Duration::from_secs((*seconds).try_into().ok()?))
+        }
         _ => None,
     }
 }

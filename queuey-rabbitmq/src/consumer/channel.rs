@@ -8,24 +8,15 @@ use std::{
     time::Duration,
 };
 
-use futures_util::StreamExt;
-use lapin::{
-    Consumer,
-    message::Delivery as Received,
-    options::{BasicCancelOptions, BasicConsumeOptions, BasicQosOptions},
-    types::{FieldTable, ShortString},
-};
+use lapin::types::ShortString;
 use tokio_util::sync::CancellationToken;
 
+use super::protocol::Consumer;
 use crate::{
-    amqp::{
-        acks::{AckSender, ChannelSignals},
-        channels::Channel,
-        connection::LiveConnection,
-    },
+    amqp::{acks::ChannelSignals, connection::LiveConnection},
     delivery::{AckHandle, ConsumeTarget, DeliverySource, SettleServices},
-    error::{PRECONDITION_FAILED, Refusal},
-    topology::{DeclareError, job_consumer_arguments},
+    message::Received,
+    topology::DeclareError,
 };
 
 /// Timeout for cancelling a consumer or closing its channel.
@@ -34,17 +25,15 @@ pub(super) const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of a consumer tag, which is an AMQP short string.
 const MAX_TAG_BYTES: usize = 255;
 
-/// An AMQP consumer and its channel.
+/// A consumer and its channel, which in AMQP 1.0 is a session.
 pub(super) struct ConsumerChannel {
     pub(super) live: Arc<LiveConnection>,
-    pub(super) channel: Channel,
     pub(super) consumer: Consumer,
     pub(super) source: Arc<DeliverySource>,
     /// Fires when all deliveries are dropped and their acks have reached the broker, or the channel is lost.
     pub(super) ended: CancellationToken,
     /// Fires when the consumer is cancelled and the broker has stopped delivering.
     consumer_stopped: CancellationToken,
-    tag: ShortString,
 }
 
 impl ConsumerChannel {
@@ -56,36 +45,17 @@ impl ConsumerChannel {
         dropped: &CancellationToken,
     ) -> Result<Self, DeclareError> {
         let tag = unique_tag(&services.context.options.connection_name, target.queue());
-        let arguments = job_consumer_arguments(&target.config);
-        let is_plain = arguments.inner().is_empty();
-        let subscribed = match subscribe(&live, target, &tag, arguments).await {
-            // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ
-            // 4.3 refuses the timeout on classic queues.
-            Err(error) if !is_plain && has_failed_precondition(&error) => {
-                subscribe(&live, target, &tag, FieldTable::default()).await
-            }
-            subscribed => subscribed,
-        };
-        let (channel, consumer) = subscribed.map_err(|error| DeclareError::of(error, target.queue()))?;
         let lost = live.lost.child_token();
         let consumer_stopped = CancellationToken::new();
         let signals = ChannelSignals {
             lost: lost.clone(),
             dropped: dropped.clone(),
             consumer_stopped: consumer_stopped.clone(),
-            _live: live.clone(),
+            live: live.clone(),
         };
-        let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
+        let (consumer, acks, ended) = Consumer::start(services, target, &tag, signals).await?;
         let source = DeliverySource::new(services.clone(), target, acks, &live, lost);
-        Ok(ConsumerChannel {
-            live,
-            channel,
-            consumer,
-            source: Arc::new(source),
-            ended,
-            consumer_stopped,
-            tag,
-        })
+        Ok(ConsumerChannel { live, consumer, source: Arc::new(source), ended, consumer_stopped })
     }
 
     /// Cancels the consumer and requeues its buffered messages. Forwarded deliveries can still be settled.
@@ -98,7 +68,7 @@ impl ConsumerChannel {
     pub(super) async fn cancel_before(mut self, deadline: impl Future<Output = ()>) {
         let Some(rest) = self.stop_before(deadline).await else { return self.abandon() };
         for received in rest {
-            AckHandle::new(self.source.clone(), received.delivery_tag, None).requeue_now();
+            AckHandle::new(self.source.clone(), received.tag, None).requeue_now();
         }
     }
 
@@ -110,18 +80,17 @@ impl ConsumerChannel {
     /// Cancels the consumer and returns its buffered messages. `None` if the cancel fails or `deadline`
     /// resolves first.
     async fn stop_before(&mut self, deadline: impl Future<Output = ()>) -> Option<Vec<Received>> {
-        let cancelling = self.channel.basic_cancel(self.tag.clone(), BasicCancelOptions::default());
         let drained = async {
-            cancelling.await?;
+            self.consumer.cancel().await.then_some(())?;
             self.consumer_stopped.cancel();
             let mut rest = Vec::new();
             while let Some(received) = self.consumer.next().await {
-                rest.push(received?);
+                rest.push(received.ok()?);
             }
-            Ok::<_, lapin::Error>(rest)
+            Some(rest)
         };
         tokio::select! {
-            drained = drained => drained.ok(),
+            drained = drained => drained,
             () = deadline => None,
         }
     }
@@ -131,8 +100,7 @@ impl ConsumerChannel {
     pub(super) async fn confirm_broker_cancel(self) {
         self.source.cancelled.cancel();
         self.consumer_stopped.cancel();
-        let cancelling = self.channel.basic_cancel(self.tag.clone(), BasicCancelOptions::default());
-        let _ = tokio::time::timeout(CANCEL_TIMEOUT, cancelling).await;
+        let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.consumer.cancel()).await;
     }
 
     /// Marks all unsettled deliveries as lost, and closes the channel in the background.
@@ -140,27 +108,9 @@ impl ConsumerChannel {
         self.source.lost.cancel();
         // The channel may still be open, and the broker requeues its messages only when it closes.
         tokio::spawn(async move {
-            let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.channel.close()).await;
+            let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.consumer.close()).await;
         });
     }
-}
-
-/// Starts to consume the queue on a new channel.
-async fn subscribe(
-    live: &LiveConnection,
-    target: &ConsumeTarget,
-    tag: &ShortString,
-    arguments: FieldTable,
-) -> lapin::Result<(Channel, Consumer)> {
-    let channel = live.channel().await?;
-    channel.basic_qos(target.config.prefetch, BasicQosOptions::default()).await?;
-    let (queue, options) = (ShortString::from(target.queue()), BasicConsumeOptions::default());
-    let consumer = channel.basic_consume(queue, tag.clone(), options, arguments).await?;
-    Ok((channel, consumer))
-}
-
-fn has_failed_precondition(error: &lapin::Error) -> bool {
-    Refusal::of(error).is_some_and(|refusal| refusal.code == PRECONDITION_FAILED)
 }
 
 /// Returns the consumer tag `{program}.{queue}.{number}`, truncated to fit and unique in this process.

@@ -2,13 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::StreamExt;
-
 use super::channel::ConsumerChannel;
-use crate::{
-    amqp::connection::LiveConnection,
-    error::{RefusalDuration, describe},
-};
+use crate::{amqp::connection::LiveConnection, error::RefusalDuration};
 
 /// Time to wait, after a failed ack, for the consumer to report the channel's error.
 const CONSUMER_ERROR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,11 +25,11 @@ pub(super) enum EndReason {
 }
 
 /// Classifies the end of the consumer's stream. `error` is its last item, if that was an error.
-pub(super) fn end_reason(active: &ConsumerChannel, error: Option<&lapin::Error>) -> EndReason {
+pub(super) fn end_reason(active: &ConsumerChannel, error: Option<String>) -> EndReason {
     match error {
-        _ if !active.live.is_connected() => EndReason::ConnectionLost,
-        Some(error) => EndReason::ChannelClosed(describe(error)),
-        None if active.channel.status().connected() => EndReason::Cancelled,
+        _ if !active.live.is_connected() || active.live.lost.is_cancelled() => EndReason::ConnectionLost,
+        Some(error) => EndReason::ChannelClosed(error),
+        None if active.consumer.is_open() => EndReason::Cancelled,
         None => EndReason::ChannelClosed("the channel was closed".into()),
     }
 }
@@ -52,7 +47,7 @@ pub(super) async fn end_reason_after_failed_ack(active: &mut ConsumerChannel) ->
         None
     };
     match tokio::time::timeout(CONSUMER_ERROR_TIMEOUT, consumer_error).await {
-        Ok(error) => end_reason(active, error.as_ref()),
+        Ok(error) => end_reason(active, error),
         Err(_) => EndReason::ChannelClosed("an acknowledgement failed".into()),
     }
 }

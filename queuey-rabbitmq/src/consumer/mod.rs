@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures_util::future::join_all;
 use queuey_core::{BoxFuture, DeliveryStream, Result};
 
+mod protocol;
 mod channel;
 mod end_reason;
 mod subscription;

@@ -11,9 +11,8 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, Stream, StreamExt};
-use lapin::message::Delivery as Received;
-use queuey_core::{BoxFuture, Delivery, Envelope, Error, Result};
+use futures_util::{FutureExt, Stream};
+use queuey_core::{BoxFuture, Delivery, Error, Result};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
@@ -32,6 +31,7 @@ use crate::{
     },
     error::{describe, failure},
     event::ConnectionEvent,
+    message::Received,
     topology::DeclareError,
 };
 
@@ -148,7 +148,7 @@ impl Subscription {
             while let Some(received) = next {
                 match received {
                     Some(Ok(received)) => self.forward(&active.source, received, items).await,
-                    ended => return end_reason(active, ended.and_then(Result::err).as_ref()),
+                    ended => return end_reason(active, ended.and_then(Result::err)),
                 }
                 left -= 1;
                 next = if left > 0 { active.consumer.next().now_or_never() } else { None };
@@ -182,14 +182,15 @@ impl Subscription {
     }
 
     /// Decodes a message and sends it to the stream, or requeues it if the stream is gone. A malformed
-    /// message is dead-lettered instead, and a duplicate of a settled message is acked.
+    /// message is dead-lettered instead, a duplicate of a settled message is acked, and a job that is not
+    /// due yet is delayed.
     async fn forward(&self, source: &Arc<DeliverySource>, received: Received, items: &mpsc::Sender<Item>) {
-        let envelope = Envelope::from_bytes(&received.data);
-        let key = envelope.as_ref().ok().and_then(|envelope| MessageKey::of(&received.properties, envelope));
-        let ack_handle = AckHandle::new(source.clone(), received.delivery_tag, key);
-        let envelope = match envelope {
+        let Received { tag, headers, content } = received;
+        let key = content.as_ref().ok().and_then(|envelope| MessageKey::of(&headers, envelope));
+        let ack_handle = AckHandle::new(source.clone(), tag, key);
+        let envelope = match content {
             Ok(envelope) => envelope,
-            Err(why) => {
+            Err(malformed) => {
                 // The prefetch bounds these tasks: each leaves its message unacked until it has a permit.
                 let items = items.clone();
                 tokio::spawn(async move {
@@ -198,20 +199,32 @@ impl Subscription {
                         () = ack_handle.lost() => return,
                     };
                     let Ok(permit) = permit else { return ack_handle.requeue_now() };
-                    if let Some(error) = dead_letter_malformed(ack_handle, received, why).await {
+                    if let Some(error) = dead_letter_malformed(ack_handle, malformed.0, malformed.1).await {
                         permit.send(Err(error));
                     }
                 });
                 return;
             }
         };
-        if key.is_some_and(|key| source.recently_settled.contains(key, received.redelivered)) {
+        if key.is_some_and(|key| source.recently_settled.contains(key, headers.redelivered)) {
             debug!(job_id = %envelope.job_id, queue = self.target.queue(), "acknowledged a duplicate of a settled job");
             // If this acknowledgement is lost as well, the message comes once more.
             let _ = ack_handle.ack();
             return;
         }
-        let delivery = RabbitMqDelivery::new(ack_handle, envelope, &received);
+        let delivery = RabbitMqDelivery::new(ack_handle, envelope, headers);
+        if let Some(remaining) = delivery.time_until_due() {
+            // The prefetch bounds these tasks too.
+            let items = items.clone();
+            source.settle_tasks.spawn(async move {
+                let Some(due) = delivery.postpone(remaining).await else { return };
+                match items.try_reserve() {
+                    Ok(permit) => permit.send(Ok(due)),
+                    Err(_) => due.requeue_now(),
+                }
+            });
+            return;
+        }
         if let Ok(permit) = items.try_reserve() {
             return permit.send(Ok(delivery));
         }

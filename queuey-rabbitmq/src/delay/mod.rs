@@ -21,7 +21,7 @@ mod lease;
 mod hold_queues;
 mod levels;
 
-pub(crate) use request::DelayRequest;
+pub(crate) use request::{DelayRequest, due_at_ms};
 
 use crate::{
     amqp::{connection::ConnectionHandle, message::Message, publisher::Publisher},

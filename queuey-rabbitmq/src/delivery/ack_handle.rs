@@ -15,8 +15,17 @@ use queuey_core::{BoxFuture, Error, Result};
 
 mod successor;
 
-use super::{recently_settled::MessageKey, source::DeliverySource};
-use crate::{amqp::acks::AckMethod, error::failure, topology::consumer_timeout};
+use super::{
+    recently_settled::MessageKey,
+    source::{Acks, DeliverySource},
+};
+use crate::{
+    amqp::acks::AckMethod,
+    amqp1::{dead_letter_outcome, return_outcome},
+    error::failure,
+    message::{Death, Return},
+    topology::consumer_timeout,
+};
 
 /// Failure to settle a delivery.
 pub(crate) enum SettleFailure {
@@ -91,6 +100,31 @@ impl AckHandle {
             return Err(self.0.lost_error());
         }
         self.0.remember();
+        Ok(())
+    }
+
+    /// Returns the message to its queue with new counters, without waiting for the write. Fails if the
+    /// delivery is lost or came over AMQP 0-9-1.
+    pub(crate) fn return_to_queue(&self, state: Return) -> Result<(), SettleFailure> {
+        let Acks::Link(link) = &self.0.source.acks else { return Err(self.0.lost_error()) };
+        self.0.settled.store(true, SeqCst);
+        if self.0.is_lost() || !link.send_outcome(self.0.tag, return_outcome(&state)) {
+            return Err(self.0.lost_error());
+        }
+        if let Some(key) = self.0.key {
+            self.0.source.recently_settled.remember_return(key, state);
+        }
+        Ok(())
+    }
+
+    /// Rejects the delivery, so that the broker's dead-letter policy applies. Only AMQP 1.0 can attach
+    /// `death` and `attempts`. Fails if the delivery is lost.
+    pub(crate) async fn reject(&self, death: &Death<'_>, attempts: Option<u32>) -> Result<(), SettleFailure> {
+        let Acks::Link(link) = &self.0.source.acks else { return self.settle(AckMethod::Reject).await };
+        self.0.settled.store(true, SeqCst);
+        if self.0.is_lost() || !link.send_outcome(self.0.tag, dead_letter_outcome(death, attempts)) {
+            return Err(self.0.lost_error());
+        }
         Ok(())
     }
 

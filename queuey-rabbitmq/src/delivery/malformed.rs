@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use lapin::message::Delivery as Received;
 use queuey_core::{Body, EnvelopeError, Error};
 
 use super::{
@@ -29,25 +28,19 @@ const REQUEUE_DELAY: Duration = Duration::from_secs(5);
 /// the worker, or `None` if settling failed and the broker redelivers the message.
 pub(crate) async fn dead_letter_malformed(
     ack_handle: AckHandle,
-    received: Received,
+    foreign: ForeignMessage,
     why: EnvelopeError,
 ) -> Option<Error> {
     let services = ack_handle.source().services.clone();
     let queue = ack_handle.source().config.name.clone();
     let detail = format_error_chain(&why);
-    let reported = received.data.get(..MAX_REPORTED_BYTES).unwrap_or(&received.data).to_vec();
+    let reported = foreign.body.get(..MAX_REPORTED_BYTES).unwrap_or(&foreign.body).to_vec();
+    let dead_queue = &services.dead_queue(&queue);
+    let death =
+        Death { queue: &queue, dead_queue, cause: "malformed", reason: DEATH_REASON, detail: Some(&detail) };
     let settled = if services.context.options.dead_letters == DeadLetters::Reject {
-        ack_handle.settle(AckMethod::Reject).await
+        ack_handle.reject(&death, None).await
     } else {
-        let dead_queue = &services.dead_queue(&queue);
-        let death = Death {
-            queue: &queue,
-            dead_queue,
-            cause: "malformed",
-            reason: DEATH_REASON,
-            detail: Some(&detail),
-        };
-        let foreign = ForeignMessage { properties: received.properties, body: received.data };
         match Message::malformed(foreign, &death) {
             Ok(message) => ack_handle.publish_then_ack(Successor::DeadLetter(message)).await,
             Err(error) => Err(SettleFailure::Permanent(error)),

@@ -2,6 +2,7 @@
 //!
 //! To settle a delivery is to ack, requeue or reject it. A retry, deferral, dead letter or copy first
 //! publishes a *successor*. The original is acked only after the broker has confirmed the successor.
+//! [`in_place`] describes the exception.
 //!
 //! # Settlements that fail
 //!
@@ -28,7 +29,6 @@
 
 use std::time::Duration;
 
-use lapin::message::Delivery as Received;
 use queuey_core::{BoxFuture, Delivery, Envelope, Result, SettleError, Settlement, backend::now_ms};
 
 mod transience;
@@ -38,18 +38,19 @@ mod services;
 mod source;
 mod ack_handle;
 mod malformed;
+mod in_place;
 
 pub(crate) use ack_handle::{AckHandle, SettleFailure};
 pub(crate) use malformed::dead_letter_malformed;
 pub(crate) use recently_settled::MessageKey;
 pub(crate) use services::{SettleServices, Successor};
-pub(crate) use source::{ConsumeTarget, DeliverySource};
+pub(crate) use source::{Acks, ConsumeTarget, DeliverySource};
 
 use crate::{
     amqp::{acks::AckMethod, message::Message},
     delay::DelayRequest,
     error::failure,
-    message::{Death, available_at_ms, delivery_count},
+    message::{Death, ReceivedHeaders},
     options::DeadLetters,
 };
 
@@ -57,23 +58,25 @@ use crate::{
 pub(crate) struct RabbitMqDelivery {
     ack_handle: AckHandle,
     envelope: Envelope,
-    redelivered: bool,
-    delivery_count: Option<u32>,
-    /// Due time of a delayed job, in milliseconds since the Unix epoch. `None` if it had no delay.
-    available_at_ms: Option<u64>,
+    headers: ReceivedHeaders,
+    /// True if this process has returned the message before, but the return was lost with its connection.
+    has_lost_return: bool,
 }
 
 impl RabbitMqDelivery {
-    pub(crate) fn new(ack_handle: AckHandle, envelope: Envelope, received: &Received) -> Self {
+    pub(crate) fn new(ack_handle: AckHandle, mut envelope: Envelope, mut headers: ReceivedHeaders) -> Self {
+        let source = ack_handle.source();
         // Only quorum queues count deliveries. On a classic queue, the header comes from the publisher.
-        let header_count = delivery_count(&received.properties);
-        let delivery_count = match ack_handle.source().counts_deliveries {
-            Some(counts_deliveries) => counts_deliveries.then_some(header_count.unwrap_or(0)),
-            None => header_count,
-        };
-        let available_at_ms = available_at_ms(&received.properties);
-        let redelivered = received.redelivered;
-        RabbitMqDelivery { ack_handle, envelope, redelivered, delivery_count, available_at_ms }
+        if let Some(counts_deliveries) = source.counts_deliveries {
+            headers.delivery_count = counts_deliveries.then_some(headers.delivery_count.unwrap_or(0));
+        }
+        let key = ack_handle.key().filter(|_| headers.redelivered);
+        let lost_return = key.and_then(|key| source.recently_settled.lost_return(key));
+        if let Some(state) = lost_return {
+            state.counters.apply_to(&mut envelope);
+            (headers.counters, headers.not_before_ms) = (Some(state.counters), state.not_before_ms);
+        }
+        RabbitMqDelivery { ack_handle, envelope, headers, has_lost_return: lost_return.is_some() }
     }
 
     /// Requeues a delivery that never reached the worker, without waiting for the write.
@@ -137,12 +140,12 @@ impl RabbitMqDelivery {
     /// Moves the job to its dead-letter queue, or rejects it with `DeadLetters::Reject`.
     async fn publish_dead_letter(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
         let services = &self.ack_handle.source().services;
-        if services.context.options.dead_letters == DeadLetters::Reject {
-            return self.ack_handle.settle(AckMethod::Reject).await;
-        }
         let queue = self.ack_handle.source().config.name.as_str();
         let dead_queue = &services.dead_queue(queue);
         let death = Death { queue, dead_queue, cause, reason, detail: None };
+        if services.context.options.dead_letters == DeadLetters::Reject {
+            return self.ack_handle.reject(&death, Some(self.envelope.attempt)).await;
+        }
         let successor = Successor::DeadLetter(
             Message::dead_letter(&self.envelope, &death).map_err(SettleFailure::Permanent)?,
         );
@@ -162,7 +165,7 @@ impl RabbitMqDelivery {
     fn redelivery_copy(&self, next: &Envelope) -> Result<Message, SettleFailure> {
         let message = self.encode(next)?;
         Ok(match self.ack_handle.key() {
-            Some(key) if next.redeliveries > self.envelope.redeliveries => message.with_nonce(key.nonce),
+            Some(key) if next.redeliveries > key.redeliveries => message.with_nonce(key.nonce),
             _ => message,
         })
     }
@@ -174,20 +177,31 @@ impl Delivery for RabbitMqDelivery {
     }
 
     fn redelivered(&self) -> bool {
-        self.redelivered
+        // The broker also flags a retry in place.
+        self.headers.redelivered && (self.headers.counters.is_none() || self.delivery_count() != Some(0))
     }
 
     fn delivery_count(&self) -> Option<u32> {
-        self.delivery_count
+        let before_return = self.headers.counters.map_or(0, |counters| counters.delivery_count);
+        self.headers.delivery_count.map(|count| count.saturating_sub(before_return))
     }
 
     fn overdue(&self) -> Option<Duration> {
-        self.available_at_ms.map(|due| Duration::from_millis(now_ms().saturating_sub(due)))
+        let due = Some(self.headers.not_before_ms).filter(|ms| *ms > 0).max(self.headers.available_at_ms);
+        due.map(|due| Duration::from_millis(now_ms().saturating_sub(due)))
     }
 
     fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
         Box::pin(async move {
-            match self.apply(settlement).await {
+            let settled = match settlement {
+                Settlement::Ack => self.ack_handle.ack(),
+                // Boxed, so that the future of a successful job stays small.
+                _ if self.ack_handle.source().acks.is_in_place() => {
+                    Box::pin(self.apply_in_place(settlement)).await
+                }
+                _ => Box::pin(self.apply(settlement)).await,
+            };
+            match settled {
                 Ok(()) => Ok(()),
                 Err(SettleFailure::Lost(error)) => Err(SettleError { error, delivery: None }),
                 Err(SettleFailure::Permanent(error)) => Err(SettleError { error, delivery: Some(self) }),

@@ -9,36 +9,39 @@
 //! nonce, because two enqueues may use the same id.
 
 use std::{
-    collections::VecDeque,
+    collections::{HashMap, VecDeque},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use lapin::BasicProperties;
 use queuey_core::Envelope;
 
-use crate::message::nonce;
+use crate::message::{ReceivedHeaders, Return};
 
 /// Maximum number of remembered messages per queue. The oldest are forgotten.
 const MAX_REMEMBERED: usize = 16_384;
 
 /// Deduplication key of a message: its random `x-nonce` header and its redelivery count. Each enqueue gets a
 /// new nonce. A job that is republished to raise its redelivery count keeps the nonce.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct MessageKey {
     pub(crate) nonce: i64,
-    redeliveries: u32,
+    pub(crate) redeliveries: u32,
 }
 
 impl MessageKey {
     /// Builds the key from the message's nonce and redelivery count. Returns `None` if the nonce is missing.
-    pub(crate) fn of(properties: &BasicProperties, envelope: &Envelope) -> Option<Self> {
-        Some(MessageKey { nonce: nonce(properties)?, redeliveries: envelope.redeliveries })
+    pub(crate) fn of(headers: &ReceivedHeaders, envelope: &Envelope) -> Option<Self> {
+        Some(MessageKey { nonce: headers.nonce?, redeliveries: envelope.redeliveries })
     }
 }
 
 /// The keys of the messages of one queue that were settled last.
 #[derive(Debug, Default)]
-pub(crate) struct RecentlySettled(Mutex<VecDeque<MessageKey>>);
+pub(crate) struct RecentlySettled {
+    acked: Mutex<VecDeque<MessageKey>>,
+    /// Retries in place, in a newer and an older half. A full newer half replaces the older half.
+    returned: Mutex<[HashMap<MessageKey, Return>; 2]>,
+}
 
 impl RecentlySettled {
     /// Remembers a message that is done, or whose replacement the broker has confirmed.
@@ -60,8 +63,27 @@ impl RecentlySettled {
         may_be_left_over && self.lock().iter().any(covers)
     }
 
+    /// Remembers the state with which a message was returned to its queue.
+    pub(super) fn remember_return(&self, key: MessageKey, state: Return) {
+        let [newer, older] = &mut *self.returned.lock().unwrap_or_else(PoisonError::into_inner);
+        if newer.len() == MAX_REMEMBERED / 2 {
+            *older = std::mem::take(newer);
+        }
+        newer.insert(key, state);
+    }
+
+    /// Returns the state that a redelivered message should have, if its return was lost. A return that
+    /// reaches the broker changes the key.
+    pub(super) fn lost_return(&self, key: MessageKey) -> Option<Return> {
+        self.returned
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .find_map(|half| half.get(&key).copied())
+    }
+
     fn lock(&self) -> MutexGuard<'_, VecDeque<MessageKey>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.acked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

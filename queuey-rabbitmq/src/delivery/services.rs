@@ -15,10 +15,11 @@ use uuid::Uuid;
 use super::recently_settled::RecentlySettled;
 use crate::{
     amqp::{
-        connection::{ConnectionHandle, LiveConnection},
+        connection::{ConnectionHandle, Dialler, LiveConnection},
         message::Message,
         publisher::Publisher,
     },
+    amqp1::Connections,
     blocked_settlements::BlockedSettlements,
     context::BackendContext,
     delay::{DelayQueues, DelayRequest},
@@ -43,6 +44,8 @@ pub(crate) struct SettleServices {
     /// The publish connection.
     pub(crate) connection: ConnectionHandle,
     pub(crate) publisher: Publisher,
+    /// Connections for retries in place.
+    pub(crate) amqp1: Connections,
     pub(crate) delay_queues: DelayQueues,
     pub(crate) blocked_settlements: BlockedSettlements,
     /// Recently settled messages, by queue name.
@@ -55,7 +58,7 @@ pub(crate) struct SettleServices {
 
 impl SettleServices {
     /// Creates the services and starts the publisher on `connection`.
-    pub(crate) fn new(context: BackendContext, connection: ConnectionHandle) -> Self {
+    pub(crate) fn new(context: BackendContext, connection: ConnectionHandle, dialler: &Dialler) -> Self {
         let publisher = Publisher::start(&connection, context.options.publish_channels);
         let blocked_settlements = BlockedSettlements::new(context.reporter.clone());
         let delay_queues = DelayQueues::new(
@@ -69,6 +72,7 @@ impl SettleServices {
             context,
             connection,
             publisher,
+            amqp1: Connections::new(dialler),
             delay_queues,
             blocked_settlements,
             recently_settled,

@@ -1,13 +1,22 @@
 //! The source of deliveries: a queue, and the channel that consumes it.
 
-use std::sync::{Arc, atomic::AtomicUsize};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicUsize},
+};
 
 use lapin::types::ShortString;
 use queuey_core::{QueueConfig, QueueKind};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{recently_settled::RecentlySettled, services::SettleServices, slow_settlements::SlowSettlements};
-use crate::amqp::{acks::AckSender, connection::LiveConnection};
+use crate::{
+    amqp::{
+        acks::{AckMethod, AckSender},
+        connection::LiveConnection,
+    },
+    amqp1::LinkSender,
+};
 
 /// The queue of a subscription.
 pub(crate) struct ConsumeTarget {
@@ -31,25 +40,27 @@ pub(crate) struct DeliverySource {
     /// True for a quorum queue, which counts deliveries. `None` if the queue's kind is unknown.
     pub(crate) counts_deliveries: Option<bool>,
     pub(crate) services: Arc<SettleServices>,
-    pub(crate) acks: AckSender,
+    pub(crate) acks: Acks,
     pub(crate) slow_settlements: Arc<SlowSettlements>,
     /// The messages of the queue that were settled recently.
     pub(crate) recently_settled: Arc<RecentlySettled>,
     /// Running tasks that each publish a delivery's replacement, such as a retry, and then ack the delivery.
-    pub(super) settle_tasks: TaskTracker,
+    pub(crate) settle_tasks: TaskTracker,
     /// Fires when the channel is lost. The broker then redelivers all its unsettled messages.
     pub(crate) lost: CancellationToken,
     /// Fires when the broker cancels the consumer but leaves the channel open.
     pub(crate) cancelled: CancellationToken,
     /// Number of unsettled deliveries of the connection.
     pub(crate) in_flight: Arc<AtomicUsize>,
+    /// True after the warning that the broker redelivers jobs early.
+    pub(super) has_warned_of_skew: AtomicBool,
 }
 
 impl DeliverySource {
     pub(crate) fn new(
         services: Arc<SettleServices>,
         target: &ConsumeTarget,
-        acks: AckSender,
+        acks: Acks,
         live: &LiveConnection,
         lost: CancellationToken,
     ) -> Self {
@@ -66,6 +77,7 @@ impl DeliverySource {
             lost,
             cancelled: CancellationToken::new(),
             in_flight: live.in_flight.clone(),
+            has_warned_of_skew: AtomicBool::new(false),
         }
     }
 
@@ -73,6 +85,40 @@ impl DeliverySource {
     pub(crate) async fn flush(&self) {
         self.settle_tasks.close();
         self.settle_tasks.wait().await;
-        self.acks.flush().await;
+        match &self.acks {
+            Acks::Channel(channel) => channel.flush().await,
+            Acks::Link(link) => link.flush().await,
+        }
+    }
+}
+
+/// Handle that writes the settlements of one consumer.
+pub(crate) enum Acks {
+    /// AMQP 0-9-1.
+    Channel(AckSender),
+    /// AMQP 1.0.
+    Link(LinkSender),
+}
+
+impl Acks {
+    /// Returns `true` if jobs can be retried in place.
+    pub(super) fn is_in_place(&self) -> bool {
+        matches!(self, Acks::Link(_))
+    }
+
+    /// Settles a delivery. On a channel, also waits for the write. Returns false if the consumer is lost.
+    pub(super) async fn send(&self, tag: u64, method: AckMethod) -> bool {
+        match self {
+            Acks::Channel(channel) => channel.send(tag, method).await,
+            Acks::Link(link) => link.send_now(tag, method),
+        }
+    }
+
+    /// Queues a settlement without waiting for the write. Returns false if the consumer is lost.
+    pub(super) fn send_now(&self, tag: u64, method: AckMethod) -> bool {
+        match self {
+            Acks::Channel(channel) => channel.send_now(tag, method),
+            Acks::Link(link) => link.send_now(tag, method),
+        }
     }
 }

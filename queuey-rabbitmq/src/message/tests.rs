@@ -46,8 +46,9 @@ fn a_job_has_these_properties_and_headers() {
             ("x-nonce".into(), AMQPValue::LongLongInt(7))
         ]
     );
-    let nonces =
-        [(); 2].map(|()| nonce(&Message::job(&envelope(), "q", true).expect("a message").properties));
+    let nonces = [(); 2].map(|()| {
+        ReceivedHeaders::of(&Message::job(&envelope(), "q", true).expect("a message").properties).nonce
+    });
     assert!(nonces[0].is_some() && nonces[0] != nonces[1], "two enqueues of one envelope: {nonces:?}");
     let held = message.for_hold_queue(&"q.deferred.1000".into(), 17);
     assert_eq!(held.queue().as_str(), "q.deferred.1000");
@@ -151,15 +152,15 @@ fn a_malformed_copy_keeps_the_body_and_little_else() {
 fn the_brokers_count_is_read_in_every_width() {
     let counted = |value| {
         let mut headers = FieldTable::default();
-        headers.insert(HEADER_DELIVERY_COUNT.into(), value);
-        delivery_count(&BasicProperties::default().with_headers(headers))
+        headers.insert(crate::topology::HEADER_DELIVERY_COUNT.into(), value);
+        ReceivedHeaders::of(&BasicProperties::default().with_headers(headers)).delivery_count
     };
     assert_eq!(counted(AMQPValue::LongLongInt(3)), Some(3));
     assert_eq!(counted(AMQPValue::ShortShortUInt(3)), Some(3));
     assert_eq!(counted(AMQPValue::LongLongInt(-3)), Some(0));
     assert_eq!(counted(AMQPValue::LongLongInt(i64::MAX)), Some(u32::MAX));
     assert_eq!(counted(AMQPValue::Void), None);
-    assert_eq!(delivery_count(&BasicProperties::default()), None);
+    assert_eq!(ReceivedHeaders::of(&BasicProperties::default()).delivery_count, None);
 }
 
 /// Generates header values that other clients may send, including large and deeply nested ones.
@@ -199,7 +200,7 @@ proptest! {
         let headers: BTreeMap<_, _> = values.into_iter().map(|(name, value)| (name.into(), value)).collect();
         let headers = FieldTable::from(headers);
         let properties = BasicProperties::default().with_headers(headers);
-        let _ = delivery_count(&properties);
+        let _ = ReceivedHeaders::of(&properties).delivery_count;
         let death = death("malformed envelope", Some("why"));
         let copy = Message::malformed(ForeignMessage { properties, body: body.clone() }, &death).expect("a message");
         let headers = copy.properties.headers().clone().unwrap_or_default();

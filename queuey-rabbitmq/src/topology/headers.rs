@@ -6,6 +6,10 @@ pub const HEADER_ATTEMPT: &str = "x-attempt";
 pub const HEADER_DEFERRALS: &str = "x-deferrals";
 /// Due time of a delayed job, in milliseconds since the Unix epoch.
 pub const HEADER_AVAILABLE_AT_MS: &str = "x-available-at-ms";
+/// Due time of a job that waits in its work queue, in milliseconds since the Unix epoch. Workers enforce it.
+pub const HEADER_NOT_BEFORE_MS: &str = "x-not-before-ms";
+/// Counters of a job that was retried in place. They override the envelope.
+pub const HEADER_COUNTERS: &str = "x-counters";
 /// Human-readable reason for a dead letter.
 pub const HEADER_DEATH_REASON: &str = "x-death-reason";
 /// Machine-readable cause of a dead letter, such as `fatal`, `exhausted` or `malformed`.

@@ -22,12 +22,16 @@ impl DeclareError {
     pub(crate) fn of(error: lapin::Error, queue: &str) -> Self {
         // Only channel errors are refusals. A broker that shuts down also sends a reply code.
         match Refusal::of(&error).filter(|_| error.is_amqp_soft_error()) {
-            Some(refusal) => DeclareError::Refused {
-                error: refusal.declare_error(queue),
-                lasts: refusal.duration(),
-                missing: refusal.is_missing(),
-            },
+            Some(refusal) => DeclareError::refused(&refusal, queue),
             None => DeclareError::Lost(error),
+        }
+    }
+
+    pub(crate) fn refused(refusal: &Refusal, queue: &str) -> Self {
+        DeclareError::Refused {
+            error: refusal.declare_error(queue),
+            lasts: refusal.duration(),
+            missing: refusal.is_missing(),
         }
     }
 

@@ -17,6 +17,8 @@ mod figures;
 mod giving_up;
 mod health;
 mod idle;
+mod in_place;
+mod in_place_commands;
 mod leases;
 mod levels;
 mod losses;

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Backend, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
+use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, Node, unique};
 
 use crate::scene::{SECOND, SLACK, clear, connect, drain, job};
@@ -37,7 +37,8 @@ async fn refusal(url: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_certificates_that_the_system_trusts_are_accepted() {
     if let Ok(url) = std::env::var(URL) {
-        return jobs_go_over_tls(&url).await;
+        jobs_go_over_tls(&url, QueueKind::Classic).await;
+        return jobs_go_over_tls(&url, QueueKind::Quorum).await;
     }
     let options = Node::options().tls(include_str!("tls/broker.pem"), include_str!("tls/broker.key"));
     let Some(node) = options.start().await else { return };
@@ -64,10 +65,10 @@ async fn only_certificates_that_the_system_trusts_are_accepted() {
     assert!(output.status.success() && said.contains("1 passed"), "{said}");
 }
 
-/// Runs in the child process, which trusts the node's certificate authority.
-async fn jobs_go_over_tls(url: &str) {
-    let (backend, events) = connect(url, RabbitMqOptions::default()).await;
-    let config = QueueConfig::new(unique("tls", "jobs"));
+/// Runs in the child process, which trusts the node's certificate authority. A quorum queue uses AMQP 1.0.
+async fn jobs_go_over_tls(url: &str, kind: QueueKind) {
+    let (backend, events) = connect(url, RabbitMqOptions::default().retry_in_place(true)).await;
+    let config = QueueConfig::new(unique("tls", "jobs")).kind(kind);
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();
     let large = "x".repeat(1_000_000);

@@ -21,6 +21,7 @@ use socket2::{SockRef, Socket as RawSocket};
 use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 
+use super::peer::Peer;
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
@@ -82,6 +83,7 @@ pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
 pub(crate) struct DialledConnection {
     pub(crate) connection: Connection,
     pub(crate) socket: Socket,
+    pub(crate) peer: Peer,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
     pub(crate) node_address: Option<SocketAddr>,
     /// Time for which the password is valid. `None` if the password does not expire.
@@ -96,20 +98,13 @@ impl Dialler {
     ///
     /// Fails if the credentials can't be fetched, or with the combined errors of all addresses.
     pub(crate) async fn dial(&self) -> Result<DialledConnection> {
-        let credentials = match &self.credentials {
-            Some(source) => Some(source.get(self.timeout).await?),
-            None => None,
-        };
+        let credentials = self.current_credentials().await?;
         let mut errors = Vec::new();
         let last = || self.last.0.lock().unwrap_or_else(PoisonError::into_inner);
         let all = self.addresses.len();
         let first = last().map_or_else(|| fastrand::usize(..all.max(1)), |last| last + 1);
         for index in (first..first + all).map(|index| index % all) {
-            let address = match &credentials {
-                Some(Credentials { user, password, .. }) => &self.addresses[index].with_login(user, password),
-                None => &self.addresses[index],
-            };
-            match self.dial_one(address).await {
+            match self.dial_one(&self.addresses[index].with_credentials(credentials.as_ref())).await {
                 Ok(dialled) => {
                     *last() = Some(index);
                     let valid_for = credentials.and_then(|credentials| credentials.valid_for);
@@ -119,6 +114,14 @@ impl Dialler {
             }
         }
         Err(combine_dial_errors(errors))
+    }
+
+    /// Asks the application for user and password. `None` if the login in the addresses is used.
+    pub(crate) async fn current_credentials(&self) -> Result<Option<Credentials>> {
+        match &self.credentials {
+            Some(source) => source.get(self.timeout).await.map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Returns a copy with `purpose` appended to its connection name.
@@ -220,7 +223,8 @@ impl Dialler {
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
                 let (socket, node_address, valid_for) = (guard.disarm(), None, None);
-                Ok(DialledConnection { connection, socket, node_address, valid_for })
+                let peer = Peer { address: address.clone(), socket_address };
+                Ok(DialledConnection { connection, socket, peer, node_address, valid_for })
             }
             Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),
             Err(_) => Err(failure(format!(

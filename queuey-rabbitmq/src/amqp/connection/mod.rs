@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 mod report;
+mod peer;
 mod dial;
 mod outage;
 mod password_renewal;
@@ -105,6 +106,7 @@ pub(crate) struct LiveConnection {
     pub(crate) in_flight: Arc<AtomicUsize>,
     /// Reference count of unconfirmed publishes with a large body. Each such publish holds a clone.
     pub(crate) large_publishes: Arc<()>,
+    pub(crate) peer: peer::Peer,
     socket: Socket,
     since: Instant,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
@@ -116,13 +118,14 @@ pub(crate) struct LiveConnection {
 
 impl LiveConnection {
     pub(crate) fn new(dialled: DialledConnection) -> Arc<Self> {
-        let DialledConnection { connection, socket, node_address, valid_for } = dialled;
+        let DialledConnection { connection, socket, peer, node_address, valid_for } = dialled;
         Arc::new(LiveConnection {
             channels: Channels::new(connection),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
             in_flight: Arc::default(),
             large_publishes: Arc::default(),
+            peer,
             socket,
             since: Instant::now(),
             node_address,

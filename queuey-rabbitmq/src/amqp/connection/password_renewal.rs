@@ -2,9 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
+use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::{ConnectionHandle, LiveConnection};
+use super::{ConnectionHandle, Dialler, LiveConnection};
 use crate::error::{describe, format_error_chain};
 
 /// Pause after a renewal that failed.
@@ -22,24 +23,36 @@ impl ConnectionHandle {
     /// Spawns a task that renews an expiring password with `connection.update-secret` until the connection
     /// ends. Renewal continues on a replaced connection, which may still have jobs in flight.
     pub(super) fn spawn_password_renewal(&self, live: &Arc<LiveConnection>) {
-        let (label, timeout, lost) = (self.label, self.dialler.timeout, live.lost.clone());
-        let (Some(source), mut next) = (self.dialler.credentials.clone(), live.valid_for.map(renewal_delay))
-        else {
-            return;
-        };
         // A weak reference: a connection that was replaced is closed when its last user drops it.
-        let live = Arc::downgrade(live);
+        let weak = Arc::downgrade(live);
+        self.dialler.spawn_password_renewal(self.label, live.valid_for, live.lost.clone(), move |password| {
+            let live = weak.upgrade();
+            async move {
+                let live = live.ok_or("the connection is closed")?;
+                let updating = live.channels.connection.update_secret(password.into(), "renewed".into());
+                updating.await.map_err(|error| describe(&error))
+            }
+        });
+    }
+}
+
+impl Dialler {
+    /// Spawns a task that passes each new password to `update` until `lost` fires. Does nothing if
+    /// `valid_for` is `None`.
+    pub(crate) fn spawn_password_renewal<F: Future<Output = Result<(), String>> + Send>(
+        &self,
+        label: &'static str,
+        valid_for: Option<Duration>,
+        lost: CancellationToken,
+        update: impl Fn(String) -> F + Send + 'static,
+    ) {
+        let Some(source) = self.credentials.clone() else { return };
+        let (timeout, mut next) = (self.timeout, valid_for.map(renewal_delay));
         let renewing = async move {
             while let Some(wait) = next {
                 tokio::time::sleep(wait).await;
-                let credentials = source.get(timeout).await;
-                let Some(live) = live.upgrade() else { return };
-                let renewed = match credentials {
-                    Ok(credentials) => {
-                        let secret = credentials.password.as_str().into();
-                        let updating = live.channels.connection.update_secret(secret, "renewed".into());
-                        updating.await.map(|()| credentials.valid_for).map_err(|error| describe(&error))
-                    }
+                let renewed = match source.get(timeout).await {
+                    Ok(credentials) => update(credentials.password).await.map(|()| credentials.valid_for),
                     Err(error) => Err(format_error_chain(&error)),
                 };
                 next = match renewed {

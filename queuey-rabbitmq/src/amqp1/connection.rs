@@ -1,0 +1,183 @@
+//! Opens connections on demand, and runs the task that reads and writes each of them.
+
+use std::{
+    convert::Infallible,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ramqp_core::{
+    transport::{
+        IoStream,
+        frame::{FrameBody, FramedTransport},
+    },
+    types::performatives::{Close, Performative},
+};
+use tokio::{
+    io::AsyncWriteExt,
+    sync::{Mutex, mpsc},
+    time::{MissedTickBehavior, interval, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::{
+    handshake::{OpenError, handshake, reason},
+    password::update_password,
+    session::{Session, Sessions},
+};
+use crate::{
+    amqp::connection::{Dialler, LiveConnection},
+    error::format_error_chain,
+};
+
+/// Purpose of these connections, in their names and in the log.
+const LABEL: &str = "in place";
+
+/// Step in which idle time is counted. Counting steps avoids a false timeout after the runtime was blocked.
+const IDLE_STEP: Duration = Duration::from_millis(500);
+
+/// Time limit for closing a connection.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Number of sessions that a connection keeps free for renewing its password.
+const RESERVED_SESSIONS: u16 = 1;
+
+/// A frame without a body, which serves as a heartbeat.
+const EMPTY_FRAME: &[u8] = &[0, 0, 0, 8, 2, 0, 0, 0];
+
+/// The AMQP 1.0 connections of a backend. One is enough until the broker's limit of sessions is reached.
+pub(crate) struct Connections {
+    dialler: Dialler,
+    open: Mutex<Vec<(Weak<LiveConnection>, Arc<Sessions>)>>,
+}
+
+impl Connections {
+    pub(crate) fn new(dialler: &Dialler) -> Self {
+        Connections { dialler: dialler.named(LABEL), open: Mutex::default() }
+    }
+
+    /// Begins a session on a connection that belongs to `live`.
+    pub(super) async fn session(&self, live: &Arc<LiveConnection>) -> Result<Session, OpenError> {
+        let mut open = self.open.lock().await;
+        open.retain(|(_, sessions)| !sessions.is_closed());
+        let mut candidates = open.iter().filter(|(owner, _)| owner.as_ptr() == Arc::as_ptr(live));
+        if let Some(session) = candidates.find_map(|(_, sessions)| sessions.begin(RESERVED_SESSIONS)) {
+            return Ok(session);
+        }
+        let late = |_| OpenError::Lost(format!("no answer within {:?}", self.dialler.timeout));
+        let sessions = timeout(self.dialler.timeout, self.connect(live)).await.map_err(late)??;
+        open.push((Arc::downgrade(live), sessions.clone()));
+        sessions.begin(0).ok_or_else(|| OpenError::Lost("the connection is closed".to_owned()))
+    }
+
+    /// Connects to the address of `live`, and spawns the tasks of the connection.
+    async fn connect(&self, live: &Arc<LiveConnection>) -> Result<Arc<Sessions>, OpenError> {
+        let lost = |error| OpenError::Lost(format_error_chain(&error));
+        let credentials = self.dialler.current_credentials().await.map_err(lost)?;
+        let address = live.peer.address.with_credentials(credentials.as_ref());
+        let stream = live.peer.connect().await.map_err(lost)?;
+        let (transport, open) = handshake(stream, &address, &self.dialler).await?;
+
+        let (sender, outgoing) = mpsc::unbounded_channel();
+        let sessions = Sessions::new(open.channel_max, sender);
+        let heartbeat = Duration::from_secs(self.dialler.heartbeat.into());
+        let required = open.idle_time_out.filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms.into()));
+        let driver = Driver {
+            transport,
+            outgoing,
+            sessions: sessions.clone(),
+            max_silence: heartbeat * 2,
+            heartbeat_interval: required.unwrap_or(heartbeat) / 2,
+        };
+        tokio::spawn(driver.run(Arc::downgrade(live), live.lost.clone()));
+
+        let (valid_for, renewed) = (credentials.and_then(|login| login.valid_for), sessions.clone());
+        self.dialler.spawn_password_renewal(LABEL, valid_for, live.lost.clone(), move |password| {
+            let session = renewed.begin(0).ok_or("the broker allows no further session");
+            async move { update_password(session?, &password).await }
+        });
+        Ok(sessions)
+    }
+}
+
+/// Task that owns the socket of one connection.
+struct Driver<S> {
+    transport: FramedTransport<S>,
+    outgoing: mpsc::UnboundedReceiver<Bytes>,
+    sessions: Arc<Sessions>,
+    /// Time without a frame after which the connection counts as lost. It also limits a write.
+    max_silence: Duration,
+    heartbeat_interval: Duration,
+}
+
+impl<S: IoStream> Driver<S> {
+    /// Runs until the connection fails, which aborts `owner`, or until `owner` is lost or closed.
+    async fn run(mut self, owner: Weak<LiveConnection>, owner_lost: CancellationToken) {
+        let failed = owner_lost.run_until_cancelled(self.exchange_frames()).await;
+        if let (Some(Err(reason)), Some(owner)) = (failed, owner.upgrade()) {
+            warn!(who = LABEL, reason, "the AMQP 1.0 connection is lost; reconnecting all consumers");
+            owner.abort();
+        }
+        self.outgoing.close();
+        self.sessions.disconnect();
+        let _ = timeout(CLOSE_TIMEOUT, self.close()).await;
+    }
+
+    /// Reads and writes frames and heartbeats. Returns the reason that the connection has failed.
+    async fn exchange_frames(&mut self) -> Result<Infallible, String> {
+        let mut steps = interval(IDLE_STEP);
+        steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut since_read, mut since_heartbeat) = (Duration::ZERO, Duration::ZERO);
+        loop {
+            tokio::select! {
+                biased;
+                Some(frames) = self.outgoing.recv() => self.write(&frames).await?,
+                frame = self.transport.read_frame() => {
+                    since_read = Duration::ZERO;
+                    let frame = frame.map_err(|error| format_error_chain(&error))?;
+                    match frame.body {
+                        FrameBody::Amqp(Performative::Close(close), _) => return Err(reason(close.error)),
+                        FrameBody::Amqp(performative, payload) => {
+                            self.sessions.route(frame.channel, (performative, payload));
+                        }
+                        FrameBody::Sasl(_) | FrameBody::Empty => {}
+                    }
+                }
+                _ = steps.tick() => {
+                    since_read += IDLE_STEP;
+                    since_heartbeat += IDLE_STEP;
+                    if since_read > self.max_silence {
+                        return Err(format!("the broker has sent nothing for {:?}", self.max_silence));
+                    }
+                    if since_heartbeat >= self.heartbeat_interval {
+                        since_heartbeat = Duration::ZERO;
+                        self.write(EMPTY_FRAME).await?;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn write(&mut self, frames: &[u8]) -> Result<(), String> {
+        let stream = self.transport.stream_mut();
+        let writing = async {
+            stream.write_all(frames).await?;
+            stream.flush().await
+        };
+        let written =
+            timeout(self.max_silence, writing).await.map_err(|_| "the broker has stopped reading")?;
+        written.map_err(|error| format_error_chain(&error))
+    }
+
+    /// Sends `close`, and reads until the broker replies. `None` if the socket fails first.
+    async fn close(&mut self) -> Option<()> {
+        self.transport.send_amqp(0, &Performative::Close(Close::default()), None).await.ok()?;
+        while !matches!(
+            self.transport.read_frame().await.ok()?.body,
+            FrameBody::Amqp(Performative::Close(_), _)
+        ) {}
+        Some(())
+    }
+}

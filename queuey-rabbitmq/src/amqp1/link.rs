@@ -1,0 +1,243 @@
+//! The task of a receiving link: passes deliveries on, writes their settlements and grants credit.
+
+use std::{mem::take, pin::pin};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use ramqp_core::types::{
+    definitions::Role,
+    messaging::{Accepted, DeliveryState, Modified, Rejected, Released},
+    performatives::{Detach, Disposition, Flow, Performative, Transfer},
+};
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    credit::{Credit, ranges},
+    handshake::reason,
+    sections::decode,
+    session::{Frame, Session},
+};
+use crate::{
+    amqp::acks::{AckMethod, ChannelSignals},
+    message::Received,
+};
+
+/// Handle of the only link of a session.
+pub(super) const HANDLE: u32 = 0;
+
+/// Handle for settling the deliveries of a link. Dropping it detaches the link after the last settlement.
+pub(crate) struct LinkSender(mpsc::UnboundedSender<Command>);
+
+/// The deliveries of a link. The credit bounds their number.
+pub(crate) struct LinkReceiver {
+    /// Ends after `stop` or an acknowledgement timeout. Yields an error before it ends for another reason.
+    pub(crate) messages: mpsc::UnboundedReceiver<Result<Received, String>>,
+    /// Withdraws the credit. The link stays attached, because a detach would requeue the running jobs.
+    pub(crate) stop: CancellationToken,
+    /// Fires when the link is detached or lost.
+    pub(crate) ended: CancellationToken,
+}
+
+enum Command {
+    Settle(u32, DeliveryState),
+    /// Request for a round trip to the queue. Dropping the sender is the reply.
+    Flush(oneshot::Sender<()>),
+}
+
+impl LinkSender {
+    /// Queues the outcome that corresponds to `method`. Returns false if the link is lost.
+    pub(crate) fn send_now(&self, tag: u64, method: AckMethod) -> bool {
+        let outcome = match method {
+            AckMethod::Ack => DeliveryState::Accepted(Accepted {}),
+            AckMethod::NackRequeue => DeliveryState::Released(Released {}),
+            AckMethod::RejectRequeue => {
+                DeliveryState::Modified(Modified { delivery_failed: Some(true), ..Modified::default() })
+            }
+            AckMethod::Reject => DeliveryState::Rejected(Rejected::default()),
+        };
+        self.send_outcome(tag, outcome)
+    }
+
+    /// Queues an outcome. Returns false if the link is lost.
+    pub(crate) fn send_outcome(&self, tag: u64, outcome: DeliveryState) -> bool {
+        u32::try_from(tag).is_ok_and(|id| self.0.send(Command::Settle(id, outcome)).is_ok())
+    }
+
+    /// Waits until all earlier settlements have reached the broker, or the link is lost.
+    pub(crate) async fn flush(&self) {
+        // A busy session holds settlements back until the queue answers, so the first echo may overtake them.
+        for _ in 0..2 {
+            let (reply, replied) = oneshot::channel();
+            let _ = self.0.send(Command::Flush(reply));
+            let _ = replied.await;
+        }
+    }
+}
+
+/// Actions that wait for the broker's echo of a `flow` frame. The echo passes through the queue's log, so it
+/// follows all earlier deliveries.
+#[derive(Default)]
+struct AfterEcho {
+    flushes: Vec<oneshot::Sender<()>>,
+    ends_messages: bool,
+}
+
+/// State of a link's task.
+pub(super) struct Link {
+    session: Session,
+    credit: Credit,
+    /// `None` after the link has stopped delivering.
+    messages: Option<mpsc::UnboundedSender<Result<Received, String>>>,
+    /// Id and first parts of a delivery that spans several frames.
+    partial: Option<(u32, BytesMut)>,
+    /// Settlements for the next write.
+    settled: Vec<(u32, DeliveryState)>,
+    /// Echo to request with the next `flow` frame.
+    wanted_echo: Option<AfterEcho>,
+    /// Echo that the broker has yet to send. Further `flow` frames wait, because they would replace it.
+    pending_echo: Option<AfterEcho>,
+}
+
+impl Link {
+    /// Spawns the task of an attached link.
+    pub(super) fn start(
+        session: Session,
+        credit: Credit,
+        signals: ChannelSignals,
+    ) -> (LinkSender, LinkReceiver) {
+        let (sender, mut commands) = mpsc::unbounded_channel();
+        let (deliveries, messages) = mpsc::unbounded_channel();
+        let (stop, ended) = (signals.dropped.child_token(), CancellationToken::new());
+        let receiver = LinkReceiver { messages, stop: stop.clone(), ended: ended.clone() };
+        let mut link = Link {
+            session,
+            credit,
+            messages: Some(deliveries),
+            partial: None,
+            settled: Vec::new(),
+            wanted_echo: None,
+            pending_echo: None,
+        };
+        tokio::spawn(async move {
+            let (signals, _ended) = (signals, ended.drop_guard());
+            let result = signals.lost.run_until_cancelled(link.run(&mut commands, &stop)).await;
+            if let Some(messages) = link.messages {
+                let reason = result.and_then(Result::err).unwrap_or_else(|| "the link is closed".to_owned());
+                let _ = messages.send(Err(reason));
+            }
+            signals.lost.cancel();
+        });
+        (LinkSender(sender), receiver)
+    }
+
+    /// Runs until the [`LinkSender`] is dropped, then detaches. Fails if the broker ends the link.
+    async fn run(
+        &mut self,
+        commands: &mut mpsc::UnboundedReceiver<Command>,
+        stop: &CancellationToken,
+    ) -> Result<(), String> {
+        let mut stopped = pin!(stop.cancelled().fuse());
+        loop {
+            self.write();
+            tokio::select! {
+                biased;
+                () = &mut stopped => self.stop(),
+                frame = self.session.receive() => self.on_frame(frame?)?,
+                command = commands.recv() => match command {
+                    Some(first) => self.collect(first, commands).await,
+                    None => return self.detach().await,
+                },
+            }
+        }
+    }
+
+    /// Takes commands until none arrives after a yield. Each frame costs the broker an entry in its log.
+    async fn collect(&mut self, first: Command, commands: &mut mpsc::UnboundedReceiver<Command>) {
+        let mut next = Some(first);
+        while let Some(command) = next {
+            match command {
+                Command::Settle(id, outcome) => self.settle(id, outcome),
+                Command::Flush(reply) => self.wanted_echo.get_or_insert_default().flushes.push(reply),
+            }
+            if commands.is_empty() {
+                tokio::task::yield_now().await;
+            }
+            next = commands.try_recv().ok();
+        }
+    }
+
+    fn settle(&mut self, id: u32, outcome: DeliveryState) {
+        self.credit.on_settlement();
+        self.settled.push((id, outcome));
+    }
+
+    /// Withdraws the credit, and ends the messages after the deliveries that are in transit.
+    fn stop(&mut self) {
+        self.credit.stop();
+        self.wanted_echo.get_or_insert_default().ends_messages = true;
+    }
+
+    fn on_frame(&mut self, (performative, payload): Frame) -> Result<(), String> {
+        match performative {
+            Performative::Transfer(transfer) => self.on_transfer(&transfer, payload.unwrap_or_default()),
+            Performative::Flow(Flow { handle: Some(_), .. }) => {
+                let ends_messages = self.pending_echo.take().is_some_and(|echo| echo.ends_messages);
+                self.messages.take_if(|_| ends_messages);
+            }
+            // An acknowledgement has timed out. The broker delivers no more on this link.
+            Performative::Disposition(_) => {
+                self.credit.stop();
+                self.messages = None;
+            }
+            Performative::Detach(detach) => return Err(reason(detach.error)),
+            Performative::End(end) => return Err(reason(end.error)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Joins the frames of a delivery and passes it on. Releases a delivery that has no receiver.
+    fn on_transfer(&mut self, transfer: &Transfer, mut sections: Bytes) {
+        let mut id = transfer.delivery_id.unwrap_or_default();
+        if transfer.more || self.partial.is_some() {
+            self.partial.get_or_insert_with(|| (id, BytesMut::new())).1.extend_from_slice(&sections);
+            let Some((first_id, parts)) = self.partial.take_if(|_| !transfer.more) else { return };
+            (id, sections) = (first_id, parts.freeze());
+        }
+        self.credit.on_delivery();
+        if self.messages.as_ref().is_none_or(|messages| messages.send(Ok(decode(id, &sections))).is_err()) {
+            self.credit.stop();
+            self.settle(id, DeliveryState::Released(Released {}));
+        }
+    }
+
+    /// Sends the collected settlements, followed by the credit that they free.
+    fn write(&mut self) {
+        for (first, last, outcome) in ranges(&mut self.settled) {
+            let (role, last, state) = (Role::Receiver, Some(last), Some(outcome.clone()));
+            let disposition = Disposition { role, first, last, settled: true, state, batchable: false };
+            self.session.queue(&Performative::Disposition(disposition), None);
+        }
+        self.settled.clear();
+        if self.pending_echo.is_none() && (self.wanted_echo.is_some() || self.credit.is_outdated()) {
+            self.pending_echo = take(&mut self.wanted_echo);
+            self.session.queue_flow(Flow {
+                handle: Some(HANDLE),
+                delivery_count: Some(self.credit.delivery_count),
+                link_credit: Some(self.credit.grant()),
+                echo: self.pending_echo.is_some(),
+                ..Flow::default()
+            });
+        }
+        self.session.send();
+    }
+
+    /// Detaches the link. The broker replies after the queue has applied all settlements.
+    async fn detach(&mut self) -> Result<(), String> {
+        self.session.queue(&Performative::Detach(Detach { handle: HANDLE, closed: true, error: None }), None);
+        self.session.send();
+        while !matches!(self.session.receive().await?.0, Performative::Detach(_)) {}
+        Ok(())
+    }
+}

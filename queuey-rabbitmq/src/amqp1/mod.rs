@@ -1,0 +1,24 @@
+//! Consuming over AMQP 1.0, whose outcome `modified` returns a message to a quorum queue with a due time and
+//! new annotations.
+//!
+//! Types and framing come from `ramqp-core`. Sessions and links are driven here, because the clients `ramqp`
+//! and `fe2o3-amqp` hide two frames that a worker needs: the echo of a flow, which shows that the queue has
+//! applied the earlier settlements, and the disposition that reports an acknowledgement timeout.
+//!
+//! Each connection belongs to an AMQP 0-9-1 connection to the same address, and both fail together. So
+//! reconnecting, failover and health need no code here.
+
+mod handshake;
+mod session;
+mod password;
+mod connection;
+mod sections;
+mod credit;
+mod link;
+mod attach;
+
+pub(crate) use attach::attach;
+pub(crate) use connection::Connections;
+pub(crate) use handshake::OpenError;
+pub(crate) use link::{LinkReceiver, LinkSender};
+pub(crate) use sections::{dead_letter_outcome, return_outcome};

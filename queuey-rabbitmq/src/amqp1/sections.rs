@@ -1,0 +1,165 @@
+//! Reads the sections of a message, and builds the outcomes that change its annotations.
+//!
+//! RabbitMQ maps the headers of AMQP 0-9-1 that begin with `x-` to annotations, and back.
+
+use bytes::Bytes;
+use lapin::{
+    BasicProperties,
+    types::{AMQPValue, FieldTable, ShortString},
+};
+use queuey_core::backend::now_ms;
+use ramqp_core::{
+    codec::{
+        Decode, DecodeError, Descriptor, Symbol, Value,
+        decode::{read_list_header, read_map_header},
+        described::expect_descriptor,
+        descriptors, from_bytes, peek_descriptor,
+    },
+    types::messaging::{Data, DeliveryState, Header, Message, MessageId, Modified},
+};
+
+use super::handshake::fields;
+use crate::{
+    message::{Counters, Death, ForeignMessage, Received, ReceivedHeaders, Return, truncate_header},
+    topology::headers::{
+        HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS, HEADER_DEAD_AT,
+        HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_NONCE,
+        HEADER_NOT_BEFORE_MS, HEADER_ORIGINAL_QUEUE,
+    },
+};
+
+/// Annotation with the time at which the broker redelivers a returned message.
+const DELIVERY_TIME: &str = "x-opt-delivery-time";
+
+/// Decodes the delivery `id`. A message without a binary body is malformed, and keeps its whole encoding.
+pub(super) fn decode(id: u32, sections: &Bytes) -> Received {
+    let mut headers = ReceivedHeaders::default();
+    let body =
+        read_sections(sections.clone(), &mut headers).ok().flatten().unwrap_or_else(|| sections.clone());
+    let foreign = || ForeignMessage { properties: foreign_properties(sections), body: body.to_vec() };
+    Received::new(id.into(), headers, &body, foreign)
+}
+
+/// Fills `headers` and returns the body, or `None` if the message has no data section. Unused sections are
+/// skipped undecoded.
+fn read_sections(mut rest: Bytes, headers: &mut ReceivedHeaders) -> Result<Option<Bytes>, DecodeError> {
+    let mut body: Option<Bytes> = None;
+    while let Ok(Descriptor::Code(section)) = peek_descriptor(&rest) {
+        match section {
+            descriptors::HEADER => {
+                let header = Header::decode(&mut rest)?;
+                headers.redelivered = !header.first_acquirer;
+                headers.delivery_count = Some(header.delivery_count);
+            }
+            descriptors::DATA => {
+                let Data(part) = Data::decode(&mut rest)?;
+                body = Some(match body {
+                    Some(start) => [start, part].concat().into(),
+                    None => part,
+                });
+            }
+            descriptors::PROPERTIES => {
+                expect_descriptor(&mut rest, section)?;
+                read_list_header(&mut rest)?;
+            }
+            _ => {
+                expect_descriptor(&mut rest, section)?;
+                let (_, entries) = read_map_header(&mut rest)?;
+                if section == descriptors::MESSAGE_ANNOTATIONS {
+                    read_annotations(entries, headers)?;
+                }
+            }
+        }
+    }
+    Ok(body)
+}
+
+fn read_annotations(mut entries: Bytes, headers: &mut ReceivedHeaders) -> Result<(), DecodeError> {
+    while !entries.is_empty() {
+        let (name, value) = (Value::decode(&mut entries)?, Value::decode(&mut entries)?);
+        let Value::Symbol(name) = name else { continue };
+        match (name.as_str(), value) {
+            (HEADER_NONCE, Value::Long(nonce)) => headers.nonce = Some(nonce),
+            (HEADER_AVAILABLE_AT_MS, Value::Long(ms)) => headers.available_at_ms = ms.try_into().ok(),
+            (HEADER_NOT_BEFORE_MS, Value::Long(ms)) => headers.not_before_ms = ms.try_into().unwrap_or(0),
+            (HEADER_COUNTERS, Value::String(text)) => headers.counters = Counters::parse(&text),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Converts the properties and the simple headers of a malformed message, for its dead letter.
+fn foreign_properties(sections: &Bytes) -> BasicProperties {
+    let message: Message = from_bytes(sections.clone()).unwrap_or_default();
+    let annotations = message.message_annotations.unwrap_or_default().0;
+    let own = message.application_properties.unwrap_or_default().0;
+    let annotations = annotations.iter().map(|(Symbol(name), value)| (name, value));
+    let mut headers = FieldTable::default();
+    for (name, value) in annotations.chain(own.iter()) {
+        let value = match value {
+            Value::String(text) => AMQPValue::LongString(text.as_str().into()),
+            Value::Bool(is) => AMQPValue::Boolean(*is),
+            Value::Int(number) => AMQPValue::LongInt(*number),
+            Value::Uint(number) => AMQPValue::LongUInt(*number),
+            Value::Long(number) => AMQPValue::LongLongInt(*number),
+            Value::Double(number) => AMQPValue::Double(number.0),
+            _ => continue,
+        };
+        if let Ok(name) = ShortString::try_new(name) {
+            headers.insert(name, value);
+        }
+    }
+    let mut properties = BasicProperties::default().with_headers(headers);
+    let foreign = message.properties.unwrap_or_default();
+    if let Some(Ok(content_type)) = foreign.content_type.map(|name| ShortString::try_new(name.0)) {
+        properties = properties.with_content_type(content_type);
+    }
+    if let Some(Ok(encoding)) = foreign.content_encoding.map(|name| ShortString::try_new(name.0)) {
+        properties = properties.with_content_encoding(encoding);
+    }
+    if let Some(MessageId::String(id)) = foreign.correlation_id
+        && let Ok(id) = ShortString::try_new(id)
+    {
+        properties = properties.with_correlation_id(id);
+    }
+    properties
+}
+
+/// Builds the outcome that returns a job to its queue. The broker's delivery count stays the same.
+pub(crate) fn return_outcome(Return { counters, not_before_ms }: &Return) -> DeliveryState {
+    let annotations = [
+        (DELIVERY_TIME, number(*not_before_ms)),
+        (HEADER_NOT_BEFORE_MS, number(*not_before_ms)),
+        (HEADER_COUNTERS, Value::String(counters.to_string())),
+        (HEADER_ATTEMPT, number(counters.attempt.into())),
+        (HEADER_DEFERRALS, number(counters.deferrals.into())),
+    ];
+    DeliveryState::Modified(Modified {
+        message_annotations: Some(fields(annotations)),
+        ..Modified::default()
+    })
+}
+
+/// Builds the outcome that passes a message to the dead-letter route of its queue. `attempts` is `None` for a
+/// malformed message.
+pub(crate) fn dead_letter_outcome(death: &Death<'_>, attempts: Option<u32>) -> DeliveryState {
+    let text = |text| Value::String(truncate_header(text).to_owned());
+    let annotations = [
+        Some((HEADER_DEATH_CAUSE, text(death.cause))),
+        Some((HEADER_DEATH_REASON, text(death.reason))),
+        Some((HEADER_ORIGINAL_QUEUE, text(death.queue))),
+        Some((HEADER_DEAD_AT, number(now_ms() / 1_000))),
+        death.detail.map(|detail| (HEADER_DEATH_DETAIL, text(detail))),
+        attempts.map(|attempts| (HEADER_ATTEMPTS, number(attempts.into()))),
+    ];
+    DeliveryState::Modified(Modified {
+        undeliverable_here: Some(true),
+        message_annotations: Some(fields(annotations.into_iter().flatten())),
+        ..Modified::default()
+    })
+}
+
+fn number(number: u64) -> Value {
+    Value::Long(number.try_into().unwrap_or(i64::MAX))
+}

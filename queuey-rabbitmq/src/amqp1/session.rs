@@ -1,0 +1,140 @@
+//! Sessions, which share a connection as channels do in AMQP 0-9-1.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::{Bytes, BytesMut};
+use ramqp_core::{
+    transport::frame::encode_amqp_frame,
+    types::performatives::{Begin, End, Flow, Performative},
+};
+use tokio::sync::mpsc;
+
+/// Size of the session windows, in frames. It is never reached, because link credit limits the deliveries.
+const WINDOW: u32 = 1 << 30;
+
+/// A received frame and its payload.
+pub(super) type Frame = (Performative, Option<Bytes>);
+
+/// The sessions of one connection, by channel number.
+pub(super) struct Sessions {
+    slots: Mutex<Vec<Slot>>,
+    max_channel: u16,
+    /// Encoded frames for the connection to write. Each answers a delivery, so the credit bounds the queue.
+    outgoing: mpsc::UnboundedSender<Bytes>,
+}
+
+/// State of a channel number. The number is free after both sides have ended the session.
+#[derive(Default)]
+struct Slot {
+    /// `None` after the broker has ended the session.
+    incoming: Option<mpsc::UnboundedSender<Frame>>,
+    is_open_here: bool,
+}
+
+impl Sessions {
+    pub(super) fn new(max_channel: u16, outgoing: mpsc::UnboundedSender<Bytes>) -> Arc<Self> {
+        Arc::new(Sessions { slots: Mutex::default(), max_channel, outgoing })
+    }
+
+    /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if at
+    /// most `reserved` channel numbers are free.
+    pub(super) fn begin(self: &Arc<Self>, reserved: u16) -> Option<Session> {
+        let mut slots = self.lock();
+        let is_free = |slot: &Slot| slot.incoming.is_none() && !slot.is_open_here;
+        let index = slots.iter().position(is_free).unwrap_or(slots.len());
+        let channel = u16::try_from(index).ok()?;
+        if channel > self.max_channel.saturating_sub(reserved) || self.is_closed() {
+            return None;
+        }
+        if index == slots.len() {
+            slots.push(Slot::default());
+        }
+        let (sender, incoming) = mpsc::unbounded_channel();
+        slots[index] = Slot { incoming: Some(sender), is_open_here: true };
+        let (sessions, buffer) = (self.clone(), BytesMut::new());
+        let mut session = Session { sessions, channel, incoming, buffer, next_incoming_id: None };
+        let begin =
+            Begin { incoming_window: WINDOW, outgoing_window: WINDOW, handle_max: 1, ..Begin::default() };
+        session.queue(&Performative::Begin(begin), None);
+        Some(session)
+    }
+
+    /// Passes a frame to its session. RabbitMQ answers on the channel number that the client chose.
+    pub(super) fn route(&self, channel: u16, frame: Frame) {
+        let mut slots = self.lock();
+        let Some(slot) = slots.get_mut(usize::from(channel)) else { return };
+        let is_last = matches!(frame.0, Performative::End(_));
+        if let Some(incoming) = &slot.incoming {
+            let _ = incoming.send(frame);
+        }
+        if is_last {
+            slot.incoming = None;
+        }
+    }
+
+    /// Fails all sessions, after the connection has closed.
+    pub(super) fn disconnect(&self) {
+        self.lock().iter_mut().for_each(|slot| slot.incoming = None);
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.outgoing.is_closed()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Slot>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// One session. Dropping it ends the session, and the broker requeues its unsettled deliveries.
+pub(super) struct Session {
+    sessions: Arc<Sessions>,
+    channel: u16,
+    incoming: mpsc::UnboundedReceiver<Frame>,
+    /// Frames that were queued since the last `send`.
+    buffer: BytesMut,
+    /// Number of the broker's next `transfer` frame. `None` until the broker has begun the session.
+    next_incoming_id: Option<u32>,
+}
+
+impl Session {
+    /// Adds a frame to the next [`send`](Self::send).
+    pub(super) fn queue(&mut self, performative: &Performative, payload: Option<&[u8]>) {
+        encode_amqp_frame(&mut self.buffer, self.channel, performative, payload);
+    }
+
+    /// Queues a `flow` frame with the link fields of `flow` and the state of this session.
+    pub(super) fn queue_flow(&mut self, flow: Flow) {
+        let next_incoming_id = self.next_incoming_id;
+        let flow = Flow { next_incoming_id, incoming_window: WINDOW, outgoing_window: WINDOW, ..flow };
+        self.queue(&Performative::Flow(flow), None);
+    }
+
+    /// Passes the queued frames to the connection, which writes them together.
+    pub(super) fn send(&mut self) {
+        if !self.buffer.is_empty() {
+            let _ = self.sessions.outgoing.send(self.buffer.split().freeze());
+        }
+    }
+
+    /// Returns the next frame, or fails if the session has ended. Cancel safe.
+    pub(super) async fn receive(&mut self) -> Result<Frame, String> {
+        let frame = self.incoming.recv().await.ok_or("the session or its connection is closed")?;
+        match &frame.0 {
+            Performative::Begin(begin) => self.next_incoming_id = Some(begin.next_outgoing_id),
+            Performative::Transfer(_) => {
+                self.next_incoming_id = self.next_incoming_id.map(|id| id.wrapping_add(1));
+            }
+            _ => {}
+        }
+        Ok(frame)
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.queue(&Performative::End(End::default()), None);
+        self.send();
+        self.sessions.lock()[usize::from(self.channel)].is_open_here = false;
+    }
+}

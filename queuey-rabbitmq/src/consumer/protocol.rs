@@ -1,0 +1,141 @@
+//! Starts a consumer over AMQP 0-9-1 or AMQP 1.0, and hides the difference.
+
+use std::io;
+
+use futures_util::StreamExt;
+use lapin::{
+    options::{BasicCancelOptions, BasicConsumeOptions, BasicQosOptions},
+    types::{FieldTable, ShortString},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use crate::{
+    amqp::{
+        acks::{AckSender, ChannelSignals},
+        channels::Channel,
+        connection::LiveConnection,
+    },
+    amqp1::{LinkReceiver, OpenError, attach},
+    delivery::{Acks, ConsumeTarget, SettleServices},
+    error::{PRECONDITION_FAILED, Refusal, describe},
+    message::Received,
+    topology::{DeclareError, job_consumer_arguments},
+};
+
+/// A consumer on the broker.
+pub(super) enum Consumer {
+    /// AMQP 0-9-1.
+    Channel(Channel, lapin::Consumer),
+    /// AMQP 1.0, for retries in place.
+    Link(LinkReceiver),
+}
+
+/// A new consumer, the handle that settles its deliveries, and the token that fires when both have ended.
+type Started = (Consumer, Acks, CancellationToken);
+
+impl Consumer {
+    /// Starts a consumer. Uses AMQP 1.0 if the options ask for retries in place and the broker supports them.
+    pub(super) async fn start(
+        services: &SettleServices,
+        target: &ConsumeTarget,
+        tag: &ShortString,
+        signals: ChannelSignals,
+    ) -> Result<Started, DeclareError> {
+        if target.old_queue.is_none() && services.context.options.retries_in_place(&target.config) {
+            let attaching = attach(&services.amqp1, &target.config, tag.as_str(), signals.clone());
+            let attached = signals.lost.run_until_cancelled(attaching).await;
+            match attached.unwrap_or_else(|| Err(OpenError::Lost("the connection is closed".to_owned()))) {
+                Ok((sender, receiver)) => {
+                    let ended = receiver.ended.clone();
+                    return Ok((Consumer::Link(receiver), Acks::Link(sender), ended));
+                }
+                Err(OpenError::Unsupported(reason)) => {
+                    warn!(queue = target.queue(), reason, "cannot retry in place; using delay queues");
+                }
+                Err(OpenError::Refused(refusal)) => {
+                    return Err(DeclareError::refused(&refusal, target.queue()));
+                }
+                Err(OpenError::Lost(reason)) => {
+                    return Err(DeclareError::Lost(io::Error::other(reason).into()));
+                }
+            }
+        }
+        start_on_channel(target, tag, signals).await.map_err(|error| DeclareError::of(error, target.queue()))
+    }
+
+    /// Returns the next message or the consumer's error. `None` if the consumer has ended. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Result<Received, String>> {
+        match self {
+            Consumer::Channel(_, consumer) => {
+                Some(consumer.next().await?.map(Received::from).map_err(|error| describe(&error)))
+            }
+            Consumer::Link(link) => link.messages.recv().await,
+        }
+    }
+
+    /// Stops the deliveries. [`next`](Self::next) still returns those in transit. Returns false on failure.
+    pub(super) async fn cancel(&self) -> bool {
+        match self {
+            Consumer::Channel(channel, consumer) => {
+                channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await.is_ok()
+            }
+            Consumer::Link(link) => {
+                link.stop.cancel();
+                true
+            }
+        }
+    }
+
+    /// Returns `true` if deliveries can still be settled.
+    pub(super) fn is_open(&self) -> bool {
+        match self {
+            Consumer::Channel(channel, _) => channel.status().connected(),
+            Consumer::Link(link) => !link.ended.is_cancelled(),
+        }
+    }
+
+    /// Closes the channel. A link closes by itself when it is marked as lost.
+    pub(super) async fn close(self) {
+        if let Consumer::Channel(channel, _) = &self {
+            channel.close().await;
+        }
+    }
+}
+
+async fn start_on_channel(
+    target: &ConsumeTarget,
+    tag: &ShortString,
+    signals: ChannelSignals,
+) -> lapin::Result<Started> {
+    let arguments = job_consumer_arguments(&target.config);
+    let is_plain = arguments.inner().is_empty();
+    let (channel, consumer) = match subscribe(&signals.live, target, tag, arguments).await {
+        // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ 4.3
+        // refuses the timeout on classic queues.
+        Err(error) if !is_plain && has_failed_precondition(&error) => {
+            subscribe(&signals.live, target, tag, FieldTable::default()).await
+        }
+        subscribed => subscribed,
+    }?;
+    let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
+    Ok((Consumer::Channel(channel, consumer), Acks::Channel(acks), ended))
+}
+
+/// Starts to consume the queue on a new channel.
+async fn subscribe(
+    live: &LiveConnection,
+    target: &ConsumeTarget,
+    tag: &ShortString,
+    arguments: FieldTable,
+) -> lapin::Result<(Channel, lapin::Consumer)> {
+    let channel = live.channel().await?;
+    channel.basic_qos(target.config.prefetch, BasicQosOptions::default()).await?;
+    let (queue, options) = (ShortString::from(target.queue()), BasicConsumeOptions::default());
+    let consumer = channel.basic_consume(queue, tag.clone(), options, arguments).await?;
+    Ok((channel, consumer))
+}
+
+fn has_failed_precondition(error: &lapin::Error) -> bool {
+    Refusal::of(error).is_some_and(|refusal| refusal.code == PRECONDITION_FAILED)
+}

@@ -1,0 +1,101 @@
+//! A received message, independent of the protocol that delivered it.
+
+use lapin::{BasicProperties, message::Delivery, types::AMQPValue};
+use queuey_core::{Envelope, EnvelopeError};
+
+use super::counters::Counters;
+use crate::topology::headers::{
+    HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_NOT_BEFORE_MS,
+};
+
+/// A decoded delivery.
+pub(crate) struct Received {
+    /// Number by which the delivery is settled.
+    pub(crate) tag: u64,
+    pub(crate) headers: ReceivedHeaders,
+    /// The job with its current counters, or a malformed message and its error.
+    pub(crate) content: Result<Envelope, Box<(ForeignMessage, EnvelopeError)>>,
+}
+
+/// Properties and body of a received message that is not a valid envelope.
+#[derive(Debug, Clone)]
+pub(crate) struct ForeignMessage {
+    pub(crate) properties: BasicProperties,
+    pub(crate) body: Vec<u8>,
+}
+
+/// The headers that a worker reads. A missing or invalid header is `None` or zero.
+#[derive(Debug, Default)]
+pub(crate) struct ReceivedHeaders {
+    /// True if the broker has delivered the message before, which includes a retry in place.
+    pub(crate) redelivered: bool,
+    pub(crate) delivery_count: Option<u32>,
+    pub(crate) nonce: Option<i64>,
+    pub(crate) available_at_ms: Option<u64>,
+    pub(crate) not_before_ms: u64,
+    pub(crate) counters: Option<Counters>,
+}
+
+impl Received {
+    /// Parses `body`. Calls `foreign` only for a malformed message.
+    pub(crate) fn new(
+        tag: u64,
+        mut headers: ReceivedHeaders,
+        body: &[u8],
+        foreign: impl FnOnce() -> ForeignMessage,
+    ) -> Self {
+        let mut content = Envelope::from_bytes(body).map_err(|error| Box::new((foreign(), error)));
+        if let (Ok(envelope), Some(counters)) = (&mut content, headers.counters) {
+            counters.apply_to(envelope);
+            headers.nonce = headers.nonce.map(|nonce| counters.derive_nonce(nonce));
+            headers.available_at_ms = None;
+        }
+        Received { tag, headers, content }
+    }
+}
+
+impl From<Delivery> for Received {
+    fn from(Delivery { delivery_tag, redelivered, properties, data, .. }: Delivery) -> Self {
+        let headers = ReceivedHeaders { redelivered, ..ReceivedHeaders::of(&properties) };
+        Received::new(delivery_tag, headers, &data, || ForeignMessage { properties, body: data.clone() })
+    }
+}
+
+impl ReceivedHeaders {
+    /// Reads the headers of an AMQP 0-9-1 message.
+    pub(crate) fn of(properties: &BasicProperties) -> Self {
+        let mut headers = ReceivedHeaders::default();
+        for (name, value) in properties.headers().iter().flat_map(|table| table.inner()) {
+            match (name.as_str(), value) {
+                (HEADER_NONCE, AMQPValue::LongLongInt(nonce)) => headers.nonce = Some(*nonce),
+                (HEADER_AVAILABLE_AT_MS, AMQPValue::LongLongInt(ms)) => {
+                    headers.available_at_ms = (*ms).try_into().ok();
+                }
+                (HEADER_NOT_BEFORE_MS, AMQPValue::LongLongInt(ms)) => {
+                    headers.not_before_ms = (*ms).try_into().unwrap_or(0);
+                }
+                (HEADER_COUNTERS, AMQPValue::LongString(text)) => {
+                    headers.counters = Counters::parse(&text.to_string());
+                }
+                (HEADER_DELIVERY_COUNT, value) => headers.delivery_count = count(value),
+                _ => {}
+            }
+        }
+        headers
+    }
+}
+
+/// Converts an integer of any width, limited to the range of `u32`. `None` for other types.
+pub(crate) fn count(value: &AMQPValue) -> Option<u32> {
+    let count = match value {
+        AMQPValue::ShortShortInt(n) => i64::from(*n),
+        AMQPValue::ShortShortUInt(n) => i64::from(*n),
+        AMQPValue::ShortInt(n) => i64::from(*n),
+        AMQPValue::ShortUInt(n) => i64::from(*n),
+        AMQPValue::LongInt(n) => i64::from(*n),
+        AMQPValue::LongUInt(n) => i64::from(*n),
+        AMQPValue::LongLongInt(n) => *n,
+        _ => return None,
+    };
+    Some(u32::try_from(count.max(0)).unwrap_or(u32::MAX))
+}
