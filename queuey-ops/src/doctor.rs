@@ -6,7 +6,11 @@ use queuey_core::{Envelope, Health, operate::Operate};
 use regex::Regex;
 use uuid::Uuid;
 
+mod finding;
 mod in_place;
+
+use finding::finding;
+pub use finding::{Finding, Severity};
 
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
@@ -17,45 +21,6 @@ use crate::{
 
 /// Time limit for the publish that probes for a broker alarm.
 const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Outcome of a check: it passed, could not be run, or found a problem.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Severity {
-    /// The check passed.
-    Fine,
-    /// The check could not be run.
-    Unseen,
-    /// The check found a condition that can lose or delay jobs.
-    Problem,
-}
-
-impl Severity {
-    /// Returns `fine`, `unseen` or `problem`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Fine => "fine",
-            Self::Unseen => "unseen",
-            Self::Problem => "problem",
-        }
-    }
-}
-
-/// Result of one check by [`examine`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Finding {
-    /// Outcome of the check.
-    pub severity: Severity,
-    /// Subject of the check, such as `connection`, `version` or `permissions`.
-    pub about: &'static str,
-    /// Description of the result, with advice for a problem.
-    pub detail: String,
-}
-
-fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -> Finding {
-    Finding { severity, about, detail: detail.into() }
-}
 
 /// Checks a broker's alarms, version, queue settings and policies, and the user's permissions. On RabbitMQ
 /// 4.3 and later, also asks the workers of quorum queues if they support `retry_in_place`.

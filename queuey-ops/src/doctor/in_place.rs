@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures_util::future::try_join_all;
 use queuey_core::{Result, control::WorkerReport, operate::Operate};
 
-use super::{Finding, Severity, finding};
+use super::finding::{Finding, Severity, finding};
 use crate::{
     fleet::Fleet,
     management::{Management, ManagementError, Policy, QueueSeen},

@@ -1,0 +1,40 @@
+//! Results of the checks.
+
+/// Outcome of a check: it passed, could not be run, or found a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Severity {
+    /// The check passed.
+    Fine,
+    /// The check could not be run.
+    Unseen,
+    /// The check found a condition that can lose or delay jobs.
+    Problem,
+}
+
+impl Severity {
+    /// Returns `fine`, `unseen` or `problem`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Fine => "fine",
+            Self::Unseen => "unseen",
+            Self::Problem => "problem",
+        }
+    }
+}
+
+/// Result of one check by [`examine`](crate::examine).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Finding {
+    /// Outcome of the check.
+    pub severity: Severity,
+    /// Subject of the check, such as `connection`, `version` or `permissions`.
+    pub about: &'static str,
+    /// Description of the result, with advice for a problem.
+    pub detail: String,
+}
+
+pub(super) fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -> Finding {
+    Finding { severity, about, detail: detail.into() }
+}
