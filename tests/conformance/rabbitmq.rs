@@ -1,4 +1,4 @@
-//! The conformance suite on RabbitMQ.
+//! The conformance suite on RabbitMQ: on classic queues, and on quorum queues with `retry_in_place`.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -6,6 +6,12 @@
 mod suite;
 mod backend;
 mod cases;
+
+use futures_util::future::LocalBoxFuture;
+use queuey::{QueueKind, topology::delay_level_name};
+use queuey_broker_tests::{
+    Admin, World, can_retry_in_place, clean_up, rabbit_world, set_default_kind, shared_broker,
+};
 
 /// Runs every case on the broker of `AMQP_URL`, on the real clock.
 macro_rules! on_rabbitmq {
@@ -15,7 +21,7 @@ macro_rules! on_rabbitmq {
                 $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
                 async fn $case() {
                     let Some(url) = queuey_broker_tests::shared_broker() else { return };
-                    let world = queuey_broker_tests::rabbit_world(&url).await;
+                    let world = queuey_broker_tests::rabbit_world(&url, false).await;
                     crate::$group::$file::$case(world.clone()).await;
                     queuey_broker_tests::clean_up(&world, &url).await;
                 })+
@@ -25,3 +31,77 @@ macro_rules! on_rabbitmq {
 }
 
 suite!(on_rabbitmq);
+
+/// Runs every case that applies on quorum queues with `retry_in_place`.
+macro_rules! in_place {
+    ($($group:ident :: $file:ident { $($case:ident),+ $(,)? })+) => {
+        mod in_place {
+            $(mod $file {
+                $(ignore_if_exempt! {
+                    $case
+                    #[test]
+                    fn $case() {
+                        crate::run_in_place(|world| Box::pin(crate::$group::$file::$case(world)));
+                    }
+                })+
+            })+
+        }
+    };
+}
+
+/// Marks the cases that don't apply with `retry_in_place`, each with its reason.
+macro_rules! ignore_if_exempt {
+    (a_priority_above_the_maximum_counts_as_the_maximum $test:item) => {
+        #[ignore = "a quorum queue has no `max_priority`"]
+        $test
+    };
+    (a_queue_without_priorities_ignores_them $test:item) => {
+        #[ignore = "a quorum queue always has priorities"]
+        $test
+    };
+    (a_queue_with_other_arguments_is_a_mismatch $test:item) => {
+        #[ignore = "it changes arguments that only a classic queue has"]
+        $test
+    };
+    (a_limit_of_zero_makes_no_copies $test:item) => {
+        #[ignore = "a quorum queue needs a redelivery limit"]
+        $test
+    };
+    (a_redelivery_is_counted_on_the_message_before_it_runs $test:item) => {
+        #[ignore = "a quorum queue counts redeliveries itself"]
+        $test
+    };
+    (a_delayed_job_is_never_early_and_joins_the_back $test:item) => {
+        #[ignore = "the broker delivers a due job ahead of all ready jobs"]
+        $test
+    };
+    ($case:ident $test:item) => {
+        $test
+    };
+}
+
+suite!(in_place);
+
+fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
+    let Some(url) = shared_broker() else { return };
+    let use_quorum_queues = || set_default_kind(QueueKind::Quorum);
+    use_quorum_queues();
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.worker_threads(2).enable_all().on_thread_start(use_quorum_queues);
+    runtime.build().unwrap().block_on(async {
+        if !can_retry_in_place(&url).await {
+            return;
+        }
+        let (world, admin) = (rabbit_world(&url, true).await, Admin::new(&url));
+        case(world.clone()).await;
+        clean_up(&world, &url).await;
+        // Most cases would also pass if the backend fell back to delay levels. Only the retry of a job from an
+        // old queue needs them.
+        for queue in world.operator.made() {
+            if admin.exists(&delay_level_name(&queue, 0)).await {
+                admin.delete_levels(&queue, 24).await;
+                assert!(queue.contains("renaming_a_queue"), "{queue} has delay levels");
+            }
+        }
+    });
+}

@@ -23,7 +23,7 @@ pub use heard::Heard;
 pub use http::get;
 pub use ledger::Ledger;
 pub use log::{Captured, captured, captured_at, line_that_shows};
-pub use queues::{configure, unique};
+pub use queues::{configure, default_kind, set_default_kind, unique};
 pub use running::Running;
 pub use scraped::Scraped;
 pub use world::{DeadBody, Operator, World};

@@ -1,16 +1,31 @@
 //! Queue sets with unique names, so that tests can share a broker.
 
-use std::sync::LazyLock;
+use std::{cell::Cell, sync::LazyLock};
 
-use queuey::QueueConfig;
+use queuey::{QueueConfig, QueueKind};
 use uuid::Uuid;
 
 /// Unique id of this test process.
 static RUN: LazyLock<String> = LazyLock::new(|| Uuid::now_v7().simple().to_string());
 
-/// Returns a queue name unique to this process, `place` and `queue`.
+thread_local! {
+    static DEFAULT_KIND: Cell<QueueKind> = const { Cell::new(QueueKind::Classic) };
+}
+
+/// Sets the default kind of test queues on this thread. A test calls it on each thread of its runtime.
+pub fn set_default_kind(kind: QueueKind) {
+    DEFAULT_KIND.set(kind);
+}
+
+/// Returns the default kind of test queues on this thread: classic, except after [`set_default_kind`].
+pub fn default_kind() -> QueueKind {
+    DEFAULT_KIND.get()
+}
+
+/// Returns a queue name unique to this process, the default kind, `place` and `queue`.
 pub fn unique(place: &str, queue: &str) -> String {
-    format!("test.{}.{}.{queue}", *RUN, place.replace("::", "."))
+    let prefix = if default_kind() == QueueKind::Quorum { "test-quorum" } else { "test" };
+    format!("{prefix}.{}.{}.{queue}", *RUN, place.replace("::", "."))
 }
 
 /// Applies `with` to `config`. Lets closures in `queue_set!` omit type annotations.
@@ -34,13 +49,13 @@ macro_rules! queue_set {
             fn name(&self) -> &'static str {
                 match self {
                     $(Self::$queue => {
-                        static NAME: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
+                        static NAMES: [std::sync::OnceLock<String>; 2] = [const { std::sync::OnceLock::new() }; 2];
+                        NAMES[usize::from($crate::default_kind() == queuey::QueueKind::Quorum)].get_or_init(|| {
                             // The type name includes the path of the enclosing test.
                             let place = std::any::type_name::<$set>().split("::");
                             let place: Vec<_> = place.filter(|part| !part.starts_with('{')).collect();
                             $crate::unique(&place.join("."), stringify!($queue))
-                        });
-                        &NAME
+                        })
                     })+
                 }
             }
@@ -48,7 +63,7 @@ macro_rules! queue_set {
             fn config(&self) -> queuey::QueueConfig {
                 match self {
                     $(Self::$queue => {
-                        let config = queuey::QueueConfig::new(self.name());
+                        let config = queuey::QueueConfig::new(self.name()).kind($crate::default_kind());
                         $(let config = $crate::configure(config, $with);)?
                         config
                     })+

@@ -16,6 +16,8 @@ pub struct World {
     /// Extra lateness that timing assertions tolerate: zero on a paused clock, and generous on a real clock
     /// because the machine may be busy. Early events are never tolerated.
     pub slack: Duration,
+    /// True if the queues are quorum queues and the backend has the option `retry_in_place`.
+    pub in_place: bool,
 }
 
 impl std::fmt::Debug for World {
@@ -29,7 +31,13 @@ impl World {
     pub fn memory() -> Self {
         let backend = MemoryBackend::new();
         let (of_tests, of_tools) = (Arc::new(backend.clone()), Arc::new(backend.clone()));
-        World { backend: of_tests, operable: of_tools, operator: Arc::new(backend), slack: Duration::ZERO }
+        World {
+            backend: of_tests,
+            operable: of_tools,
+            operator: Arc::new(backend),
+            slack: Duration::ZERO,
+            in_place: false,
+        }
     }
 }
 
@@ -50,7 +58,7 @@ pub trait Operator: Send + Sync {
     /// Returns the number of ready messages in `queue`.
     fn ready<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, usize>;
 
-    /// Returns the number of delayed messages for `queue`.
+    /// Returns the number of delayed messages for `queue`, except those that wait in `queue` itself.
     fn held<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, usize>;
 
     /// Returns the dead letters of `queue`, in any order.

@@ -12,7 +12,7 @@ mod graveyard;
 mod rabbit;
 
 pub use admin::{Admin, Message, QueueState};
-pub use broker::shared_broker;
+pub use broker::{can_retry_in_place, shared_broker};
 pub use cluster::Cluster;
 pub use graveyard::Graveyard;
 pub use node::{Node, NodeOptions, broker_version};

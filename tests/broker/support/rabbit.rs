@@ -13,7 +13,8 @@ use lapin::{
     types::AMQPValue,
 };
 use queuey::{
-    Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, RabbitMqBackend, Result, topology,
+    Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, RabbitMqBackend, RabbitMqOptions,
+    Result, topology,
 };
 
 use queuey_tests::{DeadBody, Operator, World};
@@ -22,14 +23,16 @@ use queuey_tests::{DeadBody, Operator, World};
 const HOLDS: [u32; 11] =
     [1_000, 2_000, 3_000, 4_000, 5_000, 6_000, 8_000, 10_000, 20_000, 30_000, topology::MAX_DEFERRAL_MS];
 
-/// Connects to the broker at `url` and returns a test environment for it.
-pub async fn rabbit_world(url: &str) -> World {
-    let backend = RabbitMqBackend::connect(url).await.expect("the broker is there");
+/// Connects to the broker at `url` and returns a test environment for it. `in_place` sets the option
+/// `retry_in_place`.
+pub async fn rabbit_world(url: &str, in_place: bool) -> World {
+    let options = RabbitMqOptions::default().retry_in_place(in_place);
+    let backend = RabbitMqBackend::with_options(url, options).await.expect("the broker is there");
     let operable = Arc::new(backend.clone());
     let recorded = Arc::new(Recorded { backend, queues: Mutex::default() });
     let connection = Connection::connect(url, ConnectionProperties::default()).await.expect("connected");
     let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone() });
-    World { backend: recorded, operable, operator, slack: Duration::from_secs(20) }
+    World { backend: recorded, operable, operator, slack: Duration::from_secs(20), in_place }
 }
 
 /// Closes the backend of `world` and deletes its queues, including hold and dead-letter queues.

@@ -6,6 +6,7 @@ use queuey::MAX_DELAY;
 use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
+const MAX_QUORUM_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
 
 /// Asserts that at least `delay` has passed since `start`, and at most the tolerance more.
 fn assert_on_time(world: &World, start: Instant, delay: Duration) {
@@ -44,6 +45,10 @@ pub(crate) async fn a_deferred_job_comes_back_ahead_of_the_backlog(world: World)
     let first = next(&mut stream).await;
     queuey_tests::eventually("the delay is over", || async { world.operator.held(&config.name).await == 0 })
         .await;
+    if world.in_place {
+        // AMQP doesn't count the jobs that wait in the queue itself.
+        tokio::time::sleep(2 * SECOND).await;
+    }
     settle(first, Settlement::Ack).await;
     assert_eq!(drain(&mut stream, 3).await, ["deferred", "second", "third"]);
 }
@@ -92,11 +97,12 @@ pub(crate) async fn a_deferral_of_zero_waits_and_a_delay_of_zero_does_not(world:
 
 pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
     // The maximum is the same on all backends, however they round delays.
+    let max = if world.in_place { MAX_QUORUM_DELAY } else { MAX_DELAY };
     let config = queue("ceiling");
     declared(&world, &config).await;
-    world.backend.publish(&job(&config, "longest"), Some(MAX_DELAY)).await.unwrap();
-    world.backend.defer(&job(&config, "longest"), MAX_DELAY).await.unwrap();
-    for delay in [MAX_DELAY + Duration::from_nanos(1), Duration::MAX] {
+    world.backend.publish(&job(&config, "longest"), Some(max)).await.unwrap();
+    world.backend.defer(&job(&config, "longest"), max).await.unwrap();
+    for delay in [max + Duration::from_nanos(1), Duration::MAX] {
         for error in [
             refused(world.backend.publish(&job(&config, "a"), Some(delay)).await),
             refused(world.backend.defer(&job(&config, "a"), delay).await),
@@ -104,7 +110,9 @@ pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
             assert!(matches!(error, Error::DelayTooLong { .. }), "{error}");
         }
     }
-    assert_eq!(world.operator.held(&config.name).await, 2);
+    // With `retry_in_place`, a delayed job counts as ready until a worker has received it.
+    let stored = (world.operator.held(&config.name).await, world.operator.ready(&config.name).await);
+    assert_eq!(stored, if world.in_place { (0, 2) } else { (2, 0) });
 }
 
 pub(crate) async fn a_delay_on_an_undeclared_queue_is_refused(world: World) {

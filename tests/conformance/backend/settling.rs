@@ -106,7 +106,9 @@ pub(crate) async fn requeue_keeps_the_position_and_sets_redelivered(world: World
     assert!(!first.redelivered());
     settle(first, Settlement::Requeue).await;
     let again = next(&mut stream).await;
-    assert_eq!((label(&*again), again.redelivered(), again.delivery_count()), ("a".into(), true, None));
+    assert_eq!((label(&*again), again.redelivered()), ("a".into(), true));
+    // Only a quorum queue has a delivery count, and a requeue leaves the count unchanged.
+    assert_eq!(again.delivery_count(), world.in_place.then_some(0));
     assert_eq!(again.envelope().redeliveries, 0);
     settle(again, Settlement::Ack).await;
     assert_eq!(drain(&mut stream, 1).await, ["b"]);
@@ -225,6 +227,7 @@ pub(crate) async fn expired_jobs_are_dropped_or_kept(world: World) {
         queuey_tests::eventually("expired", || async { world.operator.ready(&config.name).await == 0 }).await;
     }
     assert!(is_quiet(&mut consumer(&world, &dropping).await).await);
-    assert!(world.operator.dead(&dropping.name).await.is_empty());
+    // A quorum queue always has a dead-letter route.
+    assert_eq!(world.operator.dead(&dropping.name).await.len(), usize::from(world.in_place));
     assert_eq!(world.operator.dead(&keeping.name).await.len(), 1);
 }

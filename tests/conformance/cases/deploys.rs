@@ -118,7 +118,7 @@ struct Step {
 
 /// Covers a queue rename with an outdated producer and a rollback.
 pub(crate) async fn renaming_a_queue_loses_no_jobs(world: World) {
-    queue_set!(Before { Work: |queue| queue.max_priority(3) });
+    queue_set!(Before { Work: |queue| queue.kind(QueueKind::Classic).max_priority(3) });
     queue_set!(After { Work: |queue| queue.max_priority(0).drains(Before::Work.name()) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Before::Work, name = "step")]

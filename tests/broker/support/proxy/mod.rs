@@ -172,7 +172,7 @@ async fn listen() -> (TcpListener, u16) {
 }
 
 /// Splits a URL into prefix, `host:port` and suffix. A missing port is replaced by the default.
-fn split(url: &str) -> (&str, String, &str) {
+pub(crate) fn split(url: &str) -> (&str, String, &str) {
     let start = url.find("://").unwrap_or_else(|| panic!("no URL: {url:?}")) + 3;
     let end = url[start..].find(['/', '?']).map_or(url.len(), |path| start + path);
     let start = url[start..end].rfind('@').map_or(start, |at| start + at + 1);
