@@ -3,8 +3,9 @@
 //! A scenario runs once to record its frames, then once per point (a frame and a fault). By default each AMQP
 //! method gets one fault. With `QUEUEY_TEST_LONG`, every frame gets every fault.
 //!
-//! `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` selects one point, and `QUEUEY_SWEEP=retry` one
-//! scenario. `QUEUEY_SWEEP_DONE` names a file that records passed points, which later runs skip.
+//! `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` selects one point, and `QUEUEY_SWEEP=in-place` the
+//! scenarios whose names start so.
+//! `QUEUEY_SWEEP_DONE` names a file that records passed points, which later runs skip.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -14,7 +15,7 @@ mod scenario;
 use std::{collections::HashSet, env, fs, io::Write, panic::AssertUnwindSafe, path::PathBuf, time::Instant};
 
 use futures_util::{FutureExt, StreamExt, stream};
-use queuey_broker_tests::{Node, is_long};
+use queuey_broker_tests::{Node, can_retry_in_place, is_long};
 use tokio::time::sleep;
 
 use crate::{
@@ -64,8 +65,9 @@ async fn sweep(brokers: Brokers<'_>) {
     let only = env::var("QUEUEY_SWEEP").unwrap_or_default();
     let done = Done::read();
     let mut all = Vec::new();
-    for scenario in &SCENARIOS {
-        if only.is_empty() || only.split(' ').next() == Some(scenario.name) {
+    let in_place = can_retry_in_place(brokers.calm).await;
+    for scenario in SCENARIOS.iter().filter(|scenario| in_place || !scenario.in_place) {
+        if scenario.name.starts_with(only.split(' ').next().unwrap_or_default()) {
             let frames = scenario.run(brokers.of(scenario), None).await.frames;
             all.extend(points(scenario, &frames, is_long()));
         }

@@ -16,7 +16,8 @@ pub(crate) struct Point {
 
 /// Returns the points of a scenario. With `all`, each frame except heartbeats gets three cuts and two stalls,
 /// one shorter and one longer than `WAIT`. Otherwise the first frame of each name, connection and direction
-/// gets one of these faults, in rotation.
+/// gets one of these faults, in rotation; with `retry_in_place` only the frames of AMQP 1.0 and of the class
+/// `basic`, because other scenarios cover the rest.
 pub(crate) fn points(scenario: &Scenario, frames: &[Frame], all: bool) -> Vec<Point> {
     let cuts = [Fault::CutAfter, Fault::CutBefore, Fault::CutWithin];
     let stalls = [Fault::Stall(WAIT * 3 / 5), Fault::Stall(WAIT * 13 / 10)];
@@ -26,9 +27,14 @@ pub(crate) fn points(scenario: &Scenario, frames: &[Frame], all: bool) -> Vec<Po
         let faults = |frame| cuts.into_iter().chain(stalls).map(move |fault| point(frame, fault));
         return frames.flat_map(faults).collect();
     }
+    let frames = frames.filter(|frame| {
+        !scenario.in_place || frame.name.starts_with("amqp1.") || frame.name.starts_with("basic.")
+    });
     let mut seen = HashSet::new();
     let first = frames.filter(|frame| seen.insert((frame.connection, frame.direction, frame.name)));
     let faults = cuts.into_iter().chain(stalls).cycle();
+    // Scenarios begin with the same frames, so each starts the rotation elsewhere.
+    let faults = faults.skip(if scenario.in_place { scenario.name.len() } else { 0 });
     first.zip(faults).map(|(frame, fault)| point(frame, fault)).collect()
 }
 

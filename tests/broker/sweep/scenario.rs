@@ -13,7 +13,7 @@ use queuey::{
     DeadLetters, Envelope,
     ops::{self, Filter, Replay},
     prelude::*,
-    topology::{dead_queue_name, deferred_queue_name},
+    topology::{dead_queue_name, deferred_queue_name, delay_level_name},
 };
 use queuey_broker_tests::{Admin, Fault, Frame, Ledger, Proxy, eventually, until};
 use serde_json::value::to_raw_value;
@@ -36,6 +36,8 @@ pub(crate) struct Scenario {
     kind: QueueKind,
     jobs: &'static [How],
     beside: Beside,
+    /// True if the backends have the option `retry_in_place`.
+    pub(crate) in_place: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -75,7 +77,7 @@ enum Beside {
 use Beside::{Alarms, Loss, NoJob, NoPlace, Nothing, OneCall, Redelivered, Replayed, Stop};
 use QueueKind::{Classic, Quorum};
 
-pub(crate) const SCENARIOS: [Scenario; 17] = [
+pub(crate) const SCENARIOS: [Scenario; 26] = [
     scenario("success", Classic, &[How::Succeeds, How::Succeeds], Nothing),
     scenario("one-call", Classic, &[How::Succeeds; 5], OneCall),
     scenario("a-delay", Classic, &[How::IsDelayed], Nothing),
@@ -93,10 +95,23 @@ pub(crate) const SCENARIOS: [Scenario; 17] = [
     scenario("levels", Quorum, &[How::IsDelayed, How::FailsOnce], Nothing),
     scenario("quorum", Quorum, &[How::Succeeds, How::IsFatal], Redelivered),
     scenario("replay", Classic, &[How::IsFatal; 3], Replayed),
+    in_place("in-place-retry", &[How::FailsOnce], Nothing),
+    in_place("in-place-deferral", &[How::DefersOnce], Nothing),
+    in_place("in-place-a-delay", &[How::IsDelayed], Nothing),
+    in_place("in-place-requeue", &[How::GoesBackOnce], Nothing),
+    in_place("in-place-no-job", &[How::IsDiscarded], NoJob),
+    in_place("in-place-dead-letter", &[How::Succeeds, How::IsFatal], Redelivered),
+    in_place("in-place-alarms", &[How::Succeeds, How::FailsOnce], Alarms),
+    in_place("in-place-stop", &[How::IsSlow; 3], Stop),
+    in_place("in-place-recovery", &[How::IsSlow], Loss),
 ];
 
 const fn scenario(name: &'static str, kind: QueueKind, jobs: &'static [How], beside: Beside) -> Scenario {
-    Scenario { name, kind, jobs, beside }
+    Scenario { name, kind, jobs, beside, in_place: false }
+}
+
+const fn in_place(name: &'static str, jobs: &'static [How], beside: Beside) -> Scenario {
+    Scenario { name, kind: Quorum, jobs, beside, in_place: true }
 }
 
 /// Result of one run of a scenario.
@@ -123,9 +138,10 @@ impl Scenario {
         let proxy = Proxy::start(broker).await;
         if let Some((frame, fault)) = fault {
             proxy.plan(frame, fault);
-            // The two connections can reconnect in either order, so plan the fault on both.
-            if let Some(other) = [0, 0, 0, 4, 3].get(frame.connection).filter(|other| **other > 0) {
-                proxy.plan(Frame { connection: *other, ..frame }, fault);
+            // The connections can reconnect in any order, so plan the fault on each.
+            let reconnected = if self.in_place { 4..=6 } else { 3..=4 };
+            if reconnected.contains(&frame.connection) {
+                reconnected.for_each(|connection| proxy.plan(Frame { connection, ..frame }, fault));
             }
         }
         let run =
@@ -229,8 +245,21 @@ impl Run<'_> {
         assert_eq!(there.contains(&Uuid::nil()), self.scenario.beside == NoJob);
         let fatal = self.fatal.lock().unwrap().clone();
         assert!(fatal.iter().all(|job| there.contains(job)), "a dead letter was lost");
+        if self.scenario.in_place {
+            self.assert_in_place(&admin).await;
+        }
         let twice = self.ledger.assert_balanced(&[]);
         Ran { frames: self.proxy.frames(), struck: !self.proxy.struck().is_empty(), twice }
+    }
+
+    /// Asserts that the backend kept to AMQP 1.0, and that a lost `modified` repeated no attempt.
+    async fn assert_in_place(&self, admin: &Admin) {
+        assert!(self.proxy.frames().iter().any(|frame| frame.name == "amqp1.transfer"));
+        assert!(!admin.exists(&delay_level_name(self.queue.name, 0)).await, "a delay level exists");
+        let is_hit = self.proxy.struck().iter().any(|(frame, _)| frame.name == "amqp1.modified");
+        if is_hit && matches!(self.scenario.jobs, [How::FailsOnce | How::DefersOnce]) {
+            assert_eq!(self.ledger.runs(), 2, "an attempt ran twice");
+        }
     }
 
     async fn connect(&self, url: &str) -> Arc<RabbitMqBackend> {
@@ -238,7 +267,8 @@ impl Run<'_> {
         let dead_letters =
             if self.scenario.beside == NoPlace { DeadLetters::Publish } else { DeadLetters::Declare };
         loop {
-            let options = RabbitMqOptions::default().dead_letters(dead_letters);
+            let options =
+                RabbitMqOptions::default().dead_letters(dead_letters).retry_in_place(self.scenario.in_place);
             match RabbitMqBackend::with_options(url, options).await {
                 Ok(backend) => return Arc::new(backend),
                 Err(_) => sleep(PAUSE).await,

@@ -1,4 +1,4 @@
-//! A minimal AMQP 0-9-1 parser that finds the boundaries and names of frames.
+//! A minimal parser of AMQP 0-9-1 and 1.0 that finds the boundaries and names of frames.
 
 use std::{fmt, str::FromStr};
 
@@ -20,7 +20,8 @@ pub struct Frame {
     pub connection: usize,
     /// Direction in which the frame travels.
     pub direction: Direction,
-    /// The method, or `content.header`, `content.body`, `heartbeat`, `protocol.header` or `other`.
+    /// The method, or `content.header`, `content.body`, `heartbeat`, `protocol.header` or `other`. In AMQP
+    /// 1.0 the performative, such as `amqp1.flow`, or the outcome of a disposition, such as `amqp1.modified`.
     pub name: &'static str,
     /// Position among the frames with the same name, connection and direction, from 1.
     pub ordinal: usize,
@@ -61,6 +62,7 @@ fn parse(text: &str) -> Option<Frame> {
     let direction = if text[at..].starts_with('>') { Direction::ToBroker } else { Direction::ToClient };
     let (name, ordinal) = text[at + 1..].split_once('#')?;
     let names = METHODS.iter().map(|&(_, _, name)| name).chain([HEADER, BODY, HEARTBEAT, PROTOCOL, OTHER]);
+    let names = names.chain(PERFORMATIVES.iter().chain(OUTCOMES).map(|&(_, name)| name));
     Some(Frame {
         connection: text[..at].parse().ok()?,
         direction,
@@ -76,7 +78,7 @@ pub(super) enum Head {
     Frame(&'static str, usize),
     /// An incomplete frame.
     Part,
-    /// Another protocol than AMQP 0-9-1, such as TLS.
+    /// Another protocol than AMQP, such as TLS.
     Foreign,
 }
 
@@ -90,6 +92,11 @@ const LONGEST: usize = 16 << 20;
 pub(super) fn head(bytes: &[u8]) -> Head {
     if bytes.first() == Some(&b'A') {
         return if bytes.len() < 8 { Head::Part } else { Head::Frame(PROTOCOL, 8) };
+    }
+    // An AMQP 1.0 frame starts with its size, whose first byte is zero below 16 MiB. AMQP 0-9-1 has no frame
+    // type zero.
+    if bytes.first() == Some(&0) {
+        return amqp1_head(bytes);
     }
     let Some(prefix) = bytes.get(..PREFIX) else { return Head::Part };
     let payload = u32::from_be_bytes([prefix[3], prefix[4], prefix[5], prefix[6]]) as usize;
@@ -117,11 +124,61 @@ fn name(kind: u8, payload: &[u8]) -> &'static str {
     }
 }
 
+fn amqp1_head(bytes: &[u8]) -> Head {
+    let &[a, b, c, d, offset, kind, ..] = bytes else { return Head::Part };
+    let (length, body) = (u32::from_be_bytes([a, b, c, d]) as usize, usize::from(offset) * 4);
+    if kind > 1 || !(8..=length).contains(&body) {
+        return Head::Foreign;
+    }
+    bytes.get(body..length).map_or(Head::Part, |body| Head::Frame(amqp1_name(body), length))
+}
+
+fn amqp1_name(body: &[u8]) -> &'static str {
+    match described(body, PERFORMATIVES) {
+        // Only numbers and flags precede the outcome. A delivery id below 0x5324 can't resemble a descriptor.
+        Some(DISPOSITION) => {
+            (0..body.len()).find_map(|at| described(&body[at..], OUTCOMES)).unwrap_or(DISPOSITION)
+        }
+        Some(name) => name,
+        None if body.is_empty() => HEARTBEAT,
+        None => OTHER,
+    }
+}
+
+/// Returns the name of the descriptor at the start of `bytes`, or `None` if `names` doesn't list it.
+fn described(bytes: &[u8], names: &[(u8, &'static str)]) -> Option<&'static str> {
+    let ([0, 0x53, code, ..] | [0, 0x80, 0, 0, 0, 0, 0, 0, 0, code, ..]) = bytes else { return None };
+    names.iter().find(|known| known.0 == *code).map(|known| known.1)
+}
+
 const HEADER: &str = "content.header";
 const BODY: &str = "content.body";
 const HEARTBEAT: &str = "heartbeat";
 const PROTOCOL: &str = "protocol.header";
 const OTHER: &str = "other";
+const DISPOSITION: &str = "amqp1.disposition";
+
+/// Descriptor codes and names of the frames of AMQP 1.0.
+const PERFORMATIVES: &[(u8, &str)] = &[
+    (0x10, "amqp1.open"),
+    (0x11, "amqp1.begin"),
+    (0x12, "amqp1.attach"),
+    (0x13, "amqp1.flow"),
+    (0x14, "amqp1.transfer"),
+    (0x15, DISPOSITION),
+    (0x16, "amqp1.detach"),
+    (0x17, "amqp1.end"),
+    (0x18, "amqp1.close"),
+    (0x40, "amqp1.sasl-mechanisms"),
+    (0x41, "amqp1.sasl-init"),
+    (0x42, "amqp1.sasl-challenge"),
+    (0x43, "amqp1.sasl-response"),
+    (0x44, "amqp1.sasl-outcome"),
+];
+
+/// Descriptor codes and names of the outcomes in a disposition.
+const OUTCOMES: &[(u8, &str)] =
+    &[(0x24, "amqp1.accepted"), (0x25, "amqp1.rejected"), (0x26, "amqp1.released"), (0x27, "amqp1.modified")];
 
 /// Class, method and name, from the XML of AMQP 0-9-1 and RabbitMQ's extensions to it.
 const METHODS: &[(u16, u16, &str)] = &[
@@ -186,7 +243,13 @@ mod tests {
 
     #[test]
     fn frame_names_round_trip_through_text() {
-        for text in ["1>basic.publish#2", "12<basic.ack#1", "3>protocol.header#1", "1<heartbeat#30"] {
+        for text in [
+            "1>basic.publish#2",
+            "12<basic.ack#1",
+            "3>protocol.header#1",
+            "1<heartbeat#30",
+            "3>amqp1.modified#1",
+        ] {
             assert_eq!(text.parse::<Frame>().unwrap().to_string(), text);
         }
         for text in
@@ -204,6 +267,8 @@ mod tests {
     fn a_frame_ends_where_its_size_says() {
         let ack = [1, 0, 1, 0, 0, 0, 4, 0, 60, 0, 80, END];
         let heartbeat = [8, 0, 0, 0, 0, 0, 0, END];
+        let modified =
+            [0, 0, 0, 22, 2, 0, 0, 0, 0, 0x53, 0x15, 0xC0, 9, 5, 0x41, 0x43, 0x40, 0x41, 0, 0x53, 0x27, 0x45];
         let mut damaged = ack;
         damaged[11] = 0;
         let table: &[(&[u8], Head)] = &[
@@ -217,6 +282,12 @@ mod tests {
             (&[1, 0, 1, 0, 0, 0, 1, 0, END], Head::Frame("other", 9)),
             (b"AMQP\0\0\x09", Head::Part),
             (b"AMQP\0\0\x09\x01", Head::Frame("protocol.header", 8)),
+            (&modified[..5], Head::Part),
+            (&modified[..21], Head::Part),
+            (&modified, Head::Frame("amqp1.modified", 22)),
+            (&[0, 0, 0, 12, 2, 0, 0, 0, 0, 0x53, 0x18, 0x45, 0], Head::Frame("amqp1.close", 12)),
+            (&[0, 0, 0, 8, 2, 0, 0, 0], Head::Frame("heartbeat", 8)),
+            (&[0; 8], Head::Foreign),
             (&damaged, Head::Foreign),
             (&[1, 0, 1, 0xFF, 0, 0, 0], Head::Foreign),
             (&[0x16, 3, 1, 0, 0, 0, 0], Head::Foreign),
