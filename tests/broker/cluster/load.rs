@@ -11,7 +11,9 @@ use std::{
 
 use futures_util::future::join_all;
 use queuey::{Error, prelude::*};
-use queuey_broker_tests::{Admin, Cluster, Ledger, Node, Running, is_long, queue_set, until};
+use queuey_broker_tests::{
+    Admin, Cluster, Ledger, Node, Running, can_retry_in_place, is_long, queue_set, until,
+};
 use tokio::time::{interval_at, sleep, timeout};
 use uuid::Uuid;
 
@@ -89,6 +91,8 @@ pub(crate) enum Which {
     Leader,
     /// The node of the publishing connection, on which the delay queues were declared.
     Ours,
+    /// The node of the consuming connections.
+    Consumer,
 }
 
 /// Runs jobs on a new cluster while injecting `fault`. Asserts that every job has its expected outcome, that
@@ -97,24 +101,41 @@ pub(crate) async fn load(kind: QueueKind, fault: Fault) {
     let start = Instant::now();
     let Some(cluster) = Cluster::start().await else { return };
     println!("a cluster in {:.1?}", start.elapsed());
-    let scene = Scene::set(cluster, kind).await;
+    run_load(Scene::set(cluster, kind, false).await, &[fault]).await;
+}
+
+/// Runs jobs like [`load`] with `retry_in_place`, and injects `faults` one after another.
+pub(crate) async fn load_in_place(faults: &[Fault]) {
+    let Some(cluster) = Cluster::start().await else { return };
+    if can_retry_in_place(cluster.members()[0].url()).await {
+        run_load(Scene::set(cluster, QueueKind::Quorum, true).await, faults).await;
+    }
+}
+
+async fn run_load(scene: Scene, faults: &[Fault]) {
+    let (start, kind) = (Instant::now(), scene.kind);
     let (jobs, is_over) = (if is_long() { 1_000 } else { 300 }, AtomicBool::new(false));
-    let faults = async {
+    let inject = async {
         until("jobs flow", || scene.ledger.len() >= jobs).await;
-        scene.suffer(fault).await;
+        for fault in faults {
+            println!("injecting {fault:?}");
+            scene.suffer(*fault).await;
+        }
         is_over.store(true, Relaxed);
     };
-    tokio::join!(faults, scene.enqueue_all(jobs, &is_over));
-    println!("{kind:?}, {fault:?}: {} jobs enqueued after {:.1?}", scene.ledger.len(), start.elapsed());
+    tokio::join!(inject, scene.enqueue_all(jobs, &is_over));
+    println!("{kind:?}, {faults:?}: {} jobs enqueued after {:.1?}", scene.ledger.len(), start.elapsed());
     scene.until_ended(&scene.open()).await;
     scene.end().await;
-    println!("{kind:?}, {fault:?}: over after {:.1?}", start.elapsed());
+    println!("{kind:?}, {faults:?}: over after {:.1?}", start.elapsed());
 }
 
 /// A worker and a producer, connected to two nodes of three.
 struct Scene {
     cluster: Cluster,
     kind: QueueKind,
+    /// True if the backends have the option `retry_in_place`.
+    in_place: bool,
     producer: Producer<Set, RabbitMqBackend>,
     worker: Running,
     ledger: Arc<Ledger>,
@@ -125,19 +146,29 @@ struct Scene {
 }
 
 impl Scene {
-    async fn set(cluster: Cluster, kind: QueueKind) -> Self {
+    async fn set(cluster: Cluster, kind: QueueKind, in_place: bool) -> Self {
         let [first, second, home] = cluster.members() else { panic!("three members") };
+        let options = || RabbitMqOptions::default().retry_in_place(in_place);
         // The node on which a queue is declared becomes its leader.
-        let elsewhere = Arc::new(RabbitMqBackend::connect(home.url()).await.unwrap());
+        let elsewhere = Arc::new(RabbitMqBackend::with_options(home.url(), options()).await.unwrap());
         Producer::<Set, _>::new(elsewhere.clone()).await.unwrap();
         elsewhere.close().await.unwrap();
-        let options = RabbitMqOptions::default().connection_name(NAME).heartbeat(5 * SECOND);
+        let options = options().connection_name(NAME).heartbeat(5 * SECOND);
         let options = options.with_addresses([second.url()]);
         let backend = Arc::new(RabbitMqBackend::with_options(first.url(), options).await.unwrap());
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let ledger = Arc::new(Ledger::default());
         let worker = Running::start(worker(backend, &ledger)).await;
-        Scene { cluster, kind, producer, worker, ledger, tasks: Mutex::default(), late: AtomicUsize::new(0) }
+        Scene {
+            cluster,
+            kind,
+            in_place,
+            producer,
+            worker,
+            ledger,
+            tasks: Mutex::default(),
+            late: AtomicUsize::new(0),
+        }
     }
 
     /// Enqueues at least `jobs` jobs, and continues until `is_over` is set.
@@ -223,6 +254,7 @@ impl Scene {
         match which {
             Which::Leader => self.cluster.leader_of(queue.name()).await,
             Which::Ours => self.cluster.connected_to(&format!("{NAME} (publish)")).await,
+            Which::Consumer => self.cluster.connected_to(&format!("{NAME} (consume)")).await,
         }
     }
 
@@ -266,7 +298,7 @@ impl Scene {
     }
 
     async fn end(self) {
-        let Scene { cluster, producer, worker, ledger, tasks, late, .. } = self;
+        let Scene { cluster, producer, worker, ledger, tasks, late, in_place, .. } = self;
         let failures = worker.stats().settle_failures;
         worker.stop().await;
         producer.backend().close().await.unwrap();
@@ -289,6 +321,13 @@ impl Scene {
         // On 3.x a delay level may stall until the node returns; see docs/clusters.md.
         assert!(late == 0 || version.starts_with("3."), "{late} jobs waited for a node of {version}");
         assert_ended_as_they_should(&tasks.into_inner().unwrap(), &ledger, &dead);
+        if in_place {
+            let queues = cluster.members()[0].queues().await;
+            let mut suffixes: Vec<_> =
+                queues.iter().filter_map(|queue| queue.strip_prefix(Set::Safe.name())).collect();
+            suffixes.sort_unstable();
+            assert_eq!(suffixes, ["", ".dead"]);
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use queuey::QueueKind::{Classic, Quorum};
 use queuey::{control::control_name, prelude::*};
 use queuey_broker_tests::{Cluster, Node, Running, eventually, is_long, queue_set};
 
-use crate::load::{Fault, Which, load};
+use crate::load::{Fault, Which, load, load_in_place};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -39,6 +39,17 @@ async fn jobs_finish_when_the_connected_node_fails() {
         load(Quorum, Fault::Freeze(Which::Ours, 40 * SECOND)).await;
         load(Quorum, Fault::RestartEach).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_that_retry_in_place_finish_when_nodes_fail() {
+    let nodes = [Which::Leader, Which::Consumer];
+    let mut faults = nodes.map(|which| Fault::Crash(which, 10 * SECOND)).to_vec();
+    if is_long() {
+        faults.extend(nodes.map(|which| Fault::Freeze(which, 40 * SECOND)));
+        faults.push(Fault::RestartEach);
+    }
+    load_in_place(&faults).await;
 }
 
 queue_set!(Shop { Here: |queue| queue.kind(Quorum), There });

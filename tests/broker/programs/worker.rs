@@ -2,7 +2,10 @@
 //! survives a crash.
 //!
 //! `worker ADDRESS QUEUE work` runs jobs until it gets a signal. `worker ADDRESS QUEUE enqueue JOBS` enqueues
-//! jobs and exits immediately.
+//! jobs and exits immediately. `worker ADDRESS QUEUE fail` is like `work`, but retries every job for ever.
+//!
+//! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
+//! redelivery limit.
 
 use std::{env, sync::LazyLock, time::Duration};
 
@@ -15,6 +18,8 @@ enum Mine {
 }
 
 static NAME: LazyLock<String> = LazyLock::new(|| argument(2));
+static IN_PLACE_LIMIT: LazyLock<Option<u32>> =
+    LazyLock::new(|| env::var("IN_PLACE_LIMIT").ok().map(|limit| limit.parse().expect("a number")));
 
 impl QueueSet for Mine {
     fn all() -> &'static [Self] {
@@ -26,7 +31,11 @@ impl QueueSet for Mine {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name()).prefetch(20).redelivery_limit(4)
+        let config = QueueConfig::new(self.name()).prefetch(20);
+        match *IN_PLACE_LIMIT {
+            Some(limit) => config.kind(QueueKind::Quorum).redelivery_limit(limit),
+            None => config.redelivery_limit(4),
+        }
     }
 
     fn from_name(name: &str) -> Option<Self> {
@@ -51,9 +60,11 @@ fn argument(at: usize) -> String {
 
 #[tokio::main]
 async fn main() -> queuey::Result<()> {
-    let backend = queuey::connect(&argument(1)).await?;
+    let options = RabbitMqOptions::default().retry_in_place(IN_PLACE_LIMIT.is_some());
+    let backend = Arc::new(RabbitMqBackend::with_options(&argument(1), options).await?);
     match argument(3).as_str() {
         "work" => work(backend).await,
+        "fail" => fail(backend).await,
         "enqueue" => enqueue(backend, argument(4).parse().expect("a number of jobs")).await,
         other => panic!("nothing is called {other}"),
     }
@@ -76,6 +87,16 @@ async fn work(backend: Arc<dyn Backend>) -> queuey::Result<()> {
     let report = worker.run_until_signal().await?;
     println!("left {}", report.aborted.len());
     Ok(())
+}
+
+async fn fail(backend: Arc<dyn Backend>) -> queuey::Result<()> {
+    let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| {
+        println!("began {0}\n{0} {1}", ctx.job_id, ctx.attempt);
+        Err(JobError::retryable_msg("again"))
+    });
+    let policy = RetryPolicy::fixed(1_000_000, Duration::from_millis(10));
+    let worker = Worker::<Mine>::builder(backend).handler(handler).job_retry_override::<Task>(policy);
+    worker.build().await?.run_until_signal().await.map(drop)
 }
 
 async fn enqueue(backend: Arc<dyn Backend>, jobs: usize) -> queuey::Result<()> {

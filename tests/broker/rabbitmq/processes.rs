@@ -1,6 +1,7 @@
 //! Tests with worker and producer processes that are killed, stopped or abort.
 
 use std::{
+    collections::HashMap,
     io::{BufRead, BufReader},
     process::{Child, Command, ExitStatus, Stdio},
     sync::{
@@ -10,13 +11,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Backend, Envelope, QueueConfig, RabbitMqBackend};
-use queuey_broker_tests::{Admin, Ledger, Node, eventually, is_long, shared_broker, unique, until};
+use queuey::{Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend};
+use queuey_broker_tests::{
+    Admin, Ledger, Node, can_retry_in_place, eventually, is_long, shared_broker, unique, until,
+};
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
-use crate::scene::memory;
+use crate::scene::{dead, memory};
 
 /// Must match the prefetch in `programs/worker.rs`.
 const PREFETCH: u16 = 20;
@@ -37,10 +40,15 @@ impl Drop for Process {
 }
 
 impl Process {
-    fn start(url: &str, queue: &str, arguments: &[&str], ledger: &Arc<Ledger>) -> Self {
+    fn start(scene: &Scene, arguments: &[&str], ledger: &Arc<Ledger>) -> Self {
         let mut program = Command::new(env!("CARGO_BIN_EXE_worker"));
-        let mut child =
-            program.args([url, queue]).args(arguments).stdout(Stdio::piped()).spawn().expect("it starts");
+        program.envs(scene.in_place_limit.map(|limit| ("IN_PLACE_LIMIT", limit.to_string())));
+        let mut child = program
+            .args([&scene.url, &scene.queue])
+            .args(arguments)
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("it starts");
         let (lines, ledger) = (BufReader::new(child.stdout.take().unwrap()).lines(), ledger.clone());
         let reading = std::thread::spawn(move || {
             let read = |line: String| {
@@ -84,21 +92,33 @@ struct Scene {
     queue: String,
     backend: RabbitMqBackend,
     ledger: Arc<Ledger>,
+    /// Redelivery limit of a quorum queue with `retry_in_place`. `None` for a classic queue.
+    in_place_limit: Option<u32>,
 }
 
 impl Scene {
     async fn set(name: &str) -> Option<Self> {
-        Some(Self::on(&shared_broker()?, name).await)
+        Some(Self::on(&shared_broker()?, name, None).await)
     }
 
-    async fn on(url: &str, name: &str) -> Self {
+    async fn in_place(name: &str) -> Option<Self> {
+        let url = shared_broker()?;
+        can_retry_in_place(&url).await.then_some(())?;
+        Some(Self::on(&url, &format!("{name}-in-place"), Some(4)).await)
+    }
+
+    async fn on(url: &str, name: &str, in_place_limit: Option<u32>) -> Self {
         let (queue, backend) = (unique("processes", name), RabbitMqBackend::connect(url).await.unwrap());
-        backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
-        Scene { url: url.to_owned(), queue, backend, ledger: Arc::default() }
+        let config = match in_place_limit {
+            Some(limit) => QueueConfig::new(&queue).kind(QueueKind::Quorum).redelivery_limit(limit),
+            None => QueueConfig::new(&queue),
+        };
+        backend.declare(&[config]).await.unwrap();
+        Scene { url: url.to_owned(), queue, backend, ledger: Arc::default(), in_place_limit }
     }
 
     fn start(&self) -> Process {
-        Process::start(&self.url, &self.queue, &["work"], &self.ledger)
+        Process::start(self, &["work"], &self.ledger)
     }
 
     /// Enqueues `jobs` jobs. `how` maps a job's number to the JSON of the worker program's `Task`.
@@ -136,6 +156,16 @@ impl Scene {
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_that_are_killed_under_load_lose_no_job() {
     let Some(scene) = Scene::set("killed").await else { return };
+    kill_workers_under_load(scene).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workers_that_retry_in_place_and_are_killed_lose_no_job() {
+    let Some(scene) = Scene::in_place("killed").await else { return };
+    kill_workers_under_load(scene).await;
+}
+
+async fn kill_workers_under_load(scene: Scene) {
     let kills = if is_long() { 100 } else { 6 };
     // Enough jobs to keep every worker busy until its kill. 30 % fail on the first attempt.
     let jobs = kills * 60;
@@ -172,6 +202,16 @@ async fn workers_that_are_killed_under_load_lose_no_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deploy_loses_nothing_and_repeats_nothing() {
     let Some(scene) = Scene::set("stopped").await else { return };
+    deploy_repeatedly(scene).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deploy_with_retry_in_place_loses_nothing_and_repeats_nothing() {
+    let Some(scene) = Scene::in_place("stopped").await else { return };
+    deploy_repeatedly(scene).await;
+}
+
+async fn deploy_repeatedly(scene: Scene) {
     scene.enqueue(600, |_| serde_json::json!({"IsSlow": 50})).await;
     while scene.ledger.open() > 0 {
         let (worker, before) = (scene.start(), scene.ledger.ended());
@@ -195,7 +235,19 @@ async fn a_deploy_loses_nothing_and_repeats_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_finish() {
     let Some(scene) = Scene::set("aborting").await else { return };
-    let aborting = 4;
+    run_a_poison_job(scene).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_poison_job_is_a_dead_letter_with_retry_in_place() {
+    let Some(scene) = Scene::in_place("aborting").await else { return };
+    run_a_poison_job(scene).await;
+}
+
+async fn run_a_poison_job(scene: Scene) {
+    // A quorum queue counts each crash for all prefetched jobs, so the jobs behind the poison job would become
+    // dead letters, too.
+    let aborting = if scene.in_place_limit.is_some() { 9 } else { 4 };
     let how = |number| if number == aborting { "Aborts".into() } else { serde_json::json!({"IsSlow": 700}) };
     scene.enqueue(10, how).await;
     let admin = Admin::new(&scene.url);
@@ -203,7 +255,7 @@ async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_f
     let mut crashes = 0;
     loop {
         let mut worker = scene.start();
-        let is_over = async || admin.ready(&dead).await == 1 && scene.ledger.ended() == 9;
+        let is_over = async || admin.ready(&dead).await as usize + scene.ledger.ended() >= 10;
         while worker.is_alive() && !is_over().await {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -226,13 +278,51 @@ async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_f
 #[tokio::test(flavor = "multi_thread")]
 async fn confirmed_jobs_survive_an_immediate_exit_of_the_producer() {
     let Some(scene) = Scene::set("enqueued").await else { return };
-    let producer = Process::start(&scene.url, &scene.queue, &["enqueue", "200"], &scene.ledger);
+    let producer = Process::start(&scene, &["enqueue", "200"], &scene.ledger);
     assert!(producer.end().await.0.success());
     assert_eq!((scene.ledger.len(), Admin::new(&scene.url).ready(&scene.queue).await), (200, 200));
     let worker = scene.start();
     until("all have ended", || scene.ledger.open() == 0).await;
     worker.signal("-TERM");
     worker.end().await;
+    assert_eq!(scene.end().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workers_that_are_killed_while_they_retry_in_place_leave_no_duplicate() {
+    let Some(node) = Node::start().await else { return };
+    if !can_retry_in_place(node.url()).await {
+        return;
+    }
+    let scene = Scene::on(node.url(), "retrying", Some(1_000)).await;
+    let (jobs, kills) = (100, if is_long() { 100 } else { 6 });
+    scene.enqueue(jobs, |_| "Succeeds".into()).await;
+    let (mut attempts, mut repeated) = (HashMap::new(), 0);
+    for kill in 0..kills {
+        let enough = scene.ledger.runs() + fastrand::usize(jobs..3 * jobs);
+        let worker = Process::start(&scene, &["fail"], &scene.ledger);
+        until("jobs are retried", || scene.ledger.runs() > enough).await;
+        worker.signal("-KILL");
+        for line in worker.end().await.1 {
+            let (job, attempt) = line.split_once(' ').unwrap();
+            let attempt: u32 = attempt.parse().unwrap();
+            let (last, last_kill) = attempts.insert(job.to_owned(), (attempt, kill)).unwrap_or_default();
+            // Only a job's last attempt in a killed worker may run again.
+            let was_in_flight = attempt == last && last_kill < kill;
+            assert!(attempt == last + 1 || was_in_flight, "{job}: attempt {attempt} after {last}");
+            repeated += usize::from(was_in_flight);
+        }
+    }
+    // A duplicate would now finish a second time, or remain on the queue.
+    let last = scene.start();
+    until("all have ended", || scene.ledger.open() == 0).await;
+    last.signal("-TERM");
+    assert!(last.end().await.0.success());
+    let mut queues = node.queues().await;
+    queues.sort_unstable();
+    assert_eq!(queues, [scene.queue.clone(), dead(&scene.queue)]);
+    println!("{kills} workers killed: {repeated} of {} runs repeated an attempt", scene.ledger.runs());
+    assert!(repeated <= kills * usize::from(PREFETCH));
     assert_eq!(scene.end().await, 0);
 }
 
@@ -245,7 +335,7 @@ struct Member {
 impl Member {
     fn join(scene: &Scene) -> Self {
         let book = Arc::default();
-        Member { process: Process::start(&scene.url, &scene.queue, &["work"], &book), book }
+        Member { process: Process::start(scene, &["work"], &book), book }
     }
 
     /// Stops the worker and returns the number of jobs that it finished.
@@ -269,7 +359,7 @@ async fn held_by_each(node: &Node) -> Vec<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
     let Some(node) = Node::start().await else { return };
-    let (scene, admin) = (Scene::on(node.url(), "shared").await, Admin::new(node.url()));
+    let (scene, admin) = (Scene::on(node.url(), "shared", None).await, Admin::new(node.url()));
     // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.
     let (jobs, ms, share) = if is_long() { (100_000, 50, 20_000) } else { (5_000, 1_000, 100) };
     let idle = Member::join(&scene);
