@@ -71,15 +71,26 @@ async fn lapin<J: Job<Queue = BenchQueue>>(
     jobs: u64,
 ) -> Result<Measured> {
     bare::fill::<J>(&url, kind, priorities, jobs).await?;
-    let connection = bare::connect(&url).await?;
+    let measured = consume_with_lapin(&url, J::QUEUE, kind, jobs).await?;
+    ours::leave_with(&url, J::QUEUE, 0).await?;
+    Ok(measured)
+}
+
+/// Measures the baseline on a filled queue.
+pub(crate) async fn consume_with_lapin(
+    url: &str,
+    queue: BenchQueue,
+    kind: Kind,
+    jobs: u64,
+) -> Result<Measured> {
+    let connection = bare::connect(url).await?;
     let channel = connection.create_channel().await?;
     let stopwatch = Stopwatch::start();
-    bare::consume(&channel, J::QUEUE.name(), jobs, |delivery| read_and_ack(delivery, kind)).await?;
+    bare::consume(&channel, queue.name(), jobs, |delivery| read_and_ack(delivery, kind)).await?;
     // The broker confirms the close after it has received every ack.
     channel.close(200, "done".into()).await?;
     let measured = stopwatch.stop(jobs);
     bare::close(&connection).await?;
-    ours::leave_with(&url, J::QUEUE, 0).await?;
     Ok(measured)
 }
 

@@ -19,6 +19,7 @@ mod retry;
 mod stalled;
 mod sweeps;
 mod start_up;
+mod in_place;
 mod knobs;
 mod observed;
 mod scan;

@@ -3,8 +3,8 @@
 use anyhow::Result;
 
 use crate::{
-    arguments::Known, broker::Broker, consume, enqueue, knobs, measure::Effort, memory, observed, retry,
-    round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
+    arguments::Known, broker::Broker, consume, enqueue, in_place, knobs, measure::Effort, memory, observed,
+    retry, round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
 };
 
 /// A named benchmark.
@@ -25,7 +25,7 @@ pub(crate) enum Run {
 use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
-pub(crate) const SCENARIOS: [Scenario; 21] = [
+pub(crate) const SCENARIOS: [Scenario; 23] = [
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
     scenario("enqueue-512", "512 such tasks", OnABroker(enqueue::from_512)),
@@ -34,6 +34,8 @@ pub(crate) const SCENARIOS: [Scenario; 21] = [
     scenario("consume-priorities", "the same on a queue with 10 priorities", OnABroker(consume::priorities)),
     scenario("round-trip", "one job at a time, enqueued and handled", OnABroker(round_trip::one_at_a_time)),
     scenario("retry", "20,000 jobs fail once, backoff 1 s", OnABroker(retry::storm)),
+    scenario("in-place-consume", "consuming a quorum queue over AMQP 1.0", OnABroker(in_place::consume)),
+    scenario("in-place-retry", "retries in place beside delay levels", OnABroker(in_place::retry)),
     scenario(
         "stalled-queue",
         "enqueue beside a queue that never confirms",

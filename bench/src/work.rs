@@ -33,6 +33,12 @@ pub(crate) struct Ranked(pub(crate) Noop);
     retry(max_attempts = 3, backoff = "fixed", delay = "1s", jitter = false))]
 pub(crate) struct Flaky(pub(crate) Noop);
 
+/// Job for the quorum queue, retried like [`Flaky`].
+#[derive(Debug, Clone, Serialize, Deserialize, Job)]
+#[job(queue = BenchQueue::Quorum, name = "bench.quorum",
+    retry(max_attempts = 3, backoff = "fixed", delay = "1s", jitter = false))]
+pub(crate) struct Replicated(pub(crate) Noop);
+
 /// Job for the stalled queue.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
 #[job(queue = BenchQueue::Stalled, name = "bench.stalled")]
@@ -66,6 +72,12 @@ impl From<u64> for Ranked {
     }
 }
 
+impl From<u64> for Replicated {
+    fn from(number: u64) -> Self {
+        Replicated(number.into())
+    }
+}
+
 impl From<u64> for Flaky {
     fn from(number: u64) -> Self {
         Flaky(number.into())
@@ -79,6 +91,7 @@ pub(crate) enum BenchQueue {
     Priorities,
     Retried,
     Stalled,
+    Quorum,
 }
 
 /// A numbered queue, with an index below `MANY`.
@@ -87,8 +100,8 @@ pub(crate) struct OneOfMany(usize);
 
 static RUN: LazyLock<String> = LazyLock::new(|| Uuid::now_v7().simple().to_string());
 
-static NAMES: LazyLock<[String; 4]> = LazyLock::new(|| {
-    ["plain", "priorities", "retried", "stalled"].map(|queue| format!("bench.{}.{queue}", *RUN))
+static NAMES: LazyLock<[String; 5]> = LazyLock::new(|| {
+    ["plain", "priorities", "retried", "stalled", "quorum"].map(|queue| format!("bench.{}.{queue}", *RUN))
 });
 
 static MANY_NAMES: LazyLock<Vec<String>> =
@@ -98,7 +111,7 @@ static ALL_OF_MANY: LazyLock<Vec<OneOfMany>> = LazyLock::new(|| (0..MANY).map(On
 
 impl QueueSet for BenchQueue {
     fn all() -> &'static [Self] {
-        &[Self::Plain, Self::Priorities, Self::Retried, Self::Stalled]
+        &[Self::Plain, Self::Priorities, Self::Retried, Self::Stalled, Self::Quorum]
     }
 
     fn name(&self) -> &'static str {
@@ -111,6 +124,7 @@ impl QueueSet for BenchQueue {
             // Without priorities, a delayed job joins the back of the queue, as in the baseline.
             Self::Plain | Self::Retried | Self::Stalled => config.max_priority(0),
             Self::Priorities => config.max_priority(10),
+            Self::Quorum => config.kind(queuey::QueueKind::Quorum),
         }
     }
 
@@ -184,6 +198,6 @@ mod tests {
         let all = names.len();
         names.sort();
         names.dedup();
-        assert_eq!((names.len(), all), (2 * (4 + MANY), 2 * (4 + MANY)));
+        assert_eq!((names.len(), all), (2 * (5 + MANY), 2 * (5 + MANY)));
     }
 }
