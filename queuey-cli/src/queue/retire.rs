@@ -16,7 +16,7 @@ pub(crate) struct RetireArgs {
     /// The queue, such as myapp.emails
     queue: String,
     /// Delete the queue even if publish statistics or the management API are unavailable. Without that API,
-    /// delayed jobs of a classic queue go undetected and are lost, and a quorum queue is kept
+    /// delayed jobs of a classic queue, or of a queue that retries in place, go undetected and are lost
     #[arg(long)]
     blind: bool,
 }

@@ -7,13 +7,8 @@ use queuey_core::{
 
 use crate::{
     management::{Management, ManagementError},
-    queue::peek::is_quorum,
     topology::{delayed_in_place, delete_companions, held_for},
 };
-
-/// Reason to keep a quorum queue if the management API is unavailable.
-const UNCOUNTED_QUORUM_QUEUE: &str = "delayed jobs may wait inside this quorum queue, and only the management API counts them: give \
-     `--mgmt-url`, or check `rabbitmqctl list_queues name messages` and delete the queue with `rabbitmqctl`";
 
 /// Result of [`retire()`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,8 +81,8 @@ impl UsageErrors {
 /// queue is then kept, unless `blind` is set.
 ///
 /// `blind` also allows deletion without the management API. Delayed jobs and retries of a classic queue then
-/// go undetected and are lost. If the API responds but omits their count, the queue is always kept. A quorum
-/// queue is kept without that API, because only the API counts the jobs that `retry_in_place` delays.
+/// go undetected and are lost, and so are the jobs that `retry_in_place` delays. If the API responds but
+/// omits their count, the queue is always kept.
 ///
 /// # Errors
 ///
@@ -110,11 +105,6 @@ pub async fn retire(
     }
     let mut reasons = reasons_to_keep(&seen);
     reasons.extend(errors.reasons(blind));
-    // A backend without companion queues, such as the memory backend, has no management API to ask.
-    let is_uncounted = seen.in_place.is_none() && !backend.companions(queue).is_empty();
-    if reasons.is_empty() && is_uncounted && is_quorum(backend, None, queue).await? {
-        reasons.push(UNCOUNTED_QUORUM_QUEUE.to_owned());
-    }
     if !reasons.is_empty() {
         return Ok(Retired::Refused(reasons));
     }

@@ -75,8 +75,8 @@ async fn commands_count_and_keep_a_job_that_waits_inside_its_queue() {
     assert_eq!(waited.objects()[0]["delayed_in_place"], 1);
     let closed = ClosedPort::new();
     let api = format!("http://{}", closed.address());
-    let blind = run(node.url(), &["queue", "retire", "inside", "--blind", "--yes", "--mgmt-url", &api]).await;
-    assert!(blind.code == 5 && blind.talk.contains("inside this quorum queue"), "{}", blind.talk);
+    let blind = run(node.url(), &["queue", "retire", "inside", "--yes", "--mgmt-url", &api]).await;
+    assert!(blind.code == 5 && blind.talk.contains("--blind"), "{}", blind.talk);
     let row = command(&node, "stats inside").await.objects().remove(0);
     assert_eq!(["ready", "in_hand", "held"].map(|key| row[key].as_u64()), [0, 0, 1].map(Some));
 }
