@@ -9,6 +9,7 @@
 //! | name auxiliary queues | [`QueueSuffixes`], [`SCHEDULE_QUEUE_SUFFIX`], [`PAUSE_MARKER_SUFFIX`] |
 //! | report a queue that exists with other arguments | [`queue_mismatch_error`], [`Difference`] |
 //! | read the clock that envelopes use | [`now_ms`] |
+//! | wait between the tries of an operation | [`RetryPause`] |
 //! | log an error with its sources | [`format_error_chain`] |
 //!
 //! The types for optional features are in [`recurring`](crate::recurring), [`control`](crate::control) and
@@ -29,6 +30,7 @@ use crate::{
 
 mod delivery;
 mod erased;
+mod retry_pause;
 
 pub use crate::{
     address::trim_address,
@@ -38,6 +40,7 @@ pub use crate::{
 };
 pub use delivery::{Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
+pub use retry_pause::RetryPause;
 
 /// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///

@@ -13,7 +13,7 @@ use tokio::{sync::oneshot, task::JoinHandle};
 use tracing::{info, warn};
 
 use crate::{
-    backend::Backend,
+    backend::{Backend, RetryPause},
     clock,
     control::{Change, ControlState, Event, Member, Request},
     error::format_error_chain,
@@ -25,7 +25,7 @@ use crate::{
 const INITIAL_STATE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// First and longest delay before rejoining the control log.
-const REJOIN_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(10));
+const REJOIN_DELAY: RetryPause = RetryPause::new(Duration::from_millis(50), Duration::from_secs(10));
 
 /// Interval between checks for the marker queues `{queue}.paused`.
 const MARKER_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -63,13 +63,13 @@ async fn follow_log(
     log: String,
     ready: oneshot::Sender<()>,
 ) {
-    let (mut ready, mut state, mut delay) = (Some(ready), ControlState::default(), REJOIN_DELAY_RANGE.0);
+    let (mut ready, mut state, mut delay) = (Some(ready), ControlState::default(), REJOIN_DELAY);
     loop {
         match Member::join(&*backend, &log, state.clone()).await {
             Ok(member) => {
                 control.apply_shared_pauses(&state, member.state());
                 ready.take().map(|ready| ready.send(()));
-                delay = REJOIN_DELAY_RANGE.0;
+                delay = REJOIN_DELAY;
                 state = ControlListener {
                     control: &control,
                     member,
@@ -87,8 +87,7 @@ async fn follow_log(
                 );
             }
         }
-        tokio::time::sleep(delay).await;
-        delay = (delay * 2).min(REJOIN_DELAY_RANGE.1);
+        tokio::time::sleep(delay.next_pause()).await;
     }
 }
 

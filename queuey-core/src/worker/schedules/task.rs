@@ -10,7 +10,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::{
     BoxFuture,
-    backend::Backend,
+    backend::{Backend, RetryPause},
     cancellation::Cancellation,
     clock,
     envelope::Envelope,
@@ -24,7 +24,8 @@ use crate::{
 };
 
 /// First and longest delay before subscribing to the schedule queue again.
-const RESUBSCRIBE_DELAY_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+const RESUBSCRIBE_DELAY: RetryPause = RetryPause::new(Duration::from_millis(50), MAX_RESUBSCRIBE_DELAY);
+const MAX_RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 
 /// Maximum time to wait for outstanding confirms before leaving the schedule queue.
 const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -75,7 +76,7 @@ impl ScheduleTasks {
 async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, index: usize) {
     let of_queue = &schedules.by_queue[index];
     let queue = &schedules.settings.queues[of_queue.queue];
-    let (mut carryover, mut delay) = (Carryover::default(), RESUBSCRIBE_DELAY_RANGE.0);
+    let (mut carryover, mut delay) = (Carryover::default(), RESUBSCRIBE_DELAY);
     while !schedules.shutdown.is_cancelled() {
         let subscribed = tokio::select! {
             subscribed = backend.take_seat(&queue.config) => subscribed,
@@ -86,11 +87,9 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
                 let since = Instant::now();
                 let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*subscription, carryover);
                 carryover = task.run(notices).await;
-                delay = if since.elapsed() > RESUBSCRIBE_DELAY_RANGE.1 {
-                    RESUBSCRIBE_DELAY_RANGE.0
-                } else {
-                    delay
-                };
+                if since.elapsed() > MAX_RESUBSCRIBE_DELAY {
+                    delay = RESUBSCRIBE_DELAY;
+                }
             }
             Err(error) => {
                 warn!(
@@ -101,7 +100,7 @@ async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, ind
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(delay) => delay = (delay * 2).min(RESUBSCRIBE_DELAY_RANGE.1),
+            () = tokio::time::sleep(delay.next_pause()) => {}
             () = schedules.shutdown.cancelled() => {}
         }
     }

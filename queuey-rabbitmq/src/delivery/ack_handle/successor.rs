@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey_core::{Error, Result};
+use queuey_core::{Error, Result, backend::RetryPause};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, debug, info};
 
@@ -32,11 +32,8 @@ const CONFIRM_GRACE: Duration = Duration::from_millis(200);
 /// Duration after which a settlement counts as slow, which can make the subscription add a channel.
 const SLOW_SETTLEMENT_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// Pause after the first failed publish of a successor. It doubles with each failure.
-const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// Maximum pause between two publishes of a successor.
-const MAX_RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// Pause after a failed publish of a successor.
+const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Duration::from_secs(5));
 
 impl AckHandle {
     /// Publishes the message that replaces this delivery, such as a retry or dead letter, then acks the
@@ -184,7 +181,7 @@ async fn publish_tracking_slow(source: &DeliverySource, successor: &Successor) -
 /// Publishes `successor` until it is confirmed or fails permanently. An attempt has no timeout, because
 /// retrying during a broker alarm would pile up duplicates.
 async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> Result<()> {
-    let (queue, mut pause) = (source.config.name.as_str(), FIRST_RETRY_PAUSE);
+    let (queue, mut pause) = (source.config.name.as_str(), RETRY_PAUSE);
     let (mut has_failed, mut blocked_guard) = (false, None);
     loop {
         let error = match source.services.publish(successor, std::future::pending()).await {
@@ -222,7 +219,6 @@ async fn publish_with_retry(source: &DeliverySource, successor: &Successor) -> R
         if matches!((successor, &error), (Successor::DeadLetter(_), Error::Unroutable { .. })) {
             source.services.recreate_dead_queue(queue).await;
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(MAX_RETRY_PAUSE);
+        tokio::time::sleep(pause.next_pause()).await;
     }
 }
