@@ -16,8 +16,6 @@ use crate::{
 mod wire;
 mod round_trip;
 
-use round_trip::RoundTripError;
-
 /// Maximum size of a correlation id, which is sent as an AMQP 0-9-1 short string.
 const MAX_CORRELATION_ID_BYTES: usize = 255;
 
@@ -104,13 +102,7 @@ impl Envelope {
     /// [`Error::Serde`] if the job can't be serialized or fails the
     /// [JSON round-trip check](Job#json-round-trip-check).
     pub fn new<J: Job>(job: &J) -> Result<Self> {
-        let refused =
-            |RoundTripError { why, source }| Error::Serde { job_type: J::NAME.to_owned(), why, source };
-        let payload = serde_json::value::to_raw_value(job).map_err(|error| {
-            refused(RoundTripError { why: "it can't be serialized".to_owned(), source: Some(error) })
-        })?;
-        round_trip::check(job, &payload).map_err(refused)?;
-        Ok(Self::raw(J::NAME, J::QUEUE.name(), payload))
+        Ok(Self::raw(J::NAME, J::QUEUE.name(), round_trip::serialize(job)?))
     }
 
     /// Creates the envelope of a first attempt from a JSON payload. The payload is not checked.
@@ -223,7 +215,7 @@ impl Envelope {
 
     /// Serializes the envelope to a JSON message body. The keys have a fixed order.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut body = Vec::with_capacity(256 + self.payload.get().len());
+        let mut body = Vec::with_capacity(256 + self.queue.len() + self.estimated_size());
         serde_json::to_writer(&mut body, self)
             .unwrap_or_else(|error| unreachable!("serializing an envelope can't fail: {error}"));
         body
@@ -235,7 +227,8 @@ impl Envelope {
     ///
     /// Fails if the body is not a JSON object, or if a field is missing, invalid or duplicated.
     pub fn from_bytes(body: &[u8]) -> Result<Self, EnvelopeError> {
-        Ok(serde_json::from_slice(body)?)
+        // One UTF-8 check of the body is faster than one per string. `from_slice` locates an invalid byte.
+        Ok(str::from_utf8(body).map_or_else(|_| serde_json::from_slice(body), serde_json::from_str)?)
     }
 
     /// Estimates the message size in bytes from the payload, metadata, trace and unknown fields.

@@ -5,14 +5,17 @@
 
 use std::{
     any::TypeId,
-    collections::HashMap,
+    collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, LazyLock, PoisonError, RwLock},
+    sync::{Arc, PoisonError, RwLock},
 };
 
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::job::Job;
+use crate::{
+    error::{Error, Result},
+    job::Job,
+};
 
 mod difference;
 mod shape;
@@ -29,8 +32,7 @@ const MAX_VERIFIED_BYTES: usize = 64 * 1024 * 1024;
 
 /// Cache of the payload structures (fields and kinds of values) that passed the round-trip check, by job
 /// type. User code must never run while the lock is held.
-static VERIFIED_SHAPES: LazyLock<RwLock<HashMap<TypeId, Arc<VerifiedShapes>>>> =
-    LazyLock::new(RwLock::default);
+static VERIFIED_SHAPES: RwLock<BTreeMap<TypeId, Arc<VerifiedShapes>>> = RwLock::new(BTreeMap::new());
 
 /// Payload structures of one job type that passed the round-trip check.
 #[derive(Clone, Default)]
@@ -68,15 +70,15 @@ impl VerifiedShapes {
     }
 }
 
-/// A failed round trip. The fields become those of `Error::Serde`.
-#[derive(Debug)]
-pub(super) struct RoundTripError {
-    pub(super) why: String,
-    pub(super) source: Option<serde_json::Error>,
+/// Serializes `job` and checks its round trip. Fails with [`Error::Serde`].
+pub(super) fn serialize<J: Job>(job: &J) -> Result<Box<RawValue>> {
+    let text = to_raw_value(job).map_err(|error| refusal::<J>("it can't be serialized", Some(error)))?;
+    check(job, &text)?;
+    Ok(text)
 }
 
 /// Checks the round trip of `job`, whose JSON is `text`. `Ok` means that the check passed or was skipped.
-pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripError> {
+fn check<J: Job>(job: &J, text: &RawValue) -> Result<()> {
     let known = VerifiedShapes::of::<J>();
     // A custom `Serialize` may unwrap results that never fail with serde_json, but do fail here.
     let scanned = catch_unwind(AssertUnwindSafe(|| new_fingerprints(job, &known.fingerprints)));
@@ -87,12 +89,8 @@ pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripErr
     // Otherwise `Arc::make_mut` in `record` would clone the fingerprints.
     drop(known);
     // A `Deserialize` that panics here would also panic in the worker on every attempt, so reject the job.
-    catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err()))).unwrap_or_else(|_| {
-        Err(RoundTripError {
-            why: "its type panics when it deserializes its own JSON".to_owned(),
-            source: None,
-        })
-    })?;
+    catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err())))
+        .map_err(|_| refusal::<J>("its type panics when it deserializes its own JSON", None))??;
     if let Ok(new) = new {
         VerifiedShapes::record::<J>(&new, text.get().len());
     }
@@ -100,40 +98,45 @@ pub(super) fn check<J: Job>(job: &J, text: &RawValue) -> Result<(), RoundTripErr
 }
 
 /// Deserializes `text` and serializes the result again. Fails if `text` is unreadable or a value changes.
-fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) -> Result<(), RoundTripError> {
-    let decoded: J = serde_json::from_str(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
+fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) -> Result<()> {
+    let decoded: J =
+        serde_json::from_str(text.get()).map_err(|error| unreadable_error::<J>(text.get(), error))?;
     if let Some(ShapeError::NotFinite(path)) = shape_error
         && !matches!(new_fingerprints(&decoded, &[]), Err(ShapeError::NotFinite(_)))
     {
-        return Err(changed_error(path, "a float that is NaN or infinite is written as `null`"));
+        return Err(changed_error::<J>(path, "a float that is NaN or infinite is written as `null`"));
     }
     let reencoded = to_raw_value(&decoded).ok();
     match reencoded.and_then(|reencoded| first_difference(text.get(), reencoded.get())) {
         // A difference counts only if serialization is deterministic. It could write the current time, for
         // example.
-        Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => Err(changed_error(
-            &path,
-            "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
-        )),
+        Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => {
+            Err(changed_error::<J>(
+                &path,
+                "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
+            ))
+        }
         _ => Ok(()),
     }
 }
 
 /// Builds the error for a value at `path` that the round trip changed.
-fn changed_error(path: &JsonPath, advice: &str) -> RoundTripError {
-    RoundTripError { why: format!("{path} comes back as something else; {advice}"), source: None }
+fn changed_error<J: Job>(path: &JsonPath, advice: &str) -> Error {
+    refusal::<J>(&format!("{path} comes back as something else; {advice}"), None)
 }
 
 /// Builds the error for a payload that its own job type can't deserialize.
-fn unreadable_error(text: &str, error: serde_json::Error) -> RoundTripError {
+fn unreadable_error<J: Job>(text: &str, error: serde_json::Error) -> Error {
     let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     let offset = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
     let message = error.to_string();
     let advice = ADVICE.iter().find(|(part, _)| message.contains(part)).map_or("", |(_, advice)| advice);
-    RoundTripError {
-        why: format!("its own type can't read {} back{advice}", JsonPath::at_offset(text, offset)),
-        source: Some(error),
-    }
+    let path = JsonPath::at_offset(text, offset);
+    refusal::<J>(&format!("its own type can't read {path} back{advice}"), Some(error))
+}
+
+fn refusal<J: Job>(why: &str, source: Option<serde_json::Error>) -> Error {
+    Error::Serde { job_type: J::NAME.to_owned(), why: why.to_owned(), source }
 }
 
 /// Fragments of serde's error messages, each with the advice to append.

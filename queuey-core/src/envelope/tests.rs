@@ -24,6 +24,13 @@ fn missing_optional_fields_have_their_defaults() {
 }
 
 #[test]
+fn field_names_may_be_escaped_or_come_from_a_reader() {
+    let plain = read(MINIMAL).unwrap();
+    assert_eq!(read(&MINIMAL.replace("attempt", "\\u0061ttempt")).unwrap(), plain);
+    assert_eq!(serde_json::from_reader::<_, Envelope>(MINIMAL.as_bytes()).unwrap(), plain);
+}
+
+#[test]
 fn invalid_bodies_are_malformed() {
     let change = |from: &str, to: &str| {
         assert!(MINIMAL.contains(from), "{from}");

@@ -2,6 +2,7 @@
 //! payload and the unknown fields into a tree.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, HashSet},
     fmt,
 };
@@ -70,8 +71,8 @@ impl<'de> Deserialize<'de> for Envelope {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Envelope, A::Error> {
                 let mut fields = PartialEnvelope::default();
-                while let Some(key) = map.next_key::<Key>()? {
-                    fields.read(key, &mut map)?;
+                while let Some(Key(key)) = map.next_key()? {
+                    fields.read(&key, &mut map)?;
                 }
                 fields.finish()
             }
@@ -104,26 +105,26 @@ struct PartialEnvelope {
 
 impl PartialEnvelope {
     /// Reads the next value of `map` into the field that `key` names.
-    fn read<'de, A: MapAccess<'de>>(&mut self, key: Key, map: &mut A) -> Result<(), A::Error> {
+    fn read<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<(), A::Error> {
         match key {
-            Key::JobId => read_once(&mut self.job_id, "job_id", map),
-            Key::JobType => read_once(&mut self.job_type, "job_type", map),
-            Key::Queue => read_once(&mut self.queue, "queue", map),
-            Key::Attempt => read_once(&mut self.attempt, "attempt", map),
-            Key::EnqueuedAt => read_once(&mut self.enqueued_at_ms, "enqueued_at_ms", map),
-            Key::Deferrals => read_once(&mut self.deferrals, "deferrals", map),
-            Key::Priority => read_once(&mut self.priority, "priority", map),
-            Key::CorrelationId => read_once(&mut self.correlation_id, "correlation_id", map),
-            Key::Redeliveries => read_once(&mut self.redeliveries, "redeliveries", map),
-            Key::DueAt => read_once(&mut self.due_at_ms, "due_at_ms", map),
-            Key::Replays => read_once(&mut self.replays, "replays", map),
-            Key::UnhandledSince => read_once(&mut self.unhandled_since_ms, "unhandled_since_ms", map),
-            Key::Metadata => read_once(&mut self.metadata, "metadata", map),
-            Key::TraceParent => read_once(&mut self.traceparent, "traceparent", map),
-            Key::TraceState => read_once(&mut self.tracestate, "tracestate", map),
-            Key::Payload => read_once(&mut self.payload, "payload", map),
-            Key::Unknown(key) => {
-                self.unknown.push((key, map.next_value()?));
+            "job_id" => read_once(&mut self.job_id, key, map),
+            "job_type" => read_once(&mut self.job_type, key, map),
+            "queue" => read_once(&mut self.queue, key, map),
+            "attempt" => read_once(&mut self.attempt, key, map),
+            "enqueued_at_ms" => read_once(&mut self.enqueued_at_ms, key, map),
+            "deferrals" => read_once(&mut self.deferrals, key, map),
+            "priority" => read_once(&mut self.priority, key, map),
+            "correlation_id" => read_once(&mut self.correlation_id, key, map),
+            "redeliveries" => read_once(&mut self.redeliveries, key, map),
+            "due_at_ms" => read_once(&mut self.due_at_ms, key, map),
+            "replays" => read_once(&mut self.replays, key, map),
+            "unhandled_since_ms" => read_once(&mut self.unhandled_since_ms, key, map),
+            "metadata" => read_once(&mut self.metadata, key, map),
+            "traceparent" => read_once(&mut self.traceparent, key, map),
+            "tracestate" => read_once(&mut self.tracestate, key, map),
+            "payload" => read_once(&mut self.payload, key, map),
+            _ => {
+                self.unknown.push((key.to_owned(), map.next_value()?));
                 Ok(())
             }
         }
@@ -169,72 +170,20 @@ fn parse_trace(traceparent: Option<&RawValue>, tracestate: Option<&RawValue>) ->
 /// Reads the next value of `map` into `slot`. Fails with a duplicate-field error if `slot` is already set.
 fn read_once<'de, T: Deserialize<'de>, A: MapAccess<'de>>(
     slot: &mut Option<T>,
-    name: &'static str,
+    name: &str,
     map: &mut A,
 ) -> Result<(), A::Error> {
     if slot.is_some() {
-        return Err(de::Error::duplicate_field(name));
+        return Err(de::Error::custom(format_args!("duplicate field `{name}`")));
     }
     *slot = Some(map.next_value()?);
     Ok(())
 }
 
-/// Name of a field in an envelope's JSON object.
-enum Key {
-    JobId,
-    JobType,
-    Queue,
-    Attempt,
-    EnqueuedAt,
-    Deferrals,
-    Priority,
-    CorrelationId,
-    Redeliveries,
-    DueAt,
-    Replays,
-    UnhandledSince,
-    Metadata,
-    TraceParent,
-    TraceState,
-    Payload,
-    Unknown(String),
-}
-
-impl<'de> Deserialize<'de> for Key {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct KeyVisitor;
-        impl Visitor<'_> for KeyVisitor {
-            type Value = Key;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a field name")
-            }
-
-            fn visit_str<E: de::Error>(self, name: &str) -> Result<Key, E> {
-                Ok(match name {
-                    "job_id" => Key::JobId,
-                    "job_type" => Key::JobType,
-                    "queue" => Key::Queue,
-                    "attempt" => Key::Attempt,
-                    "enqueued_at_ms" => Key::EnqueuedAt,
-                    "deferrals" => Key::Deferrals,
-                    "priority" => Key::Priority,
-                    "correlation_id" => Key::CorrelationId,
-                    "redeliveries" => Key::Redeliveries,
-                    "due_at_ms" => Key::DueAt,
-                    "replays" => Key::Replays,
-                    "unhandled_since_ms" => Key::UnhandledSince,
-                    "metadata" => Key::Metadata,
-                    "traceparent" => Key::TraceParent,
-                    "tracestate" => Key::TraceState,
-                    "payload" => Key::Payload,
-                    other => Key::Unknown(other.to_owned()),
-                })
-            }
-        }
-        deserializer.deserialize_identifier(KeyVisitor)
-    }
-}
+/// Name of a field in an envelope's JSON object. It borrows from the body if possible.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// A map of strings whose deserialization rejects duplicate keys.
 #[derive(Default)]

@@ -26,8 +26,7 @@ impl JsonPath {
     }
 
     pub(super) fn prepend_index(self, index: usize) -> Self {
-        let dot = if self.0.is_empty() || self.0.starts_with('[') { "" } else { "." };
-        JsonPath(format!("[{index}]{dot}{}", self.0))
+        self.prepend_field(&format!("[{index}]"))
     }
 
     /// Returns the path of the innermost value in `text` that contains the byte at `offset`.
