@@ -1,13 +1,31 @@
 //! The wall clock of this crate. It follows tokio's paused clock in tests.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{
+    cell::Cell,
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+
+thread_local! {
+    /// The last result of [`now_ms`], with the start and the end of its validity on tokio's clock. Within one
+    /// millisecond, further calls read one clock instead of three.
+    static CURRENT_MS: Cell<Option<(u64, Instant, Instant)>> = const { Cell::new(None) };
+}
 
 /// Returns the current time in milliseconds since the Unix epoch, rounded up.
 ///
 /// If tokio's clock is paused, the result includes the skipped time. The age of a job then matches its delays
 /// in tests.
 pub fn now_ms() -> u64 {
-    millis_since_epoch(now())
+    // The instant is read before the time, so a preempted thread only shortens the validity.
+    let instant = tokio::time::Instant::now().into_std();
+    if let Some((ms, ..)) = CURRENT_MS.get().filter(|&(_, start, end)| (start..end).contains(&instant)) {
+        return ms;
+    }
+    let time = now();
+    let ms = millis_since_epoch(time);
+    let rest = (UNIX_EPOCH + Duration::from_millis(ms)).duration_since(time).unwrap_or_default();
+    CURRENT_MS.set(Some((ms, instant, instant + rest.min(Duration::from_millis(1)))));
+    ms
 }
 
 /// Returns the time of [`now_ms`], but rounded down, so that a comparison with a due time is never early.
@@ -62,6 +80,15 @@ mod tests {
         for _ in 0..1_000 {
             let passed = UNIX_EPOCH + Duration::from_millis(now_ms_floor());
             assert!(passed <= SystemTime::now());
+        }
+    }
+
+    #[test]
+    fn now_ms_is_the_wall_clock_rounded_up() {
+        let wall = || millis_since_epoch(SystemTime::now());
+        for _ in 0..100_000 {
+            let readings = [wall(), now_ms(), wall()];
+            assert!(readings.is_sorted(), "{readings:?}");
         }
     }
 
