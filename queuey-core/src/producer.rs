@@ -77,7 +77,7 @@ use publisher::Publisher;
 /// not be enqueued. The call itself serializes the job, so the future borrows nothing and can be spawned.
 pub struct Producer<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<B>,
-    publisher: Publisher,
+    publisher: Arc<Publisher>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -111,7 +111,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Adds an observer for the enqueues of this producer and of its future clones. Default: none.
     #[must_use]
     pub fn with_observer(mut self, observer: impl Observer) -> Self {
-        self.publisher.add_observer(Q::all().iter().map(QueueSet::name), observer);
+        Arc::make_mut(&mut self.publisher).add_observer(Q::all().iter().map(QueueSet::name), observer);
         self
     }
 
@@ -121,7 +121,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     pub fn with_propagator(self, propagator: impl Propagator) -> Self {
         let propagator = Arc::new(propagator);
         let mut observed = self.with_observer(propagator.clone());
-        observed.publisher.set_propagator(propagator);
+        Arc::make_mut(&mut observed.publisher).set_propagator(propagator);
         observed
     }
 
@@ -135,7 +135,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.publisher.publish(Envelope::new(job), PublishMode::Now)
+        self.publisher.clone().publish(Envelope::new(job), PublishMode::Now)
     }
 
     /// Enqueues a job that joins the back of its queue after `delay`, and returns its id. A zero delay
@@ -180,7 +180,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J::Queue: SameSet<Q>,
     {
         let (envelope, when) = options.apply(job);
-        self.publisher.publish(envelope, when)
+        self.publisher.clone().publish(envelope, when)
     }
 
     /// Enqueues several jobs and awaits their confirms together. Returns one result per job, in order.
@@ -193,7 +193,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.publisher.publish_many(jobs.iter().map(Envelope::new).collect())
+        self.publisher.clone().publish_many(&mut jobs.iter().map(Envelope::new))
     }
 
     /// Starts a batch: jobs of different types that are enqueued together.

@@ -1,6 +1,6 @@
 //! Jobs of different types that are enqueued together.
 
-use std::{fmt, marker::PhantomData};
+use std::{fmt, marker::PhantomData, sync::Arc};
 
 use futures_util::future::{join, join_all};
 use uuid::Uuid;
@@ -20,13 +20,13 @@ use crate::{
 /// [`Producer::batch`](crate::Producer::batch).
 #[must_use = "a batch is enqueued by `enqueue()`"]
 pub struct Batch<Q> {
-    publisher: Publisher,
+    publisher: Arc<Publisher>,
     jobs: Vec<(Result<Envelope>, PublishMode)>,
     set: PhantomData<fn() -> Q>,
 }
 
 impl<Q: 'static> Batch<Q> {
-    pub(super) fn new(publisher: Publisher) -> Self {
+    pub(super) fn new(publisher: Arc<Publisher>) -> Self {
         Batch { publisher, jobs: Vec::new(), set: PhantomData }
     }
 
@@ -58,11 +58,11 @@ impl<Q: 'static> Batch<Q> {
                 indices.push(index);
                 now.push(envelope);
             } else {
-                let publishing = self.publisher.publish(envelope, mode);
+                let publishing = self.publisher.clone().publish(envelope, mode);
                 later.push(async move { (index, publishing.await) });
             }
         }
-        let now = self.publisher.publish_many(now);
+        let now = self.publisher.publish_many(&mut now.into_iter());
         Box::pin(async move {
             let (now, later) = join(now, join_all(later)).await;
             let mut results: Vec<_> = indices.into_iter().zip(now).chain(later).collect();

@@ -1,7 +1,11 @@
 //! Publishes envelopes and reports them to observers. `Publisher` has no type parameters, so it is compiled
 //! once and not for each queue set.
 
-use std::{slice, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice,
+    sync::Arc,
+};
 
 use tokio::time::Instant;
 use tracing::Instrument;
@@ -21,13 +25,14 @@ use crate::{
 #[derive(Clone)]
 pub(super) struct Publisher {
     backend: Arc<dyn Backend>,
-    observers: PublishObservers,
+    /// Observers by queue name. Empty if the producer has no observers.
+    observers: BTreeMap<&'static str, Observers>,
     propagation: Propagation,
 }
 
 impl Publisher {
-    pub(super) fn new(backend: Arc<dyn Backend>) -> Self {
-        Publisher { backend, observers: PublishObservers::default(), propagation: Propagation::default() }
+    pub(super) fn new(backend: Arc<dyn Backend>) -> Arc<Self> {
+        Arc::new(Publisher { backend, observers: BTreeMap::new(), propagation: Propagation::default() })
     }
 
     pub(super) fn add_observer(
@@ -35,7 +40,12 @@ impl Publisher {
         queues: impl Iterator<Item = &'static str>,
         observer: impl Observer,
     ) {
-        self.observers = self.observers.with(queues, observer);
+        let added = Observers::default().with(observer);
+        // Several members of a queue set may have the same name.
+        for queue in queues.collect::<BTreeSet<_>>() {
+            let observers = self.observers.entry(queue).or_default();
+            *observers = observers.concat(&added.within(Scope::Queue(queue)));
+        }
     }
 
     pub(super) fn set_propagator(&mut self, propagator: Arc<impl Propagator>) {
@@ -43,29 +53,35 @@ impl Publisher {
     }
 
     pub(super) fn publish(
-        &self,
+        self: Arc<Self>,
         envelope: Result<Envelope>,
         mode: PublishMode,
     ) -> BoxFuture<'static, Result<Uuid>> {
-        let (backend, propagation) = (self.backend.clone(), self.propagation.clone());
-        let timer = self.observers.start_timer(mode.operation());
+        // With `?` inside the future, the future would store the envelope twice.
+        let mut envelope = match envelope {
+            Ok(envelope) => envelope,
+            Err(error) => return Box::pin(async { Err(error) }),
+        };
+        let started_at = self.start_timer();
         Box::pin(async move {
-            let mut envelope = envelope?;
-            let span = propagation.enqueue(slice::from_mut(&mut envelope));
+            let span = self.propagation.enqueue(slice::from_mut(&mut envelope));
             let publishing = async {
                 let published = match mode {
-                    PublishMode::Now => backend.publish(&envelope, None).await,
-                    PublishMode::After(delay) => backend.publish(&envelope, Some(delay)).await,
-                    PublishMode::Deferred(delay) => backend.defer(&envelope, delay).await,
+                    PublishMode::Now => self.backend.publish(&envelope, None).await,
+                    PublishMode::After(delay) => self.backend.publish(&envelope, Some(delay)).await,
+                    PublishMode::Deferred(delay) => self.backend.defer(&envelope, delay).await,
                 };
-                timer.record(&envelope.queue, &published);
+                self.report(&envelope.queue, mode.operation(), started_at, &published);
                 published.map(|()| envelope.job_id)
             };
             publishing.instrument(span).await
         })
     }
 
-    pub(super) fn publish_many(&self, jobs: Vec<Result<Envelope>>) -> BoxFuture<'static, Vec<Result<Uuid>>> {
+    pub(super) fn publish_many(
+        self: Arc<Self>,
+        jobs: &mut dyn ExactSizeIterator<Item = Result<Envelope>>,
+    ) -> BoxFuture<'static, Vec<Result<Uuid>>> {
         let mut envelopes = Vec::with_capacity(jobs.len());
         let mut results: Vec<Result<Uuid>> = Vec::with_capacity(jobs.len());
         for job in jobs {
@@ -74,14 +90,13 @@ impl Publisher {
                 envelopes[envelopes.len() - 1].job_id
             }));
         }
-        let (backend, propagation) = (self.backend.clone(), self.propagation.clone());
-        let timer = self.observers.start_timer(Operation::Enqueue);
+        let started_at = self.start_timer();
         Box::pin(async move {
-            let span = propagation.enqueue(&mut envelopes);
+            let span = self.propagation.enqueue(&mut envelopes);
             let publishing = async {
-                let published = backend.publish_many(&envelopes).await;
+                let published = self.backend.publish_many(&envelopes).await;
                 for (envelope, result) in envelopes.iter().zip(&published) {
-                    timer.record(&envelope.queue, result);
+                    self.report(&envelope.queue, Operation::Enqueue, started_at, result);
                 }
                 published
             };
@@ -96,54 +111,17 @@ impl Publisher {
             results
         })
     }
-}
 
-/// A producer's observers, by queue name. `None` if the producer has no observers.
-#[derive(Clone, Default)]
-struct PublishObservers(Option<Arc<[(&'static str, Observers)]>>);
-
-/// Timer for one publish or one batch. It reads the clock only if there are observers.
-struct PublishTimer {
-    observers: PublishObservers,
-    operation: Operation,
-    started_at: Option<Instant>,
-}
-
-impl PublishObservers {
-    /// Returns the observers of `queues`, with `observer` added for each queue.
-    fn with(&self, queues: impl Iterator<Item = &'static str>, observer: impl Observer) -> Self {
-        let observer = Arc::new(observer);
-        let add_to_queue = |queue| {
-            let added = Observers::default().with(observer.clone()).within(Scope::Queue(queue));
-            (queue, self.for_queue(queue).map_or(added.clone(), |before| before.concat(&added)))
-        };
-        PublishObservers(Some(queues.map(add_to_queue).collect()))
+    /// Returns the current time, or `None` if the producer has no observers.
+    fn start_timer(&self) -> Option<Instant> {
+        (!self.observers.is_empty()).then(Instant::now)
     }
 
-    fn for_queue(&self, queue: &str) -> Option<&Observers> {
-        self.0
-            .iter()
-            .flat_map(|all| all.iter())
-            .find(|(name, _)| *name == queue)
-            .map(|(_, observers)| observers)
-    }
-
-    fn start_timer(&self, operation: Operation) -> PublishTimer {
-        PublishTimer {
-            observers: self.clone(),
-            operation,
-            started_at: self.0.as_ref().map(|_| Instant::now()),
-        }
-    }
-}
-
-impl PublishTimer {
     /// Reports the result and the duration of one publish to the observers of `queue`.
-    fn record(&self, queue: &str, result: &Result<()>) {
-        let (Some(started_at), Some(observers)) = (self.started_at, self.observers.for_queue(queue)) else {
-            return;
-        };
-        let (operation, took, error) = (self.operation, started_at.elapsed(), result.as_ref().err());
-        observers.tell(&Observation::Published { queue, operation, took, error });
+    fn report(&self, queue: &str, operation: Operation, started_at: Option<Instant>, result: &Result<()>) {
+        if let (Some(started_at), Some(observers)) = (started_at, self.observers.get(queue)) {
+            let (took, error) = (started_at.elapsed(), result.as_ref().err());
+            observers.tell(&Observation::Published { queue, operation, took, error });
+        }
     }
 }
