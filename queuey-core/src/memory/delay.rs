@@ -39,11 +39,13 @@ pub(super) fn due_after(delay: Duration, kind: QueueKind) -> Result<Instant> {
     Ok(Instant::now() + delay)
 }
 
-impl<T> DelayQueue<T> {
-    pub(super) fn new() -> Self {
+impl<T> Default for DelayQueue<T> {
+    fn default() -> Self {
         DelayQueue { delayed: BTreeMap::new(), next_number: 0 }
     }
+}
 
+impl<T> DelayQueue<T> {
     pub(super) fn insert(&mut self, due: Instant, item: T) {
         self.delayed.insert((due, self.next_number), item);
         self.next_number += 1;

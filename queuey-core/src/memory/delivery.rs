@@ -17,7 +17,7 @@ use tokio::time::{Sleep, sleep_until};
 use super::{
     body::Body,
     delay::deferral_delay,
-    history::{AckHistory, AckKind, AckedDelivery},
+    history::{AckHistory, AckKind},
     queue::{MemoryQueue, Message, MessageMeta},
 };
 use crate::{
@@ -77,11 +77,7 @@ impl Consumer {
                 let (bytes, reason) = &*malformed;
                 let reported = bytes.get(..MAX_REPORTED_BODY_BYTES).unwrap_or(bytes).to_vec();
                 let reason = reason.clone();
-                self.successor_queue.dead_letter(
-                    Message { body: Body::Malformed(malformed), meta },
-                    "malformed",
-                    "",
-                );
+                self.successor_queue.dead_letter(Body::Malformed(malformed), "malformed", "");
                 let queue = self.successor_queue.config().name.clone();
                 Err(Error::Malformed { queue, reason, body: error::Body(reported) })
             }
@@ -107,7 +103,7 @@ impl Stream for ConsumerStream {
     type Item = Result<Box<dyn Delivery>>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let consumer = self.consumer.clone();
+        let ConsumerStream { consumer, next_due } = &mut *self;
         consumer.waker.register(cx.waker());
         loop {
             if consumer.closed.is_cancelled() {
@@ -116,12 +112,11 @@ impl Stream for ConsumerStream {
             if consumer.is_full() {
                 return Poll::Pending;
             }
-            let next_due = match consumer.queue.pop_or_register(&consumer.waker) {
+            *next_due = match consumer.queue.pop_or_register(&consumer.waker) {
                 Ok(message) => return Poll::Ready(Some(consumer.deliver(message))),
-                Err(next_due) => next_due,
+                Err(due) => due.map(|due| Box::pin(sleep_until(due))),
             };
-            self.next_due = next_due.map(|due| Box::pin(sleep_until(due)));
-            match &mut self.next_due {
+            match next_due {
                 Some(sleep) => ready!(sleep.as_mut().poll(cx)),
                 None => return Poll::Pending,
             }
@@ -147,7 +142,7 @@ impl MemoryDelivery {
         if self.consumer.closed.is_cancelled() {
             return Err(Error::ShutDown);
         }
-        let queue = &self.consumer.successor_queue.clone();
+        let queue = &self.consumer.successor_queue;
         let kind = match settlement {
             Settlement::Requeue => {
                 self.requeue_unsettled(true);
@@ -155,46 +150,29 @@ impl MemoryDelivery {
             }
             Settlement::DeadLetter { cause, reason } => {
                 if let Some(envelope) = self.envelope.take() {
-                    let message = Message { body: Body::Job(envelope), meta: self.meta };
-                    queue.dead_letter(message, cause.as_str(), &reason);
-                    self.consumer.release_prefetch();
+                    queue.dead_letter(Body::Job(envelope), cause.as_str(), &reason);
                 }
-                return Ok(());
+                None
             }
-            Settlement::Redeliver { next } => {
-                queue.publish_at_top_priority(next)?;
-                self.take_envelope();
-                return Ok(());
-            }
-            Settlement::Rejoin { next } => {
-                queue.publish(next, Duration::ZERO)?;
-                self.take_envelope();
-                return Ok(());
-            }
-            Settlement::Ack => AckKind::Succeeded,
-            Settlement::Discard => AckKind::Discarded,
+            Settlement::Redeliver { next } => queue.publish_at_top_priority(next).map(|()| None)?,
+            Settlement::Rejoin { next } => queue.publish(next, Duration::ZERO).map(|()| None)?,
+            Settlement::Ack => Some(AckKind::Succeeded),
+            Settlement::Discard => Some(AckKind::Discarded),
             Settlement::Retry { next, delay } => {
                 queue.publish(next, delay)?;
-                AckKind::Retried
+                Some(AckKind::Retried)
             }
             Settlement::Defer { next, delay } => {
                 queue.publish(next, deferral_delay(delay))?;
-                AckKind::Deferred
+                Some(AckKind::Deferred)
             }
         };
-        if let Some(envelope) = self.take_envelope() {
-            self.consumer.history.record(AckedDelivery { queue: queue.clone(), envelope, kind });
+        if let (Some(envelope), Some(kind)) = (self.envelope.take(), kind) {
+            self.consumer.history.record(queue, envelope, kind);
         }
+        // This comes last, so that the history is complete when the queue is idle.
+        self.consumer.release_prefetch();
         Ok(())
-    }
-
-    /// Takes the envelope and frees its prefetch slot. Returns `None` if the delivery is already settled.
-    fn take_envelope(&mut self) -> Option<Box<Envelope>> {
-        let envelope = self.envelope.take();
-        if envelope.is_some() {
-            self.consumer.release_prefetch();
-        }
-        envelope
     }
 
     /// Requeues the message unless it is settled. `is_explicit` is false if the delivery was dropped.

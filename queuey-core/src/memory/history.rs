@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use super::queue::MemoryQueue;
@@ -42,17 +42,12 @@ struct HistoryState {
     bytes: usize,
 }
 
-pub(super) struct AckedDelivery {
-    /// The queue that the delivery counts for. The envelope may name another queue.
-    pub(super) queue: Arc<MemoryQueue>,
-    pub(super) envelope: Box<Envelope>,
-    pub(super) kind: AckKind,
-}
-
-impl AckedDelivery {
-    fn size(&self) -> usize {
-        self.envelope.estimated_size() + ENTRY_OVERHEAD_BYTES
-    }
+struct AckedDelivery {
+    /// Id of the queue that the delivery counts for. The envelope may name another queue.
+    queue_id: usize,
+    envelope: Box<Envelope>,
+    kind: AckKind,
+    bytes: usize,
 }
 
 impl HistoryState {
@@ -62,16 +57,17 @@ impl HistoryState {
 
     fn evict_oldest(&mut self) -> Option<AckedDelivery> {
         let first = self.deliveries.pop_front()?;
-        self.bytes -= first.size();
+        self.bytes -= first.bytes;
         Some(first)
     }
 }
 
 impl AckHistory {
-    pub(super) fn record(&self, acked: AckedDelivery) {
+    pub(super) fn record(&self, queue: &MemoryQueue, envelope: Box<Envelope>, kind: AckKind) {
+        let bytes = envelope.estimated_size() + ENTRY_OVERHEAD_BYTES;
         let mut state = self.lock();
-        state.bytes += acked.size();
-        state.deliveries.push_back(acked);
+        state.bytes += bytes;
+        state.deliveries.push_back(AckedDelivery { queue_id: queue.id, envelope, kind, bytes });
         // Usually one entry is evicted, and then the vector doesn't allocate.
         let (mut evicted, mut more) = (None, Vec::new());
         while state.is_over_limit() {
@@ -82,13 +78,9 @@ impl AckHistory {
         drop((evicted, more));
     }
 
-    pub(super) fn for_queue(
-        &self,
-        queue: &Arc<MemoryQueue>,
-        filter: impl Fn(AckKind) -> bool,
-    ) -> Vec<Envelope> {
+    pub(super) fn for_queue(&self, queue: &MemoryQueue, filter: impl Fn(AckKind) -> bool) -> Vec<Envelope> {
         let state = self.lock();
-        let of_queue = state.deliveries.iter().filter(|acked| Arc::ptr_eq(&acked.queue, queue));
+        let of_queue = state.deliveries.iter().filter(|acked| acked.queue_id == queue.id);
         of_queue.filter(|acked| filter(acked.kind)).map(|acked| (*acked.envelope).clone()).collect()
     }
 
@@ -108,18 +100,14 @@ mod tests {
 
     #[test]
     fn the_history_is_bounded_in_entries_and_bytes() {
-        let queue = Arc::new(MemoryQueue::new(QueueConfig::new("q")));
+        let queue = MemoryQueue::new(QueueConfig::new("q"));
         let history = AckHistory::default();
         let record = |bytes: usize, count: usize| {
             for number in 0..count {
                 let mut envelope = Envelope::raw("job", "q", Default::default());
                 envelope.metadata.insert("text".to_owned(), "x".repeat(bytes));
                 envelope.enqueued_at_ms = number as u64;
-                history.record(AckedDelivery {
-                    queue: queue.clone(),
-                    envelope: Box::new(envelope),
-                    kind: AckKind::Succeeded,
-                });
+                history.record(&queue, Box::new(envelope), AckKind::Succeeded);
             }
             history.all()
         };

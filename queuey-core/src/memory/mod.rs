@@ -2,7 +2,7 @@
 
 use std::{
     any::Any,
-    collections::{HashMap, hash_map::Entry as MapEntry},
+    collections::BTreeMap,
     fmt,
     sync::{Arc, PoisonError, RwLock, atomic::Ordering::SeqCst},
     time::Duration,
@@ -76,7 +76,7 @@ pub struct MemoryBackend(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    queues: RwLock<HashMap<String, Arc<MemoryQueue>>>,
+    queues: RwLock<BTreeMap<String, Arc<MemoryQueue>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
@@ -162,9 +162,7 @@ impl MemoryBackend {
 
     /// Returns the sorted names of the declared queues, without dead-letter queues.
     pub fn queue_names(&self) -> Vec<String> {
-        let mut names: Vec<String> = self.0.queues().keys().cloned().collect();
-        names.sort_unstable();
-        names
+        self.0.queues().keys().cloned().collect()
     }
 
     /// Returns the configuration that a queue was first declared with, or `None` if it is undeclared.
@@ -191,7 +189,7 @@ impl MemoryBackend {
 }
 
 impl Shared {
-    fn queues(&self) -> std::sync::RwLockReadGuard<'_, HashMap<String, Arc<MemoryQueue>>> {
+    fn queues(&self) -> std::sync::RwLockReadGuard<'_, BTreeMap<String, Arc<MemoryQueue>>> {
         self.queues.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -200,8 +198,7 @@ impl Shared {
     fn expect_queue(&self, name: &str) -> Arc<MemoryQueue> {
         let queues = self.queues();
         let Some(queue) = queues.get(name) else {
-            let mut names: Vec<&str> = queues.keys().map(String::as_str).collect();
-            names.sort_unstable();
+            let names: Vec<&str> = queues.keys().map(String::as_str).collect();
             let listed =
                 if names.is_empty() { "none".to_owned() } else { format!("`{}`", names.join("`, `")) };
             panic!(
@@ -233,11 +230,18 @@ impl Shared {
             }
         }
         for config in configs {
-            if let MapEntry::Vacant(entry) = queues.entry(config.name.clone()) {
-                entry.insert(Arc::new(MemoryQueue::new(config.clone())));
-            }
+            queues.entry(config.name.clone()).or_insert_with(|| Arc::new(MemoryQueue::new(config.clone())));
         }
         Ok(())
+    }
+
+    fn subscribe(
+        &self,
+        queue: Arc<MemoryQueue>,
+        successors: Arc<MemoryQueue>,
+        prefetch: u16,
+    ) -> DeliveryStream {
+        Consumer::subscribe(queue, successors, &self.history, &self.closed, prefetch)
     }
 
     fn publish(&self, envelope: &Envelope, delay: Option<Duration>) -> Result<()> {
@@ -275,13 +279,7 @@ impl Backend for MemoryBackend {
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move {
             let declared = self.0.get_queue(&queue.name)?;
-            Ok(Consumer::subscribe(
-                declared.clone(),
-                declared,
-                &self.0.history,
-                &self.0.closed,
-                queue.prefetch,
-            ))
+            Ok(self.0.subscribe(declared.clone(), declared, queue.prefetch))
         })
     }
 
@@ -294,9 +292,7 @@ impl Backend for MemoryBackend {
         Box::pin(async move {
             let declared = self.0.get_queue(&queue.name)?;
             let old = self.0.queues().get(old).cloned().ok_or_else(|| Error::NoQueue(old.to_owned()))?;
-            let deliveries =
-                Consumer::subscribe(old, declared, &self.0.history, &self.0.closed, queue.prefetch);
-            Ok(Box::pin(deliveries.take_until(stop)) as DeliveryStream)
+            Ok(self.0.subscribe(old, declared, queue.prefetch).take_until(stop).boxed())
         })
     }
 
@@ -336,7 +332,6 @@ impl Backend for MemoryBackend {
             let mut health = Health { connected: !self.is_closed(), ..Health::default() };
             if health.connected {
                 health.consuming = consumed.map(|queue| queue.config().name.clone()).collect();
-                health.consuming.sort_unstable();
             }
             health
         })

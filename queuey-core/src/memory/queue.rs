@@ -31,7 +31,11 @@ const MAX_QUORUM_PRIORITY: u8 = 31;
 /// Maximum message size, the default of RabbitMQ 4.x.
 const MAX_MESSAGE_BYTES: usize = 16 * 1024 * 1024;
 
+static NEXT_QUEUE_ID: AtomicUsize = AtomicUsize::new(0);
+
 pub(super) struct MemoryQueue {
+    /// Number that is unique in this process.
+    pub(super) id: usize,
     config: QueueConfig,
     /// Number of unsettled deliveries over all consumers.
     pub(super) unsettled: AtomicUsize,
@@ -39,6 +43,7 @@ pub(super) struct MemoryQueue {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     /// Ready messages by priority, the highest first. Each level is sorted by sequence number.
     ready: BTreeMap<Reverse<u8>, VecDeque<Message>>,
@@ -96,17 +101,8 @@ impl Message {
 
 impl MemoryQueue {
     pub(super) fn new(config: QueueConfig) -> Self {
-        let state = State {
-            ready: BTreeMap::new(),
-            delayed: DelayQueue::new(),
-            dead: DeadLetterQueue::default(),
-            idle: Vec::new(),
-            consumers: Vec::new(),
-            next_sequence: 0,
-            activity: 0,
-        };
-        let unsettled = AtomicUsize::new(0);
-        MemoryQueue { config, unsettled, schedules: ScheduleQueue::default(), state: Mutex::new(state) }
+        let (id, unsettled) = (NEXT_QUEUE_ID.fetch_add(1, SeqCst), AtomicUsize::new(0));
+        MemoryQueue { id, config, unsettled, schedules: ScheduleQueue::default(), state: Mutex::default() }
     }
 
     pub(super) fn config(&self) -> &QueueConfig {
@@ -172,12 +168,8 @@ impl MemoryQueue {
         }
         let mut state = self.lock();
         if self.exceeds_delivery_limit(&message) {
-            self.dead_letter_locked(
-                &mut state,
-                message,
-                "redelivered",
-                "delivered too often without being settled",
-            );
+            let reason = "delivered too often without being settled";
+            self.dead_letter_locked(&mut state, message.body, "redelivered", reason);
             return;
         }
         let level = state.ready_at(message.meta.priority);
@@ -237,17 +229,17 @@ impl MemoryQueue {
         }
         if self.config.dead_letter_expired || self.config.kind == QueueKind::Quorum {
             for message in expired {
-                self.dead_letter_locked(state, message, "expired", "expired before it was consumed");
+                self.dead_letter_locked(state, message.body, "expired", "expired before it was consumed");
             }
         }
     }
 
-    pub(super) fn dead_letter(&self, message: Message, cause: &str, reason: &str) {
-        self.dead_letter_locked(&mut self.lock(), message, cause, reason);
+    pub(super) fn dead_letter(&self, body: Body, cause: &str, reason: &str) {
+        self.dead_letter_locked(&mut self.lock(), body, cause, reason);
     }
 
-    fn dead_letter_locked(&self, state: &mut State, message: Message, cause: &str, reason: &str) {
-        state.dead.add(&self.config.name, message.body, cause, reason.to_owned());
+    fn dead_letter_locked(&self, state: &mut State, body: Body, cause: &str, reason: &str) {
+        state.dead.add(&self.config.name, body, cause, reason.to_owned());
     }
 
     /// Calls `act` with the dead-letter queue, after processing expired messages.
