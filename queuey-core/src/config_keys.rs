@@ -19,10 +19,17 @@ where
     Ok(())
 }
 
-/// Implements `Deserialize` for a struct of `Option` fields, rejecting unknown and duplicate keys. The struct
-/// needs an `error_prefix()` method, which builds the start of an error from the keys read so far.
-macro_rules! impl_deserialize_keys {
-    ($keys:ident { $($key:ident),+ $(,)? } $expecting:literal) => {
+/// Defines a struct of `Option` fields with its serde form, which omits absent keys and rejects unknown and
+/// duplicate keys. The struct needs an `error_prefix()` method, which builds the start of an error from the
+/// keys read so far.
+macro_rules! config_keys {
+    ($expecting:literal, $(#[$doc:meta])* $visibility:vis struct $keys:ident { $($key:ident: $type:ty,)+ }) => {
+        $(#[$doc])*
+        #[derive(Debug, Default, serde::Serialize)]
+        $visibility struct $keys {
+            $(#[serde(skip_serializing_if = "Option::is_none")] $key: $type,)+
+        }
+
         impl<'de> serde::Deserialize<'de> for $keys {
             /// Deserializes the whole struct from a map.
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -58,4 +65,4 @@ macro_rules! impl_deserialize_keys {
         }
     };
 }
-pub(crate) use impl_deserialize_keys;
+pub(crate) use config_keys;

@@ -2,66 +2,29 @@
 
 use std::time::Duration;
 
+use queuey_syntax::duration::{self as syntax, ParseError, UNITS};
 use serde::{Deserialize, Deserializer, Serializer, de};
-
-/// Units with their lengths in milliseconds, longest first.
-const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// Parses integers with the units `ms`, `s`, `m`, `h` or `d`, such as `"500ms"`, `"2 m"` or `"1h 30m"`. A
 /// bare integer means seconds. Zero is an error.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let invalid = |why: &str| {
-        format!(
-            "`{text}` is not a duration: {why}; write integers with a unit of ms, s, m, h or d, such as \"1h 30m\""
-        )
+    let why = match syntax::parse(text) {
+        Ok(millis) => return Ok(Duration::from_millis(millis)),
+        Err(ParseError::Malformed(why) | ParseError::TooLong(why)) => why,
+        Err(ParseError::Zero) => "it is zero",
     };
-    let mut rest = text.trim();
-    let mut total: u64 = 0;
-    if rest.is_empty() {
-        return Err(invalid("it is empty"));
-    }
-    let is_bare = rest.bytes().all(|byte| byte.is_ascii_digit());
-    while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
-        let after = after.trim_start();
-        let (unit, after) =
-            after.split_at(after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len()));
-        let number: u64 = number.parse().map_err(|_| invalid("a whole number is missing or too large"))?;
-        let unit = if is_bare { "s" } else { unit };
-        let (_, millis) = UNITS
-            .iter()
-            .find(|(name, _)| *name == unit)
-            .ok_or_else(|| invalid("a unit is missing or unknown"))?;
-        total = number
-            .checked_mul(*millis)
-            .and_then(|part| total.checked_add(part))
-            .ok_or_else(|| invalid("it is too long"))?;
-        rest = after.trim_start();
-    }
-    if total == 0 { Err(invalid("it is zero")) } else { Ok(Duration::from_millis(total)) }
+    let advice = "write integers with a unit of ms, s, m, h or d, such as \"1h 30m\"";
+    Err(format!("`{text}` is not a duration: {why}; {advice}"))
 }
 
 /// Formats a duration, rounded up to whole milliseconds. [`parse`] accepts the result unless it is zero.
 pub(crate) fn format_exact(duration: Duration) -> String {
-    format_units(duration, UNITS.len())
+    syntax::format(duration.as_nanos().div_ceil(1_000_000), UNITS.len())
 }
 
 /// Formats the three largest non-zero units, for messages: `24d 20h 31m`.
 pub(crate) fn format_short(duration: Duration) -> String {
-    format_units(duration, 3)
-}
-
-fn format_units(duration: Duration, max_units: usize) -> String {
-    let mut rest = duration.as_nanos().div_ceil(1_000_000);
-    let mut parts = Vec::new();
-    for (unit, millis) in UNITS {
-        let count = rest / u128::from(millis);
-        rest %= u128::from(millis);
-        if count > 0 && parts.len() < max_units {
-            parts.push(format!("{count}{unit}"));
-        }
-    }
-    if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
+    syntax::format(duration.as_nanos().div_ceil(1_000_000), 3)
 }
 
 /// A duration in a configuration: a string that [`parse`] accepts, or a positive whole number of seconds.

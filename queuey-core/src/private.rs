@@ -35,10 +35,9 @@ pub fn schedules<const COUNT: usize>(schedules: [Schedule; COUNT]) -> Vec<Schedu
     schedules.into()
 }
 
-/// Creates a rate. Panics unless `count` is positive and `unit` is `s`, `m` or `h`, which the macro has
-/// checked.
-pub fn rate(count: u32, unit: char) -> Rate {
-    format!("{count}/{unit}").parse().unwrap_or_else(|error| unreachable!("{error}"))
+/// Parses a rate. Panics if `text` is invalid, which the macro has checked.
+pub fn rate(text: &str) -> Rate {
+    text.parse().unwrap_or_else(|error| unreachable!("{error}"))
 }
 
 /// Returns the queue of `Q` with this name, or `None` if there is none.

@@ -11,7 +11,7 @@ pub const DEFAULT_MAX_PRIORITY: u8 = 10;
 
 /// The longest delay that every backend and queue supports: 2^31 - 1 ms (24d 20h 31m 23.647s). Quorum queues
 /// on RabbitMQ support up to 388 days.
-pub const MAX_DELAY: Duration = Duration::from_millis((u32::MAX / 2) as u64);
+pub const MAX_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::MAX_DELAY_MS);
 
 mod keys;
 mod validate;
@@ -19,8 +19,9 @@ mod name;
 mod sets;
 
 pub use name::QueueName;
+pub use queuey_syntax::queue::{PAUSE_MARKER_SUFFIX, SCHEDULE_QUEUE_SUFFIX};
 pub use sets::QueueSets;
-pub use validate::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues};
+pub use validate::{QueueSuffixes, validate_queues};
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
 ///

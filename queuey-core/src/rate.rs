@@ -5,11 +5,9 @@
 
 use std::{fmt, num::NonZeroU32, str::FromStr, time::Duration};
 
+use queuey_syntax::rate::{UNITS, parse};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tokio::time::Instant;
-
-/// Units of a rate, with their lengths in seconds.
-const UNITS: [(&str, u64); 3] = [("s", 1), ("m", 60), ("h", 3_600)];
 
 /// A number of jobs per second, minute or hour: `50/s`, `100/m` or `10/h`.
 ///
@@ -52,10 +50,7 @@ impl FromStr for Rate {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid = || format!("`{text}` is not a rate; write `50/s`, `100/m` or `10/h`");
-        let (count, unit) = text.split_once('/').ok_or_else(invalid)?;
-        let unit = if unit.trim() == "min" { "m" } else { unit.trim() };
-        let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(invalid)?;
-        Ok(Rate { count: count.trim().parse().map_err(|_| invalid())?, seconds })
+        parse(text).map(|(count, seconds)| Rate { count, seconds }).ok_or_else(invalid)
     }
 }
 

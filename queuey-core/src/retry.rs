@@ -10,7 +10,7 @@ mod keys;
 pub use keys::RetryKeys;
 
 const DEFAULT_ATTEMPTS: u32 = 3;
-const DEFAULT_BASE_DELAY: Duration = Duration::from_secs(1);
+const DEFAULT_BASE_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::DEFAULT_BASE_MS);
 const DEFAULT_FACTOR: f64 = 2.0;
 const DEFAULT_MAX_DELAY: Duration = Duration::from_secs(5 * 60);
 

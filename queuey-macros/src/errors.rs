@@ -15,6 +15,11 @@ impl Errors {
         self.0.push(syn::Error::new(span, message));
     }
 
+    /// Reports `message` at the offending token. Does nothing if there is none.
+    pub(crate) fn push_if(&mut self, offender: Option<Span>, message: impl Display) {
+        self.0.extend(offender.map(|span| syn::Error::new(span, message)));
+    }
+
     /// Reports `message` with a span that covers all of `tokens`.
     pub(crate) fn push_spanned(&mut self, tokens: impl ToTokens, message: impl Display) {
         self.0.push(syn::Error::new_spanned(tokens, message));

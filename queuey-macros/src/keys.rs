@@ -46,6 +46,11 @@ impl<T> Key<T> {
         }
     }
 
+    /// Returns the span of the value if the value is valid and `matches`, otherwise `None`.
+    pub(crate) fn span_if(&self, matches: impl FnOnce(&T) -> bool) -> Option<Span> {
+        self.given().filter(|given| matches(&given.value)).map(|given| given.span)
+    }
+
     /// Returns the value, or `None` if the key is absent or invalid.
     pub(crate) fn value(&self) -> Option<&T> {
         self.given().map(|given| &given.value)
@@ -94,14 +99,9 @@ pub(crate) struct Keys<'e> {
 }
 
 impl<'e> Keys<'e> {
-    /// Parses the keys of every `#[name(…)]` in `attributes`. A bare `#[name]` has no keys.
-    pub(crate) fn from_attributes(attributes: &[Attribute], name: &str, errors: &'e mut Errors) -> Self {
-        Self::from_attributes_with_repeats(attributes, name, &[], errors)
-    }
-
     /// Parses the keys of every `#[name(…)]`, allowing the `repeated` keys once per attribute. Read the
-    /// repeated keys with [`take_repeated`](Self::take_repeated).
-    pub(crate) fn from_attributes_with_repeats(
+    /// repeated keys with [`take_repeated`](Self::take_repeated). A bare `#[name]` has no keys.
+    pub(crate) fn from_attributes(
         attributes: &[Attribute],
         name: &str,
         repeated: &'static [&'static str],

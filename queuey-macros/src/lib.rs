@@ -16,7 +16,6 @@ mod job;
 mod keys;
 mod paths;
 mod queues;
-mod rate;
 mod retry;
 #[cfg(test)]
 mod sizes;

@@ -1,8 +1,9 @@
 //! Resolves the path through which generated code calls the queuey runtime.
 
+use heck::ToUpperCamelCase;
 use proc_macro_crate::{FoundCrate, crate_name};
 use proc_macro2::{Ident, Span, TokenStream, TokenTree};
-use quote::{ToTokens, quote};
+use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::{Lit, Path};
 
 use crate::{duration::Millis, errors::Errors, keys::Key, value::Value};
@@ -28,6 +29,23 @@ impl RuntimePath {
     /// Generates a `Duration` expression.
     pub(crate) fn duration_expr(&self, Millis(millis): Millis) -> TokenStream {
         quote!(#self::ms(#millis))
+    }
+
+    /// Generates the builder call `.method(duration)`. Returns `None` if the key is absent or invalid.
+    pub(crate) fn duration_call(&self, method: &str, key: &Key<Millis>) -> Option<TokenStream> {
+        let (method, duration) = (format_ident!("{method}"), self.duration_expr(*key.value()?));
+        Some(quote!(.#method(#duration)))
+    }
+
+    /// Generates the path of the variant of the enum `name` that an attribute calls `word`.
+    pub(crate) fn variant(&self, name: &str, word: &str) -> TokenStream {
+        let [name, variant] = [name, word].map(|word| format_ident!("{}", word.to_upper_camel_case()));
+        quote!(#self::#name::#variant)
+    }
+
+    /// Generates the arguments `file!(), line!()`, which return the location of `span`.
+    pub(crate) fn location(&self, span: Span) -> TokenStream {
+        quote_spanned!(span=> #self::file!(), #self::line!())
     }
 
     /// Generates an `f64` expression from its bits, because a literal such as 3.14 would trigger a clippy

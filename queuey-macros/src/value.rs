@@ -2,11 +2,7 @@
 //!
 //! The readers ignore the invisible groups that wrap `macro_rules!` fragments.
 
-use std::{
-    fmt::{self, Display},
-    ops::RangeInclusive,
-    str::FromStr,
-};
+use std::{fmt::Display, ops::RangeInclusive, str::FromStr};
 
 use proc_macro2::{Ident, Span};
 use quote::ToTokens;
@@ -33,15 +29,10 @@ impl<'a> Value<'a> {
     /// Creates an "expected …" error for this value.
     pub(crate) fn expected_error(&self, expected: impl Display) -> syn::Error {
         let key = self.key.unraw();
+        let start = format!("`{key}`: expected {expected}");
         match self.expr {
-            Some(expr) => syn::Error::new_spanned(
-                expr,
-                format!("`{key}`: expected {expected}, found {}", DisplayExpr(expr)),
-            ),
-            None => syn::Error::new(
-                self.key.span(),
-                format!("`{key}`: expected {expected}, given as `{key} = …`"),
-            ),
+            Some(expr) => syn::Error::new_spanned(expr, format!("{start}, found {}", describe(expr))),
+            None => syn::Error::new(self.key.span(), format!("{start}, given as `{key} = …`")),
         }
     }
 
@@ -60,31 +51,34 @@ impl<'a> Value<'a> {
     }
 
     pub(crate) fn string(&self) -> syn::Result<String> {
-        const EXPECTED: &str = "a string such as \"mails\"";
-        match self.literal(EXPECTED)? {
-            Lit::Str(text) if text.suffix().is_empty() => Ok(text.value()),
-            _ => Err(self.expected_error(EXPECTED)),
-        }
+        self.text("a string such as \"mails\"", Some)
     }
 
-    /// Reads a string and returns its entry in `table`.
-    pub(crate) fn one_of<T: Copy>(&self, table: &[(&str, T)]) -> syn::Result<T> {
-        let words: Vec<_> = table.iter().map(|(word, _)| format!("{word:?}")).collect();
-        let expected = words.join(" or ");
-        let word = match self.literal(&expected)? {
-            Lit::Str(text) if text.suffix().is_empty() => text.value(),
-            _ => return Err(self.expected_error(expected)),
-        };
-        let entry = table.iter().find(|(name, _)| *name == word);
-        entry.map(|&(_, value)| value).ok_or_else(|| self.expected_error(expected))
+    /// Reads a string that is one of `words`.
+    pub(crate) fn one_of(&self, words: &[&'static str]) -> syn::Result<&'static str> {
+        let expected = format!("\"{}\"", words.join("\" or \""));
+        self.text(&expected, |text| words.iter().copied().find(|word| *word == text))
+    }
+
+    /// Reads a string and converts it with `parse`, which returns `None` for an invalid text.
+    pub(crate) fn text<T>(&self, expected: &str, parse: impl FnOnce(String) -> Option<T>) -> syn::Result<T> {
+        self.convert(expected, |literal| match literal {
+            Lit::Str(text) => parse(text.value()),
+            _ => None,
+        })
     }
 
     pub(crate) fn boolean(&self) -> syn::Result<bool> {
-        const EXPECTED: &str = "`true` or `false`";
-        match self.literal(EXPECTED)? {
-            Lit::Bool(flag) => Ok(flag.value),
-            _ => Err(self.expected_error(EXPECTED)),
-        }
+        self.convert("`true` or `false`", |literal| match literal {
+            Lit::Bool(flag) => Some(flag.value),
+            _ => None,
+        })
+    }
+
+    /// Reads a literal without a suffix and converts it with `read`, which returns `None` for an invalid one.
+    pub(crate) fn convert<T>(&self, expected: &str, read: impl FnOnce(&Lit) -> Option<T>) -> syn::Result<T> {
+        let literal = Some(self.literal(expected)?).filter(|literal| literal.suffix().is_empty());
+        literal.and_then(read).ok_or_else(|| self.expected_error(expected))
     }
 
     /// Reads an integer within `range`. Any base and underscores are allowed.
@@ -108,15 +102,12 @@ impl<'a> Value<'a> {
 
     /// Reads a finite number above zero.
     pub(crate) fn positive_number(&self) -> syn::Result<f64> {
-        const EXPECTED: &str = "a number above 0 such as 2.0, without a suffix";
-        let number: Option<f64> = match self.literal(EXPECTED)? {
-            Lit::Float(float) if float.suffix().is_empty() => float.base10_parse().ok(),
-            Lit::Int(int) if int.suffix().is_empty() => int.base10_digits().parse().ok(),
+        let parse = |digits: &str| digits.parse().ok().filter(|n: &f64| n.is_finite() && *n > 0.0);
+        self.convert("a number above 0 such as 2.0, without a suffix", |literal| match literal {
+            Lit::Float(float) => parse(float.base10_digits()),
+            Lit::Int(int) => parse(int.base10_digits()),
             _ => None,
-        };
-        number
-            .filter(|number| number.is_finite() && *number > 0.0)
-            .ok_or_else(|| self.expected_error(EXPECTED))
+        })
     }
 
     /// Reads a path. Qualified paths such as `<T>::A` are rejected.
@@ -154,21 +145,13 @@ fn ungrouped(mut expr: &Expr) -> &Expr {
     expr
 }
 
-/// Formatter for an expression in an error message. A long expression prints as "something else".
-struct DisplayExpr<'a>(&'a Expr);
-
-impl Display for DisplayExpr<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MAX_DISPLAY_CHARS: usize = 60;
-        let text = match self.0 {
-            // Token streams would print `-1` as `- 1`.
-            Expr::Unary(ExprUnary { op: UnOp::Neg(_), expr, .. }) => format!("-{}", expr.to_token_stream()),
-            other => other.to_token_stream().to_string(),
-        };
-        if text.chars().count() <= MAX_DISPLAY_CHARS {
-            write!(f, "`{text}`")
-        } else {
-            f.write_str("something else")
-        }
-    }
+/// Formats an expression for an error message. A long expression is "something else".
+fn describe(expr: &Expr) -> String {
+    const MAX_DISPLAY_CHARS: usize = 60;
+    let text = match expr {
+        // Token streams would print `-1` as `- 1`.
+        Expr::Unary(ExprUnary { op: UnOp::Neg(_), expr, .. }) => format!("-{}", expr.to_token_stream()),
+        other => other.to_token_stream().to_string(),
+    };
+    if text.chars().count() <= MAX_DISPLAY_CHARS { format!("`{text}`") } else { "something else".to_owned() }
 }

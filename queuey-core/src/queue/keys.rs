@@ -3,35 +3,27 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{QueueConfig, QueueKind};
-use crate::{config_keys::impl_deserialize_keys, duration::ConfigDuration, rate::Rate, retry::RetryPolicy};
+use crate::{config_keys::config_keys, duration::ConfigDuration, rate::Rate, retry::RetryPolicy};
 
-/// The serde form of a [`QueueConfig`].
-#[derive(Default, Serialize)]
-struct Keys {
-    name: Option<String>,
-    prefetch: Option<u16>,
-    durable: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message_ttl: Option<ConfigDuration>,
-    max_priority: Option<u8>,
-    kind: Option<QueueKind>,
-    redelivery_limit: Option<u32>,
-    dead_letter_expired: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ack_timeout: Option<ConfigDuration>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    max_deferrals: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rate: Option<Rate>,
-    retry: Option<RetryPolicy>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    drains: Option<String>,
+config_keys! {
+    "the keys of a queue",
+    /// The serde form of a [`QueueConfig`].
+    struct Keys {
+        name: Option<String>,
+        prefetch: Option<u16>,
+        durable: Option<bool>,
+        message_ttl: Option<ConfigDuration>,
+        max_priority: Option<u8>,
+        kind: Option<QueueKind>,
+        redelivery_limit: Option<u32>,
+        dead_letter_expired: Option<bool>,
+        ack_timeout: Option<ConfigDuration>,
+        max_deferrals: Option<u32>,
+        rate: Option<Rate>,
+        retry: Option<RetryPolicy>,
+        drains: Option<String>,
+    }
 }
-
-impl_deserialize_keys!(Keys {
-    name, prefetch, durable, message_ttl, max_priority, kind, redelivery_limit, dead_letter_expired, ack_timeout,
-    max_deferrals, rate, retry, drains,
-} "the keys of a queue");
 
 impl Keys {
     fn error_prefix(&self) -> String {
@@ -39,11 +31,10 @@ impl Keys {
     }
 }
 
-impl TryFrom<Keys> for QueueConfig {
-    type Error = &'static str;
-
-    fn try_from(keys: Keys) -> Result<Self, Self::Error> {
-        let name = keys.name.ok_or("a queue needs a `name`")?;
+impl<'de> Deserialize<'de> for QueueConfig {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let keys = Keys::deserialize(deserializer)?;
+        let Some(name) = keys.name else { return Err(de::Error::custom("a queue needs a `name`")) };
         let config = QueueConfig::new(name).kind(keys.kind.unwrap_or_default());
         Ok(QueueConfig {
             prefetch: keys.prefetch.unwrap_or(config.prefetch),
@@ -62,9 +53,10 @@ impl TryFrom<Keys> for QueueConfig {
     }
 }
 
-impl From<QueueConfig> for Keys {
-    fn from(config: QueueConfig) -> Self {
-        Keys {
+impl Serialize for QueueConfig {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let config = self.clone();
+        let keys = Keys {
             name: Some(config.name),
             prefetch: Some(config.prefetch),
             durable: Some(config.durable),
@@ -78,18 +70,7 @@ impl From<QueueConfig> for Keys {
             rate: config.rate,
             retry: Some(config.retry),
             drains: config.drains,
-        }
-    }
-}
-
-impl Serialize for QueueConfig {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Keys::from(self.clone()).serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for QueueConfig {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Keys::deserialize(deserializer)?.try_into().map_err(de::Error::custom)
+        };
+        keys.serialize(serializer)
     }
 }

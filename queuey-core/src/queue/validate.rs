@@ -2,6 +2,8 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use queuey_syntax::queue::companion_role;
+
 use super::{QueueConfig, QueueKind};
 use crate::error::{Error, Result};
 
@@ -82,12 +84,6 @@ fn validate_name(name: &str, suffixes: QueueSuffixes<'_>) -> Result<(), String> 
     }
 }
 
-/// Name suffix of the queue that stores the state of a queue's schedules.
-pub const SCHEDULE_QUEUE_SUFFIX: &str = ".cron";
-
-/// Name suffix of the marker queue whose existence pauses a queue.
-pub const PAUSE_MARKER_SUFFIX: &str = ".paused";
-
 /// Suffixes that a backend appends to a queue's name to name its dead-letter queue and its hold queues.
 #[derive(Debug, Clone, Copy)]
 pub struct QueueSuffixes<'a> {
@@ -100,19 +96,6 @@ pub struct QueueSuffixes<'a> {
 impl QueueSuffixes<'static> {
     /// The default suffixes.
     pub const DEFAULT: QueueSuffixes<'static> = QueueSuffixes { dead: ".dead", hold: ".deferred" };
-}
-
-impl QueueSuffixes<'_> {
-    /// Returns `true` if `name` is the dead-letter queue, a hold queue, the schedule queue or the pause
-    /// marker of the queue `owner`.
-    fn is_derived_name(self, owner: &str, name: &str) -> bool {
-        let Some(rest) = name.strip_prefix(owner) else { return false };
-        let digits = rest.strip_prefix(self.hold).and_then(|rest| rest.strip_prefix('.'));
-        rest == self.dead
-            || rest == SCHEDULE_QUEUE_SUFFIX
-            || rest == PAUSE_MARKER_SUFFIX
-            || digits.is_some_and(|d| !d.is_empty() && d.bytes().all(|b| b.is_ascii_digit()))
-    }
 }
 
 /// Validates queues that are declared together: the settings of each queue, and conflicts between their
@@ -130,20 +113,20 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
             return Err(invalid(config, "it is declared twice, with different settings".to_owned()));
         }
     }
+    let owner_of = |name: &str| {
+        let is_owner = |owner: &&str| companion_role(name, owner, (suffixes.dead, suffixes.hold)).is_some();
+        possible_owners(name).filter(is_owner).find_map(|owner| Some(&seen.get(owner)?.name))
+    };
     let mut drained: HashMap<&str, &QueueConfig> = HashMap::new();
     for config in configs {
-        if let Some(owner) = possible_owners(&config.name)
-            .find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, &config.name))
-        {
+        if let Some(owner) = owner_of(&config.name) {
             let why = format!(
                 "the name belongs to queue `{owner}` (as its dead-letter queue, schedule queue, pause marker or hold queue); choose another name"
             );
             return Err(invalid(config, why));
         }
         let Some(old) = &config.drains else { continue };
-        if let Some(owner) =
-            possible_owners(old).find(|o| seen.contains_key(o) && suffixes.is_derived_name(o, old))
-        {
+        if let Some(owner) = owner_of(old) {
             let why = format!("`drains`: `{old}` belongs to queue `{owner}` and can't be drained");
             return Err(invalid(config, why));
         }

@@ -8,7 +8,7 @@ use jiff::{
     Timestamp,
     tz::{TimeZone, TimeZoneDatabase},
 };
-use queuey_cron::Cron;
+use queuey_syntax::cron::Cron;
 
 use crate::duration::{format_exact, parse};
 

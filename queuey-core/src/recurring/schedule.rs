@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use queuey_cron::Cron;
+use queuey_syntax::cron::Cron;
 
 use super::{
     leader::ScheduleRule,

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use queuey_syntax::retry::{BACKOFFS, DEFAULT_BACKOFF};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{
@@ -13,43 +14,38 @@ use super::{
     RetryPolicy,
 };
 use crate::{
-    config_keys::impl_deserialize_keys,
+    config_keys::config_keys,
     duration::{ConfigDuration, format_exact},
 };
 
-/// The keys of `retry(...)`, in an attribute or a configuration, before defaults are filled in.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct RetryKeys {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    max_attempts: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    backoff: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    delay: Option<ConfigDuration>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    base: Option<ConfigDuration>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    factor: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    max: Option<ConfigDuration>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    delays: Option<Vec<ConfigDuration>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    jitter: Option<JitterKey>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    give_up_after: Option<ConfigDuration>,
+config_keys! {
+    "the keys of a retry policy",
+    /// The keys of `retry(...)`, in an attribute or a configuration, before defaults are filled in.
+    pub struct RetryKeys {
+        max_attempts: Option<u32>,
+        backoff: Option<String>,
+        delay: Option<ConfigDuration>,
+        base: Option<ConfigDuration>,
+        factor: Option<f64>,
+        max: Option<ConfigDuration>,
+        delays: Option<Vec<ConfigDuration>>,
+        jitter: Option<JitterKey>,
+        give_up_after: Option<ConfigDuration>,
+    }
 }
 
-impl_deserialize_keys!(RetryKeys {
-    max_attempts, backoff, delay, base, factor, max, delays, jitter, give_up_after,
-} "the keys of a retry policy");
-
 /// Value of the `jitter` key: a boolean that switches full jitter on or off, or a fraction of the delay.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[serde(untagged)]
-enum JitterKey {
-    Full(bool),
-    Fraction(f64),
+#[derive(Debug, Clone, Copy)]
+struct JitterKey(Jitter);
+
+impl Serialize for JitterKey {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Jitter::Proportional(fraction) if fraction.is_nan() => serializer.serialize_f64(0.0),
+            Jitter::Proportional(fraction) => serializer.serialize_f64(fraction.clamp(0.0, 1.0)),
+            jitter => serializer.serialize_bool(jitter == Jitter::Full),
+        }
+    }
 }
 
 impl<'de> Deserialize<'de> for JitterKey {
@@ -63,11 +59,11 @@ impl<'de> Deserialize<'de> for JitterKey {
             }
 
             fn visit_bool<E>(self, full: bool) -> Result<JitterKey, E> {
-                Ok(JitterKey::Full(full))
+                Ok(JitterKey(full.into()))
             }
 
             fn visit_f64<E>(self, fraction: f64) -> Result<JitterKey, E> {
-                Ok(JitterKey::Fraction(fraction))
+                Ok(JitterKey(fraction.into()))
             }
         }
         deserializer.deserialize_any(Visitor)
@@ -109,12 +105,8 @@ impl RetryKeys {
         Self { delays: Some(delays.iter().copied().map(ConfigDuration).collect()), ..self }
     }
 
-    pub fn jitter(self, full: bool) -> Self {
-        Self { jitter: Some(JitterKey::Full(full)), ..self }
-    }
-
-    pub fn jitter_fraction(self, fraction: f64) -> Self {
-        Self { jitter: Some(JitterKey::Fraction(fraction)), ..self }
+    pub fn jitter(self, jitter: impl Into<Jitter>) -> Self {
+        Self { jitter: Some(JitterKey(jitter.into())), ..self }
     }
 
     pub fn give_up_after(self, age: Duration) -> Self {
@@ -137,15 +129,8 @@ impl RetryKeys {
             },
         };
         let policy = RetryPolicy::new(self.max_attempts.unwrap_or(DEFAULT_ATTEMPTS), backoff);
-        RetryPolicy {
-            jitter: match self.jitter {
-                None => policy.jitter,
-                Some(JitterKey::Full(full)) => full.into(),
-                Some(JitterKey::Fraction(fraction)) => fraction.into(),
-            },
-            give_up_after: self.give_up_after.map(|key| key.0),
-            ..policy
-        }
+        let jitter = self.jitter.map_or(policy.jitter, |key| key.0);
+        RetryPolicy { jitter, give_up_after: self.give_up_after.map(|key| key.0), ..policy }
     }
 
     /// Returns an empty prefix, because only the enclosing configuration knows the policy's owner.
@@ -153,19 +138,14 @@ impl RetryKeys {
         ""
     }
 
-    /// Validates the keys and builds the policy.
-    fn try_into_policy(self) -> Result<RetryPolicy, String> {
-        self.validate().map(|()| self.policy())
-    }
-
     /// Applies the checks of the `retry(...)` attribute. Deserialization has already rejected zero durations.
     fn validate(&self) -> Result<(), String> {
-        let kind = self.backoff.as_deref().unwrap_or("exponential");
+        let kind = self.backoff.as_deref().unwrap_or(DEFAULT_BACKOFF);
         let require_backoff = |key: &str, given: bool, of: &str| match given && kind != of {
             true => Err(format!("`{key}` belongs to backoff \"{of}\", not to \"{kind}\"")),
             false => Ok(()),
         };
-        if !["none", "fixed", "exponential", "steps"].contains(&kind) {
+        if !BACKOFFS.contains(&kind) {
             return Err(format!("backoff \"{kind}\" is unknown: use none, fixed, exponential or steps"));
         }
         require_backoff("delay", self.delay.is_some(), "fixed")?;
@@ -190,7 +170,7 @@ impl RetryKeys {
             return Err(format!("`base` ({}) is longer than `max`", format_exact(base)));
         }
         match self.jitter {
-            Some(JitterKey::Fraction(fraction)) if !(0.0..=1.0).contains(&fraction) => {
+            Some(JitterKey(Jitter::Proportional(fraction))) if !(0.0..=1.0).contains(&fraction) => {
                 Err("`jitter` is true, false or a fraction from 0 to 1".to_owned())
             }
             _ => Ok(()),
@@ -198,12 +178,12 @@ impl RetryKeys {
     }
 }
 
-impl From<&RetryPolicy> for RetryKeys {
-    fn from(policy: &RetryPolicy) -> Self {
+impl Serialize for RetryPolicy {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Serialize the effective values, because deserialization rejects zero.
         let non_zero = |delay: Duration| delay.max(MIN_DELAY);
-        let keys = RetryKeys::new().max_attempts(policy.max_attempts.max(1));
-        let keys = match &policy.backoff {
+        let keys = RetryKeys::new().max_attempts(self.max_attempts.max(1));
+        let keys = match &self.backoff {
             Backoff::None => keys.backoff("none"),
             Backoff::Fixed(delay) => keys.backoff("fixed").delay(non_zero(*delay)),
             Backoff::Exponential { base, factor, max } => {
@@ -216,28 +196,14 @@ impl From<&RetryPolicy> for RetryKeys {
                 keys.backoff("steps").delays(&delays.iter().copied().map(non_zero).collect::<Vec<_>>())
             }
         };
-        let fraction_of = |fraction: f64| if fraction.is_nan() { 0.0 } else { fraction.clamp(0.0, 1.0) };
-        let keys = match policy.jitter {
-            Jitter::None => keys.jitter(false),
-            Jitter::Full => keys.jitter(true),
-            Jitter::Proportional(fraction) => keys.jitter_fraction(fraction_of(fraction)),
-        };
-        match policy.give_up_after {
-            Some(age) => keys.give_up_after(non_zero(age)),
-            None => keys,
-        }
-    }
-}
-
-impl Serialize for RetryPolicy {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        RetryKeys::from(self).serialize(serializer)
+        let give_up_after = self.give_up_after.map(non_zero).map(ConfigDuration);
+        RetryKeys { give_up_after, ..keys.jitter(self.jitter) }.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for RetryPolicy {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let keys = RetryKeys::deserialize(deserializer)?;
-        keys.try_into_policy().map_err(de::Error::custom)
+        keys.validate().map(|()| keys.policy()).map_err(de::Error::custom)
     }
 }

@@ -76,9 +76,8 @@ impl Handler {
                     format!("handler parameters must be owned: write `{owned}`, without `&`"),
                 );
             }
-            if let Some(span) = find_keyword("impl", parameter.ty.to_token_stream()) {
-                errors.push_at(span, "`impl` makes a handler generic: use a concrete type");
-            }
+            let keyword = find_keyword("impl", parameter.ty.to_token_stream());
+            errors.push_if(keyword, "`impl` makes a handler generic: use a concrete type");
             for attribute in &parameter.attrs {
                 if ["cfg", "cfg_attr"].iter().any(|name| attribute.path().is_ident(name)) {
                     errors.push_spanned(
@@ -99,10 +98,8 @@ impl Handler {
             errors.push_at(never.bang_token.span, EXPECTED);
         }
         // For `fn … -> impl Future`, the missing `async` is already reported.
-        if self.signature.asyncness.is_some()
-            && let Some(span) = find_keyword("impl", output.to_token_stream())
-        {
-            errors.push_at(span, EXPECTED);
+        if self.signature.asyncness.is_some() {
+            errors.push_if(find_keyword("impl", output.to_token_stream()), EXPECTED);
         }
     }
 }

@@ -15,11 +15,7 @@ impl Handler {
     /// Generates the `inventory` registration of the handler, without the function itself.
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let path = self.signature.ident.unraw().to_string();
-        // With this span, `file!` and `line!` return the location of the function.
-        let (file, line) = {
-            let span = self.signature.ident.span();
-            (quote_spanned!(span=> #rt::file!()), quote_spanned!(span=> #rt::line!()))
-        };
+        let location = rt.location(self.signature.ident.span());
         let factory = self.expand_factory(rt);
         // Only deprecated handlers get the `allow`, because it is an error under `forbid(deprecated)`.
         let allowed = self.is_deprecated.then(|| quote!(#[allow(deprecated)]));
@@ -28,7 +24,7 @@ impl Handler {
             const _: () = {
                 #rt::inventory::submit! {
                     #rt::HandlerRegistration::new(
-                        #rt::path!(#path), #file, #line, #factory
+                        #rt::path!(#path), #location, #factory
                     )
                 }
             };
@@ -63,8 +59,7 @@ impl Handler {
 
     /// Generates the `.timeout(…)` and `.concurrency(…)` calls for the keys that are set.
     fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
-        let timeout =
-            self.timeout.value().map(|limit| rt.duration_expr(*limit)).map(|limit| quote!(.timeout(#limit)));
+        let timeout = rt.duration_call("timeout", &self.timeout);
         let concurrency = self.concurrency.value().map(|limit| {
             let limit = Literal::u32_unsuffixed(*limit);
             quote!(.concurrency(#limit))

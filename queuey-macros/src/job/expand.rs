@@ -21,16 +21,12 @@ impl Job<'_> {
         let name = self.expand_name(rt);
         let queue = self.queue.value().map(|queue| queue.expand());
         let options = self.expand_options(rt);
-        // With this span, `file!` and `line!` return the location of the job type.
-        let (file, line) = {
-            let span = self.item.ident.span();
-            (quote_spanned!(span=> #rt::file!()), quote_spanned!(span=> #rt::line!()))
-        };
+        let location = rt.location(self.item.ident.span());
         let schedules = (!self.schedules.is_empty()).then(|| {
             let schedules = self.schedules.iter().map(|schedule| schedule.expand(rt));
             quote! {
                 #rt::inventory::submit! {
-                    #rt::ScheduleRegistration::of::<#ident>(#file, #line, || #rt::schedules([#(#schedules),*]))
+                    #rt::ScheduleRegistration::of::<#ident>(#location, || #rt::schedules([#(#schedules),*]))
                 }
             }
         });
@@ -43,7 +39,7 @@ impl Job<'_> {
                 #options
             }
             const _: () = {
-                #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#file, #line) }
+                #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) }
                 #schedules
             };
         }
@@ -61,30 +57,15 @@ impl Job<'_> {
 
     /// Generates the optional `Job` methods whose keys are set.
     fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
-        let retry = self.retry.value().map(|retry| {
-            let policy = retry.expand(rt);
-            quote! {
-                fn retry_policy() -> #rt::Option<#rt::RetryPolicy> {
-                    #rt::Option::Some(#policy)
-                }
-            }
+        let methods = [
+            (quote!(retry_policy), quote!(RetryPolicy), self.retry.value().map(|retry| retry.expand(rt))),
+            (quote!(timeout), quote!(Duration), self.timeout.value().map(|limit| rt.duration_expr(*limit))),
+            (quote!(max_deferrals), quote!(u32), self.max_deferrals.value().map(|limit| quote!(#limit))),
+        ];
+        let methods = methods.into_iter().filter_map(|(name, output, value)| {
+            value.map(|value| quote!(fn #name() -> #rt::Option<#rt::#output> { #rt::Option::Some(#value) }))
         });
-        let timeout = self.timeout.value().map(|timeout| {
-            let timeout = rt.duration_expr(*timeout);
-            quote! {
-                fn timeout() -> #rt::Option<#rt::Duration> {
-                    #rt::Option::Some(#timeout)
-                }
-            }
-        });
-        let max_deferrals = self.max_deferrals.value().map(|limit| {
-            quote! {
-                fn max_deferrals() -> #rt::Option<#rt::u32> {
-                    #rt::Option::Some(#limit)
-                }
-            }
-        });
-        quote!(#retry #timeout #max_deferrals)
+        methods.collect()
     }
 
     /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at

@@ -33,7 +33,7 @@ pub(super) struct QueuePath {
 
 impl<'a> Job<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
-        let mut keys = Keys::from_attributes_with_repeats(&item.attrs, "job", &schedule::KEYS, errors);
+        let mut keys = Keys::from_attributes(&item.attrs, "job", &schedule::KEYS, errors);
         Job {
             item,
             queue: keys.take("queue", read_queue),

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use proc_macro2::{Span, TokenStream};
-use queuey_cron::Cron;
+use queuey_syntax::cron::Cron;
 use quote::quote;
 use syn::{Lit, LitStr};
 
@@ -23,27 +23,17 @@ pub(super) struct Schedule {
     every: Key<Millis>,
     cron: Key<String>,
     zone: Key<String>,
-    missed: Key<Missed>,
+    missed: Key<&'static str>,
     catch_up: Key<Millis>,
-}
-
-/// The policy for missed scheduled runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Missed {
-    Skip,
-    Latest,
-    All,
 }
 
 impl Schedule {
     pub(super) fn parse(keys: &mut Keys<'_>) -> Self {
-        const MISSED: [(&str, Missed); 3] =
-            [("skip", Missed::Skip), ("latest", Missed::Latest), ("all", Missed::All)];
         Schedule {
             every: keys.take("every", duration::read),
             cron: keys.take("cron", read_cron),
             zone: keys.take("zone", read_zone),
-            missed: keys.take("missed", |value| value.one_of(&MISSED)),
+            missed: keys.take("missed", |value| value.one_of(&["skip", "latest", "all"])),
             catch_up: keys.take("catch_up", duration::read),
         }
     }
@@ -51,31 +41,23 @@ impl Schedule {
     /// Requires exactly one of `every` and `cron`. Rejects `zone` with `every`, and `catch_up` with `missed =
     /// "skip"`.
     pub(super) fn check(&self, errors: &mut Errors) {
-        match (self.every.key_span(), self.cron.key_span()) {
-            (Some(_), Some(cron)) => {
-                errors.push_at(
+        let (cron, zone, catch_up) = (self.cron.key_span(), self.zone.key_span(), self.catch_up.key_span());
+        match (self.every.key_span(), cron) {
+            (Some(_), Some(_)) => {
+                errors.push_if(
                     cron,
                     "`every` and `cron` are two schedules: give each a `#[job(…)]` of its own",
                 );
             }
-            (Some(_), None) => {
-                if let Some(zone) = self.zone.key_span() {
-                    errors.push_at(zone, "`zone` is for `cron`: `every` is the same in all zones");
-                }
-            }
-            (None, None) => {
-                let others = [self.zone.key_span(), self.missed.key_span(), self.catch_up.key_span()];
-                if let Some(first) = others.into_iter().flatten().next() {
-                    errors.push_at(
-                        first,
-                        "there is no schedule here: add `every = \"15m\"` or `cron = \"0 3 * * *\"`",
-                    );
-                }
-            }
+            (Some(_), None) => errors.push_if(zone, "`zone` is for `cron`: `every` is the same in all zones"),
+            (None, None) => errors.push_if(
+                zone.or(self.missed.key_span()).or(catch_up),
+                "there is no schedule here: add `every = \"15m\"` or `cron = \"0 3 * * *\"`",
+            ),
             (None, Some(_)) => {}
         }
-        if let (Some(Missed::Skip), Some(catch_up)) = (self.missed.value(), self.catch_up.key_span()) {
-            errors.push_at(catch_up, "skipped runs are never caught up: leave out `catch_up`");
+        if self.missed.value() == Some(&"skip") {
+            errors.push_if(catch_up, "skipped runs are never caught up: leave out `catch_up`");
         }
     }
 
@@ -89,15 +71,9 @@ impl Schedule {
             (None, cron) => quote!(#rt::Schedule::written(#cron)),
         };
         let zone = self.zone.value().map(|zone| quote!(.zone(#zone)));
-        let missed = self.missed.value().map(|missed| match missed {
-            Missed::Skip => quote!(.missed(#rt::Missed::Skip)),
-            Missed::Latest => quote!(.missed(#rt::Missed::Latest)),
-            Missed::All => quote!(.missed(#rt::Missed::All)),
-        });
-        let catch_up = self.catch_up.value().map(|within| {
-            let within = rt.duration_expr(*within);
-            quote!(.catch_up(#within))
-        });
+        let missed =
+            self.missed.value().map(|word| rt.variant("Missed", word)).map(|missed| quote!(.missed(#missed)));
+        let catch_up = rt.duration_call("catch_up", &self.catch_up);
         quote!(#when #zone #missed #catch_up)
     }
 }

@@ -3,13 +3,9 @@
 use quote::ToTokens;
 use syn::{Data, Fields, ext::IdentExt};
 
-use crate::{
-    duration::Millis,
-    errors::Errors,
-    keys::{Key, reject_attribute},
-};
+use crate::{duration::Millis, errors::Errors, keys::reject_attribute};
 
-use super::parse::{Kind, Queue, QueueSet};
+use super::parse::{Queue, QueueSet};
 
 /// AMQP's `x-message-ttl` has 32 bits.
 const MAX_TTL: Millis = Millis(u32::MAX as u64);
@@ -78,44 +74,23 @@ impl Queue<'_> {
 
     /// Checks the keys that depend on the queue kind. Does nothing if `kind` is invalid or may be misspelled.
     fn check_kind(&self, errors: &mut Errors) {
-        match self.kind.value() {
-            Some(Kind::Quorum) => self.check_quorum(errors),
-            Some(Kind::Classic) => self.check_classic(errors),
-            None if self.kind.is_absent() && !self.unknown.may_be_misspelled("kind") => {
-                self.check_classic(errors);
-            }
-            None => {}
+        let is_default = self.kind.is_absent() && !self.unknown.may_be_misspelled("kind");
+        if self.kind.value() == Some(&"quorum") {
+            self.check_quorum(errors);
+        } else if self.kind.value() == Some(&"classic") || is_default {
+            let message = "`ack_timeout` is for quorum queues only: leave it out, or add `kind = \"quorum\"`";
+            errors.push_if(self.ack_timeout.key_span(), message);
         }
     }
 
     /// Rejects settings that quorum queues lack: non-durability, `max_priority` and unlimited redeliveries.
     fn check_quorum(&self, errors: &mut Errors) {
-        if let Key::Given(durable) = &self.durable
-            && !durable.value
-        {
-            errors.push_at(durable.span, "a quorum queue is always durable: leave `durable` out");
-        }
-        if let Some(key) = self.max_priority.key_span() {
-            errors.push_at(
-                key,
-                "a quorum queue has no `max_priority`: leave it out, or use `kind = \"classic\"`",
-            );
-        }
-        if let Key::Given(limit) = &self.redelivery_limit
-            && limit.value == 0
-        {
-            errors.push_at(limit.span, "a quorum queue needs a `redelivery_limit` of at least 1");
-        }
-    }
-
-    /// Rejects `ack_timeout`, which requires a quorum queue.
-    fn check_classic(&self, errors: &mut Errors) {
-        if let Some(key) = self.ack_timeout.key_span() {
-            errors.push_at(
-                key,
-                "`ack_timeout` is for quorum queues only: leave it out, or add `kind = \"quorum\"`",
-            );
-        }
+        let transient = self.durable.span_if(|durable| !durable);
+        errors.push_if(transient, "a quorum queue is always durable: leave `durable` out");
+        let message = "a quorum queue has no `max_priority`: leave it out, or use `kind = \"classic\"`";
+        errors.push_if(self.max_priority.key_span(), message);
+        let unlimited = self.redelivery_limit.span_if(|limit| *limit == 0);
+        errors.push_if(unlimited, "a quorum queue needs a `redelivery_limit` of at least 1");
     }
 
     /// Rejects a `message_ttl` above `MAX_TTL`.

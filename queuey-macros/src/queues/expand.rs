@@ -3,12 +3,9 @@
 use proc_macro2::TokenStream;
 use quote::quote;
 
-use crate::{
-    paths::{RuntimePath, generated_ident},
-    rate::Rate,
-};
+use crate::paths::{RuntimePath, generated_ident};
 
-use super::parse::{Kind, Queue, QueueSet};
+use super::parse::{Queue, QueueSet};
 
 impl QueueSet<'_> {
     pub(super) fn expand(&self, rt: &RuntimePath) -> TokenStream {
@@ -51,25 +48,18 @@ impl Queue<'_> {
     /// Generates the `QueueConfig` expression.
     fn expand(&self, name: &str, rt: &RuntimePath) -> TokenStream {
         // `kind` must come first, because it resets the settings that the kind doesn't support.
-        let kind = self.kind.value().map(|kind| match kind {
-            Kind::Classic => quote!(.kind(#rt::QueueKind::Classic)),
-            Kind::Quorum => quote!(.kind(#rt::QueueKind::Quorum)),
-        });
+        let kind =
+            self.kind.value().map(|kind| rt.variant("QueueKind", kind)).map(|kind| quote!(.kind(#kind)));
         let prefetch = self.prefetch.value().map(|prefetch| quote!(.prefetch(#prefetch)));
         let durable = self.durable.value().map(|durable| quote!(.durable(#durable)));
-        let message_ttl =
-            self.message_ttl.value().map(|ttl| rt.duration_expr(*ttl)).map(|ttl| quote!(.message_ttl(#ttl)));
+        let message_ttl = rt.duration_call("message_ttl", &self.message_ttl);
         let max_priority = self.max_priority.value().map(|highest| quote!(.max_priority(#highest)));
         let redelivery_limit = self.redelivery_limit.value().map(|limit| quote!(.redelivery_limit(#limit)));
         let dead_letter_expired =
             self.dead_letter_expired.value().map(|route| quote!(.dead_letter_expired(#route)));
-        let ack_timeout = self
-            .ack_timeout
-            .value()
-            .map(|limit| rt.duration_expr(*limit))
-            .map(|limit| quote!(.ack_timeout(#limit)));
+        let ack_timeout = rt.duration_call("ack_timeout", &self.ack_timeout);
         let max_deferrals = self.max_deferrals.value().map(|limit| quote!(.max_deferrals(#limit)));
-        let rate = self.rate.value().map(|Rate { count, unit }| quote!(.rate(#rt::rate(#count, #unit))));
+        let rate = self.rate.value().map(|rate| quote!(.rate(#rt::rate(#rate))));
         let retry = self.retry.value().map(|retry| retry.expand(rt)).map(|policy| quote!(.retry(#policy)));
         quote! {
             #rt::QueueConfig::new(#name)

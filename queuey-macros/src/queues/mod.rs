@@ -8,7 +8,6 @@ mod parse;
 mod tests;
 
 use proc_macro2::TokenStream;
-use quote::quote;
 use syn::DeriveInput;
 
 use crate::{errors::Errors, fallback, paths};
@@ -20,15 +19,10 @@ pub(crate) fn derive(item: &DeriveInput) -> TokenStream {
     let mut errors = Errors::default();
     let set = QueueSet::parse(item, &mut errors);
     set.check(&mut errors);
-    match paths::find_runtime(&set.runtime, "queues", &mut errors) {
-        Some(rt) if errors.is_empty() => set.expand(&rt),
-        rt => {
-            let errors = errors.to_compile_errors();
-            let stub = match rt {
-                Some(rt) => fallback::queue_set(item, &rt),
-                None => Some(fallback::without_runtime()),
-            };
-            quote!(#errors #stub)
-        }
-    }
+    let stub = match paths::find_runtime(&set.runtime, "queues", &mut errors) {
+        Some(rt) if errors.is_empty() => return set.expand(&rt),
+        Some(rt) => fallback::queue_set(item, &rt).unwrap_or_default(),
+        None => fallback::without_runtime(),
+    };
+    TokenStream::from_iter([errors.to_compile_errors(), stub])
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use heck::ToSnakeCase;
 use proc_macro2::Span;
+use queuey_syntax::queue::companion_role;
 use syn::ext::IdentExt;
 
 use crate::{errors::Errors, keys::Key};
@@ -12,6 +13,9 @@ use super::parse::{Queue, QueueSet};
 
 /// Maximum length of a queue name: AMQP's 255 bytes minus the longest hold queue suffix.
 const MAX_NAME_BYTES: usize = 255 - ".deferred.".len() - 10;
+
+/// Default name suffixes of dead-letter queues and hold queues.
+const SUFFIXES: (&str, &str) = (".dead", ".deferred");
 
 impl QueueSet<'_> {
     /// Returns the full name of `queue`, including the prefix.
@@ -64,7 +68,7 @@ impl QueueSet<'_> {
                         "\"{old}\" is the queue of `{variant}` now: use the previous name, or remove the key"
                     ));
                 }
-                let role = companion_role(&old, &name.broker_name)?;
+                let role = companion_role(&old, &name.broker_name, SUFFIXES)?;
                 Some(format!("\"{old}\" is a {role} queue of `{variant}`: use the previous queue name"))
             });
             let twice = drained.insert(old.clone(), &queue.variant.ident).map(|other| {
@@ -192,7 +196,7 @@ fn reject_duplicates(names: &[ValidName], errors: &mut Errors) {
 fn reject_companion_names(names: &[ValidName], errors: &mut Errors) {
     for ValidName { span, broker_name, .. } in names {
         for other in names {
-            let Some(role) = companion_role(broker_name, &other.broker_name) else { continue };
+            let Some(role) = companion_role(broker_name, &other.broker_name, SUFFIXES) else { continue };
             let variant = &other.variant;
             errors.push_at(
                 *span,
@@ -202,21 +206,4 @@ fn reject_companion_names(names: &[ValidName], errors: &mut Errors) {
             );
         }
     }
-}
-
-/// Returns the role, such as "dead letter", that the queue `name` has for `owner`. `None` if they are
-/// unrelated.
-fn companion_role(name: &str, owner: &str) -> Option<&'static str> {
-    match name.strip_prefix(owner)? {
-        ".dead" => Some("dead letter"),
-        ".cron" => Some("schedule"),
-        ".paused" => Some("pause marker"),
-        rest => is_hold_suffix(rest).then_some("hold"),
-    }
-}
-
-/// Returns `true` for `.deferred.{ms}`, the name suffix of a delay queue.
-fn is_hold_suffix(suffix: &str) -> bool {
-    let digits = suffix.strip_prefix(".deferred.").unwrap_or_default();
-    !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
 }

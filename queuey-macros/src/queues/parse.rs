@@ -1,13 +1,13 @@
 //! Parsing of `#[queues(…)]` and `#[queue(…)]` attributes.
 
-use syn::{Attribute, Data, DeriveInput, Path, Variant};
+use queuey_syntax::rate;
+use syn::{Data, DeriveInput, Path, Variant};
 
 use crate::{
     duration::{self, Millis},
     errors::Errors,
     keys::{Key, Keys, UnknownKeys},
     paths,
-    rate::{self, Rate},
     retry::Retry,
 };
 
@@ -28,26 +28,22 @@ pub(super) struct Queue<'a> {
     pub(super) durable: Key<bool>,
     pub(super) message_ttl: Key<Millis>,
     pub(super) max_priority: Key<u8>,
-    pub(super) kind: Key<Kind>,
+    pub(super) kind: Key<&'static str>,
     pub(super) redelivery_limit: Key<u32>,
     pub(super) dead_letter_expired: Key<bool>,
     pub(super) ack_timeout: Key<Millis>,
     pub(super) max_deferrals: Key<u32>,
-    pub(super) rate: Key<Rate>,
+    pub(super) rate: Key<String>,
     pub(super) retry: Key<Retry>,
     pub(super) drains: Key<String>,
     pub(super) unknown: UnknownKeys,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Classic,
-    Quorum,
-}
+const EXPECTED_RATE: &str = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
 
 impl<'a> QueueSet<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
-        let mut keys = Keys::from_attributes(&item.attrs, "queues", errors);
+        let mut keys = Keys::from_attributes(&item.attrs, "queues", &[], errors);
         let prefix = keys.take("prefix", |value| value.string());
         let drains_prefix = keys.take("drains_prefix", |value| value.string());
         let runtime = keys.take("crate", paths::read_crate_path);
@@ -62,8 +58,7 @@ impl<'a> QueueSet<'a> {
 
 impl<'a> Queue<'a> {
     fn parse(variant: &'a Variant, errors: &mut Errors) -> Self {
-        let attributes: &[Attribute] = &variant.attrs;
-        let mut keys = Keys::from_attributes(attributes, "queue", errors);
+        let mut keys = Keys::from_attributes(&variant.attrs, "queue", &[], errors);
         Queue {
             variant,
             name: keys.take("name", |value| value.string()),
@@ -72,13 +67,13 @@ impl<'a> Queue<'a> {
             durable: keys.take("durable", |value| value.boolean()),
             message_ttl: keys.take("message_ttl", duration::read),
             max_priority: keys.take("max_priority", |value| value.integer_in(0..=u8::MAX)),
-            kind: keys
-                .take("kind", |value| value.one_of(&[("classic", Kind::Classic), ("quorum", Kind::Quorum)])),
+            kind: keys.take("kind", |value| value.one_of(&["classic", "quorum"])),
             redelivery_limit: keys.take("redelivery_limit", |value| value.integer_in(0..=u32::MAX)),
             dead_letter_expired: keys.take("dead_letter_expired", |value| value.boolean()),
             ack_timeout: keys.take("ack_timeout", duration::read),
             max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
-            rate: keys.take("rate", rate::read),
+            rate: keys
+                .take("rate", |value| value.text(EXPECTED_RATE, |text| rate::parse(&text).and(Some(text)))),
             retry: keys.take_list("retry", Retry::parse),
             drains: keys.take("drains", |value| value.string()),
             unknown: keys.finish(),

@@ -272,7 +272,7 @@ fn the_expansion_contains_only_the_given_keys() {
                 }
                 fn config(&self) -> q::__private::QueueConfig {
                     match self {
-                        Self::A => q::__private::QueueConfig::new("p.n").kind(q::__private::QueueKind::Quorum).prefetch(1u16).durable(true).message_ttl(q::__private::ms(30000u64)).redelivery_limit(2u32).dead_letter_expired(true).ack_timeout(q::__private::ms(3600000u64)).max_deferrals(3u32).rate(q::__private::rate(9u32, 'm')).retry(q::__private::RetryKeys::new().max_attempts(4u32).backoff("steps").delays(&[q::__private::ms(1000u64), q::__private::ms(2000u64)]).jitter_fraction(q::__private::f64::from_bits(4602678819172646912u64)).policy()),
+                        Self::A => q::__private::QueueConfig::new("p.n").kind(q::__private::QueueKind::Quorum).prefetch(1u16).durable(true).message_ttl(q::__private::ms(30000u64)).redelivery_limit(2u32).dead_letter_expired(true).ack_timeout(q::__private::ms(3600000u64)).max_deferrals(3u32).rate(q::__private::rate("9/min")).retry(q::__private::RetryKeys::new().max_attempts(4u32).backoff("steps").delays(&[q::__private::ms(1000u64), q::__private::ms(2000u64)]).jitter(q::__private::f64::from_bits(4602678819172646912u64)).policy()),
                     }
                 }
                 fn from_name(__name: &q::__private::str) -> q::__private::Option<Self> {

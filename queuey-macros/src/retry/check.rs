@@ -1,9 +1,7 @@
 //! Validation of key combinations in `retry(…)`.
-//!
-//! The runtime owns the defaults. Three of them are duplicated here for validation only, and never appear in
-//! generated code.
 
 use proc_macro2::Span;
+use queuey_syntax::retry::{DEFAULT_BACKOFF, DEFAULT_BASE_MS, MAX_DELAY_MS};
 
 use crate::{
     duration::Millis,
@@ -11,77 +9,57 @@ use crate::{
     keys::{Given, Key},
 };
 
-use super::parse::{Backoff, Jitter, Retry};
+use super::parse::{Jitter, Retry};
 
-/// Maximum delay of a job. The expiry of a hold queue is twice its delay and must fit in 32 bits.
-const MAX_DELAY: Millis = Millis(u32::MAX as u64 / 2);
+const MAX_DELAY: Millis = Millis(MAX_DELAY_MS);
+const DEFAULT_BASE: Millis = Millis(DEFAULT_BASE_MS);
 
 /// Argument for [`reject_long_delays`] that checks a delay without adding jitter.
 const NO_JITTER: f64 = 0.0;
 
-const DEFAULT_BACKOFF: Backoff = Backoff::Exponential;
-const DEFAULT_BASE: Millis = Millis(1_000);
-
 impl Retry {
     /// Reports missing, conflicting and out-of-range keys. `span` is the span of the word `retry`.
     pub(crate) fn check(&self, span: Span, errors: &mut Errors) {
-        match self.backoff {
+        let (backoff, span) = match self.backoff {
             // The other keys can only be checked against a known backoff.
-            Key::Invalid(_) => {}
-            Key::Absent => self.check_backoff(DEFAULT_BACKOFF, span, errors),
-            Key::Given(given) => self.check_backoff(given.value, given.span, errors),
-        }
-    }
-
-    /// Checks the keys against `backoff`. Reports a missing `delay` or `delays` at `span`.
-    fn check_backoff(&self, backoff: Backoff, span: Span, errors: &mut Errors) {
+            Key::Invalid(_) => return,
+            Key::Absent => (DEFAULT_BACKOFF, span),
+            Key::Given(given) => (given.value, given.span),
+        };
         self.reject_keys_of_other_backoffs(backoff, errors);
+        let needs = |key, value| format!("`backoff = {backoff:?}` needs the {key}, as in `{key} = {value}`");
+        let jitter = match self.jitter.value() {
+            Some(Jitter::Fraction(fraction)) => *fraction,
+            Some(Jitter::Full(_)) | None => NO_JITTER,
+        };
         match backoff {
-            Backoff::None => {}
-            Backoff::Fixed => {
-                if self.is_missing(&self.delay, "delay") {
-                    errors.push_at(span, "`backoff = \"fixed\"` needs the delay, as in `delay = \"30s\"`");
-                }
-                reject_long_delays("delay", self.delay.given(), self.jitter_fraction(), errors);
+            "fixed" if self.is_missing(&self.delay, "delay") => {
+                errors.push_at(span, needs("delay", "\"30s\""))
             }
-            Backoff::Exponential => self.check_exponential(errors),
-            Backoff::Steps => {
-                if self.is_missing(&self.delays, "delays") {
-                    errors.push_at(
-                        span,
-                        "`backoff = \"steps\"` needs the delays, as in `delays = [\"1s\", \"10s\", \"1m\"]`",
-                    );
-                }
-                reject_long_delays(
-                    "delays",
-                    self.delays.value().into_iter().flatten(),
-                    self.jitter_fraction(),
-                    errors,
-                );
+            "fixed" => reject_long_delays("delay", self.delay.given(), jitter, errors),
+            "steps" if self.is_missing(&self.delays, "delays") => {
+                errors.push_at(span, needs("delays", r#"["1s", "10s", "1m"]"#));
             }
+            "steps" => {
+                reject_long_delays("delays", self.delays.value().into_iter().flatten(), jitter, errors)
+            }
+            "exponential" => self.check_exponential(errors),
+            _ => {}
         }
     }
 
-    fn reject_keys_of_other_backoffs(&self, backoff: Backoff, errors: &mut Errors) {
+    fn reject_keys_of_other_backoffs(&self, backoff: &str, errors: &mut Errors) {
         let owned = [
-            ("delay", self.delay.key_span(), Backoff::Fixed),
-            ("base", self.base.key_span(), Backoff::Exponential),
-            ("factor", self.factor.key_span(), Backoff::Exponential),
-            ("max", self.max.key_span(), Backoff::Exponential),
-            ("delays", self.delays.key_span(), Backoff::Steps),
+            ("delay", self.delay.key_span(), "fixed"),
+            ("base", self.base.key_span(), "exponential"),
+            ("factor", self.factor.key_span(), "exponential"),
+            ("max", self.max.key_span(), "exponential"),
+            ("delays", self.delays.key_span(), "steps"),
         ];
-        let chosen = backoff.as_str();
         let default = if self.backoff.is_absent() { ", the default" } else { "" };
-        for (key, span, owner) in owned {
-            if let Some(span) = span.filter(|_| owner != backoff) {
-                let owner = owner.as_str();
-                errors.push_at(
-                    span,
-                    format!(
-                        "`{key}` is a key of `backoff = \"{owner}\"`, but the backoff is \"{chosen}\"{default}"
-                    ),
-                );
-            }
+        for (key, span, owner) in owned.into_iter().filter(|(.., owner)| *owner != backoff) {
+            let rule = format!("`{key}` is a key of `backoff = {owner:?}`");
+            errors.push_if(span, format!("{rule}, but the backoff is {backoff:?}{default}"));
         }
     }
 
@@ -110,14 +88,6 @@ impl Retry {
         }
         // Jitter never goes past `max`.
         reject_long_delays("max", self.max.given(), NO_JITTER, errors);
-    }
-
-    /// Returns the largest fraction by which jitter can lengthen a delay.
-    fn jitter_fraction(&self) -> f64 {
-        match self.jitter.value() {
-            Some(Jitter::Fraction(fraction)) => *fraction,
-            Some(Jitter::Full(_)) | None => NO_JITTER,
-        }
     }
 }
 

@@ -11,14 +11,12 @@ impl Retry {
     /// Generates the `RetryPolicy` expression.
     pub(crate) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let max_attempts = self.max_attempts.value().map(|attempts| quote!(.max_attempts(#attempts)));
-        let backoff =
-            self.backoff.value().map(|backoff| backoff.as_str()).map(|word| quote!(.backoff(#word)));
-        let delay =
-            self.delay.value().map(|delay| rt.duration_expr(*delay)).map(|delay| quote!(.delay(#delay)));
-        let base = self.base.value().map(|base| rt.duration_expr(*base)).map(|base| quote!(.base(#base)));
+        let backoff = self.backoff.value().map(|word| quote!(.backoff(#word)));
+        let delay = rt.duration_call("delay", &self.delay);
+        let base = rt.duration_call("base", &self.base);
         let factor =
             self.factor.value().map(|factor| rt.f64_expr(*factor)).map(|factor| quote!(.factor(#factor)));
-        let max = self.max.value().map(|max| rt.duration_expr(*max)).map(|max| quote!(.max(#max)));
+        let max = rt.duration_call("max", &self.max);
         let delays = self.delays.value().map(|delays| {
             let delays = delays.iter().map(|delay| rt.duration_expr(delay.value));
             quote!(.delays(&[#(#delays),*]))
@@ -27,14 +25,10 @@ impl Retry {
             Jitter::Full(full) => quote!(.jitter(#full)),
             Jitter::Fraction(fraction) => {
                 let fraction = rt.f64_expr(*fraction);
-                quote!(.jitter_fraction(#fraction))
+                quote!(.jitter(#fraction))
             }
         });
-        let give_up_after = self
-            .give_up_after
-            .value()
-            .map(|age| rt.duration_expr(*age))
-            .map(|age| quote!(.give_up_after(#age)));
+        let give_up_after = rt.duration_call("give_up_after", &self.give_up_after);
         quote! {
             #rt::RetryKeys::new()
                 #max_attempts #backoff #delay #base #factor #max #delays #jitter #give_up_after

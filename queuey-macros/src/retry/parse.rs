@@ -1,5 +1,6 @@
 //! Parsing of `retry(…)`.
 
+use queuey_syntax::retry::BACKOFFS;
 use syn::{Lit, MetaList};
 
 use crate::{
@@ -12,7 +13,7 @@ use crate::{
 /// The parsed keys of `retry(…)`. The runtime supplies defaults for absent keys.
 pub(crate) struct Retry {
     pub(super) max_attempts: Key<u32>,
-    pub(super) backoff: Key<Backoff>,
+    pub(super) backoff: Key<&'static str>,
     pub(super) delay: Key<Millis>,
     pub(super) base: Key<Millis>,
     pub(super) factor: Key<f64>,
@@ -21,33 +22,6 @@ pub(crate) struct Retry {
     pub(super) jitter: Key<Jitter>,
     pub(super) give_up_after: Key<Millis>,
     pub(super) unknown: UnknownKeys,
-}
-
-/// Value of the `backoff` key. `Steps` takes an explicit list of `delays`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Backoff {
-    None,
-    Fixed,
-    Exponential,
-    Steps,
-}
-
-impl Backoff {
-    pub(super) const NAMES: [(&str, Backoff); 4] = [
-        ("none", Backoff::None),
-        ("fixed", Backoff::Fixed),
-        ("exponential", Backoff::Exponential),
-        ("steps", Backoff::Steps),
-    ];
-
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Backoff::None => "none",
-            Backoff::Fixed => "fixed",
-            Backoff::Exponential => "exponential",
-            Backoff::Steps => "steps",
-        }
-    }
 }
 
 #[derive(Clone, Copy)]
@@ -63,7 +37,7 @@ impl Retry {
         let mut keys = Keys::from_list(list, errors);
         Retry {
             max_attempts: keys.take("max_attempts", |value| value.integer_in(1..=u32::MAX)),
-            backoff: keys.take("backoff", |value| value.one_of(&Backoff::NAMES)),
+            backoff: keys.take("backoff", |value| value.one_of(&BACKOFFS)),
             delay: keys.take("delay", duration::read),
             base: keys.take("base", duration::read),
             factor: keys.take("factor", |value| value.positive_number()),
@@ -93,13 +67,12 @@ fn read_delays(list: &Value<'_>) -> syn::Result<Vec<Given<Millis>>> {
 
 fn read_jitter(value: &Value<'_>) -> syn::Result<Jitter> {
     const EXPECTED: &str = "`true` (full jitter), `false`, or a fraction from 0.0 to 1.0 such as 0.2";
-    match value.literal(EXPECTED)? {
-        Lit::Bool(full) => Ok(Jitter::Full(full.value)),
+    value.convert(EXPECTED, |literal| match literal {
+        Lit::Bool(full) => Some(Jitter::Full(full.value)),
         // Integers are rejected, because `1` could mean `1.0` or `true`.
-        Lit::Float(fraction) if fraction.suffix().is_empty() => {
-            let fraction = fraction.base10_parse().ok().filter(|fraction| (0.0..=1.0).contains(fraction));
-            fraction.map(Jitter::Fraction).ok_or_else(|| value.expected_error(EXPECTED))
+        Lit::Float(float) => {
+            float.base10_parse().ok().filter(|n| (0.0..=1.0).contains(n)).map(Jitter::Fraction)
         }
-        _ => Err(value.expected_error(EXPECTED)),
-    }
+        _ => None,
+    })
 }

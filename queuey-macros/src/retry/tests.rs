@@ -90,16 +90,13 @@ fn retry_keys_expand_to_builder_calls() {
         ("max_attempts = 0x10, jitter = true", ".max_attempts(16u32).jitter(true)"),
         ("backoff = \"none\", jitter = false", ".backoff(\"none\").jitter(false)"),
         ("delay = \"1m\", backoff = \"fixed\"", ".backoff(\"fixed\").delay(#::ms(60000u64))"),
-        ("max = \"2147483647ms\", jitter = 1.0", ".max(#::ms(2147483647u64)).jitter_fraction(1f64)"),
+        ("max = \"2147483647ms\", jitter = 1.0", ".max(#::ms(2147483647u64)).jitter(1f64)"),
         ("factor = 3, base = 1, max = 1", ".base(#::ms(1000u64)).factor(3f64).max(#::ms(1000u64))"),
         (
             "backoff = \"steps\", delays = [1, \"2ms\",]",
             ".backoff(\"steps\").delays(&[#::ms(1000u64),#::ms(2u64)])",
         ),
-        (
-            "give_up_after = \"400d\", jitter = 0.0",
-            ".jitter_fraction(0f64).give_up_after(#::ms(34560000000u64))",
-        ),
+        ("give_up_after = \"400d\", jitter = 0.0", ".jitter(0f64).give_up_after(#::ms(34560000000u64))"),
         ("base = \"400s\"", ".base(#::ms(400000u64))"),
     ] {
         let (retry, errors) = read(keys);

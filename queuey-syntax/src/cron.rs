@@ -1,15 +1,14 @@
 //! Parses cron expressions and finds their next match.
 //!
-//! The crate has no dependencies, clock or time zones, so the macros and the worker can share one parser.
 //! Times are seconds since 1970-01-01 00:00 in local wall-clock time. The caller handles time zones and
 //! daylight saving time.
 //!
 //! ```
-//! let cron = queuey_cron::Cron::parse("30 2 * * mon-fri")?;
+//! let cron = queuey_syntax::cron::Cron::parse("30 2 * * mon-fri")?;
 //! let thursday = 0; // the first of January 1970
 //! assert_eq!(cron.first_from(thursday), Some(2 * 3600 + 30 * 60));
-//! assert_eq!(queuey_cron::Cron::parse("61 * * * *").unwrap_err().at, 0..2);
-//! # Ok::<(), queuey_cron::Mistake>(())
+//! assert_eq!(queuey_syntax::cron::Cron::parse("61 * * * *").unwrap_err().at, 0..2);
+//! # Ok::<(), queuey_syntax::cron::Mistake>(())
 //! ```
 
 mod error;

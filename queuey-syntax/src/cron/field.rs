@@ -1,6 +1,6 @@
 //! Parsing of cron fields into bit sets: bit `n` is set if the value `n` matches.
 
-use crate::{calendar::Date, error::Mistake};
+use super::{calendar::Date, error::Mistake};
 
 /// A substring of an expression, with its byte offset.
 #[derive(Debug, Clone, Copy)]
