@@ -9,8 +9,8 @@ use uuid::Uuid;
 mod finding;
 mod in_place;
 
-use finding::finding;
 pub use finding::{Finding, Severity};
+use finding::{finding, quoted};
 
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
@@ -127,26 +127,22 @@ fn check_dead_letter_replication(queues: &[QueueSeen], dead_suffix: &str) -> Opt
         let owner = queue.name.strip_suffix(dead_suffix);
         !queue.is_quorum() && owner.is_some_and(|owner| quorum.contains(owner))
     };
-    let weaker: Vec<_> = queues.iter().filter(is_weaker).map(|queue| format!("`{}`", queue.name)).collect();
+    let names = quoted(queues.iter().filter(is_weaker).map(|queue| &*queue.name))?;
     let detail = format!(
-        "{} belong to quorum queues but are classic queues, which are not replicated: `upgrading.md` says how to replace them",
-        weaker.join(", ")
+        "{names} belong to quorum queues but are classic queues, which are not replicated: `upgrading.md` says how to replace them"
     );
-    (!weaker.is_empty()).then(|| finding(Severity::Problem, "dead letters", detail))
+    Some(finding(Severity::Problem, "dead letters", detail))
 }
 
 /// Finds queues whose `ack_timeout` the broker ignores.
 fn check_ack_timeouts(queues: &[QueueSeen], version: Option<&str>) -> Option<Finding> {
     version.and_then(major_and_minor).filter(|version| *version < (3, 12))?;
-    let has_timeout = |queue: &&QueueSeen| {
-        queue.arguments.as_ref().is_some_and(|arguments| arguments.contains_key("x-consumer-timeout"))
-    };
-    let found: Vec<_> = queues.iter().filter(has_timeout).map(|queue| format!("`{}`", queue.name)).collect();
+    let has_timeout = |queue: &&QueueSeen| queue.argument("x-consumer-timeout").is_some();
+    let names = quoted(queues.iter().filter(has_timeout).map(|queue| &*queue.name))?;
     let detail = format!(
-        "the `ack_timeout` of {} has no effect before RabbitMQ 3.12: set `consumer_timeout` in `rabbitmq.conf`",
-        found.join(", ")
+        "the `ack_timeout` of {names} has no effect before RabbitMQ 3.12: set `consumer_timeout` in `rabbitmq.conf`"
     );
-    (!found.is_empty()).then(|| finding(Severity::Problem, "ack_timeout", detail))
+    Some(finding(Severity::Problem, "ack_timeout", detail))
 }
 
 /// Reports non-durable work queues. Returns `None` if there are none.
@@ -154,12 +150,11 @@ fn check_durability(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> 
     let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
     let roles = QueuesByRole::new(&names, dead_suffix);
     let is_transient = |queue: &&QueueSeen| queue.durable == Some(false) && roles.work.contains(&queue.name);
-    let found: Vec<_> = queues.iter().filter(is_transient).map(|queue| format!("`{}`", queue.name)).collect();
+    let names = quoted(queues.iter().filter(is_transient).map(|queue| &*queue.name))?;
     let detail = format!(
-        "not durable: {}. A restart of the broker deletes them with their jobs, and RabbitMQ 4.3 does not start while such a queue exists, unless it is set up to; declare them with `durable = true` under a new name",
-        found.join(", ")
+        "not durable: {names}. A restart of the broker deletes them with their jobs, and RabbitMQ 4.3 does not start while such a queue exists, unless it is set up to; declare them with `durable = true` under a new name"
     );
-    (!found.is_empty()).then(|| finding(Severity::Problem, "durability", detail))
+    Some(finding(Severity::Problem, "durability", detail))
 }
 
 /// Name of the default exchange in permission patterns.

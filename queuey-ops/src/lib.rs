@@ -51,5 +51,5 @@ pub use progress::Progress;
 pub use queue::{Move, MoveReport, Retired, is_quorum, peek, relocate, retire};
 pub use queuey_core::Rate;
 pub use topology::{
-    CleanUp, Plan, Planned, Standing, clean_up, declare, delayed_in_place, held_for, plan, prune,
+    CleanUp, Plan, Planned, Standing, clean_up, declare, delayed_in_place, held_for, is_stream, plan, prune,
 };

@@ -6,7 +6,7 @@ use std::{fmt, time::Duration};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use queuey_core::{backend::trim_address, operate::Message};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use ureq::{Agent, Proxy, http::StatusCode};
 use url::Url;
@@ -278,8 +278,8 @@ impl Management {
         match response.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                let refusal = response.body_mut().read_json::<RefusalBody>().unwrap_or_default();
-                return Err(refusal_error(&refusal.reason, &what, &self.user));
+                let refusal = response.body_mut().read_json::<Value>().unwrap_or_default();
+                return Err(refusal_error(refusal["reason"].as_str().unwrap_or_default(), &what, &self.user));
             }
             StatusCode::NOT_FOUND => return Err(ManagementError::Missing { what }),
             status => return Err(ManagementError::Answer { what: format!("{what}, {status}") }),
@@ -287,13 +287,6 @@ impl Management {
         let body = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).read_json();
         body.map_err(|error| ManagementError::Answer { what: format!("{what}, {error}") })
     }
-}
-
-/// Body of a 401 or 403 response.
-#[derive(Default, Deserialize)]
-struct RefusalBody {
-    #[serde(default)]
-    reason: String,
 }
 
 /// Returns the error for a refused request: the user lacks a tag, or the login is wrong.

@@ -81,10 +81,7 @@ pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Ve
         is_for_queues && matchers[index].as_ref().is_some_and(|matcher| matcher.is_match(queue))
     };
     let applies = |index: usize, queue: &str| {
-        let beats = |other: &usize| {
-            policies[*other].is_operator_policy == policies[index].is_operator_policy
-                && policies[*other].priority > policies[index].priority
-        };
+        let beats = |other: &usize| policies[*other].outranks(&policies[index]);
         matches(index, queue) && !(0..policies.len()).filter(beats).any(|other| matches(other, queue))
     };
     let mut harms = Vec::new();
@@ -135,13 +132,8 @@ pub(crate) fn harmful_in_place(policies: &[Policy], queue: &str) -> Vec<String> 
     };
     let matching: Vec<_> = policies.iter().filter(matches).collect();
     let mut harms = Vec::new();
-    for Policy { name, definition, priority, is_operator_policy, .. } in &matching {
-        if matching
-            .iter()
-            .any(|other| other.is_operator_policy == *is_operator_policy && other.priority > *priority)
-        {
-            continue;
-        }
+    let applying = matching.iter().filter(|policy| !matching.iter().any(|other| other.outranks(policy)));
+    for Policy { name, definition, .. } in applying {
         harms.extend(HARMFUL_IN_PLACE.iter().filter_map(|(key, harm)| {
             let value = definition.get(*key)?;
             Some(format!("policy `{name}` sets {key} {value} on `{queue}`: {harm}; narrow its pattern"))

@@ -2,10 +2,10 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    atomic::{AtomicU64, Ordering::Relaxed},
 };
 
-use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 /// Handle for observing and stopping an operation such as a scan, replay or move. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -16,8 +16,7 @@ struct Shared {
     seen: AtomicU64,
     all: AtomicU64,
     done: AtomicU64,
-    is_stopped: AtomicBool,
-    stopped: Notify,
+    stop: CancellationToken,
 }
 
 impl Progress {
@@ -40,23 +39,17 @@ impl Progress {
     ///
     /// A stop is permanent. To continue, open the dead letters again or use a new `Progress`.
     pub fn stop(&self) {
-        self.0.is_stopped.store(true, Relaxed);
-        self.0.stopped.notify_waiters();
+        self.0.stop.cancel();
     }
 
     /// Returns `true` if [`stop`](Self::stop) was called.
     pub fn is_stopped(&self) -> bool {
-        self.0.is_stopped.load(Relaxed)
+        self.0.stop.is_cancelled()
     }
 
     /// Waits until [`stop`](Self::stop) has been called.
     pub(crate) async fn stopped(&self) {
-        let stopped = self.0.stopped.notified();
-        tokio::pin!(stopped);
-        stopped.as_mut().enable();
-        if !self.is_stopped() {
-            stopped.await;
-        }
+        self.0.stop.cancelled().await;
     }
 
     /// Resets the number of messages read, for a new read through a queue with `all` ready messages.

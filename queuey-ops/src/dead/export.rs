@@ -7,11 +7,7 @@ use std::{
 
 use queuey_core::{Error, Result};
 
-use super::{
-    SweepReport,
-    source::SourceQueue,
-    sweep::{LetterProcessor, Selection, sweep},
-};
+use super::{SweepReport, remove::remove, source::SourceQueue};
 use crate::{export_record, filter::Filter, letter::Letter};
 
 /// A writer that can sync its data to durable storage.
@@ -42,56 +38,31 @@ impl<W: Durable + ?Sized> Durable for &mut W {
     }
 }
 
-struct Exporter<W> {
-    writer: W,
-    filter: Filter,
-    written: u64,
-}
-
-impl<W: Durable> Exporter<W> {
-    /// Writes one line per dead letter, then flushes and syncs the writer.
-    fn write(&mut self, letters: &[Letter]) -> Result<()> {
-        let mut write = || {
-            letters.iter().try_for_each(|letter| self.writer.write_all(&export_record::write(letter)))?;
-            self.writer.flush()?;
-            self.writer.keep()
-        };
-        write().map_err(|error| Error::backend(format!("the export could not be written: {error}")))?;
-        self.written += letters.len() as u64;
-        Ok(())
-    }
-}
-
-impl<W: Durable + Send> LetterProcessor for Exporter<W> {
-    fn select(&mut self, letter: &Letter) -> Selection {
-        if self.filter.matches(letter) { Selection::Take } else { Selection::Keep }
-    }
-
-    async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
-        self.write(letters)?;
-        Ok(vec![true; letters.len()])
-    }
-}
-
 pub(super) async fn export(
     source: &SourceQueue,
-    writer: impl Durable + Send,
+    mut writer: impl Durable + Send,
     filter: Filter,
-    remove: bool,
+    removes: bool,
 ) -> Result<SweepReport> {
-    let mut exporter = Exporter { writer, filter: filter.clone(), written: 0 };
-    if remove {
-        let unseen = sweep(source, &mut exporter).await?;
-        return Ok(SweepReport { done: exporter.written, unseen });
+    let unwritten = |error: io::Error| Error::backend(format!("the export could not be written: {error}"));
+    if removes {
+        return remove(source, filter, |letters| write_and_sync(&mut writer, letters).map_err(unwritten))
+            .await;
     }
-    let mut scan = source.scan(filter, u64::MAX).await?;
+    let (mut scan, mut done) = (source.scan(filter, u64::MAX).await?, 0);
     while let Some(letter) = scan.next_letter().await? {
-        let line = exporter.writer.write_all(&export_record::write(&letter));
-        line.map_err(|error| Error::backend(format!("the export could not be written: {error}")))?;
-        exporter.written += 1;
+        writer.write_all(&export_record::write(&letter)).map_err(unwritten)?;
+        done += 1;
     }
     let unseen = scan.unseen();
     scan.end().await;
-    exporter.write(&[])?;
-    Ok(SweepReport { done: exporter.written, unseen })
+    write_and_sync(&mut writer, &[]).map_err(unwritten)?;
+    Ok(SweepReport { done, unseen })
+}
+
+/// Writes one line per dead letter, then flushes and syncs the writer.
+fn write_and_sync(writer: &mut impl Durable, letters: &[Letter]) -> io::Result<()> {
+    letters.iter().try_for_each(|letter| writer.write_all(&export_record::write(letter)))?;
+    writer.flush()?;
+    writer.keep()
 }

@@ -153,10 +153,6 @@ impl<B: Operate + ?Sized> LineValidator<'_, B> {
     }
 }
 
-fn not_a_job_error() -> Error {
-    Error::backend("it is not a job, so it can only be imported as a dead letter")
-}
-
 /// Result of [`import()`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -318,12 +314,9 @@ async fn publish_dead_letters(
 ) -> Vec<Result<(), PublishFailure>> {
     let mut results = Vec::with_capacity(batch.len());
     for chunk in batch.chunk_by(|(_, one), (_, other)| one.info.queue == other.info.queue) {
-        let queue = backend.dead_letter_queue(&chunk[0].1.info.queue);
+        let queue = &backend.dead_letter_queue(&chunk[0].1.info.queue);
         let messages: Vec<_> = chunk.iter().map(|(_, letter)| letter.message.clone()).collect();
-        let put = |messages: Vec<Message>| {
-            let queue = queue.clone();
-            async move { backend.put(&queue, &messages).await }
-        };
+        let put = |messages: Vec<Message>| async move { backend.put(queue, &messages).await };
         results.extend(publish_with_retry(progress, &messages, put).await);
     }
     results
@@ -334,22 +327,18 @@ async fn publish_jobs(
     progress: &Progress,
     batch: &[(u64, Letter)],
 ) -> Vec<Result<(), PublishFailure>> {
-    let mut jobs = Vec::with_capacity(batch.len());
-    let built: Vec<Result<()>> =
-        batch.iter().map(|(_, letter)| build_job(backend, letter).map(|job| jobs.push(job))).collect();
     let publish = |jobs: Vec<Replayed>| async move { backend.replay(&jobs).await };
-    let mut published = publish_with_retry(progress, &jobs, publish).await.into_iter();
-    let answer = |built: Result<()>| {
-        built
-            .map_err(PublishFailure::from)
-            .and_then(|()| published.next().unwrap_or_else(|| Err(Error::ShutDown.into())))
-    };
-    built.into_iter().map(answer).collect()
+    let jobs: Result<Vec<_>> = batch.iter().map(|(_, letter)| build_job(backend, letter)).collect();
+    match jobs {
+        Ok(jobs) => publish_with_retry(progress, &jobs, publish).await,
+        Err(error) => vec![Err(error.into()); batch.len()],
+    }
 }
 
 /// Builds the job for a dead letter, with its attempts reset. Fails if the message is not a job.
 fn build_job(backend: &(impl Operate + ?Sized), letter: &Letter) -> Result<Replayed> {
-    let dead = letter.envelope.as_ref().ok_or_else(not_a_job_error)?;
+    let not_a_job = || Error::backend("it is not a job, so it can only be imported as a dead letter");
+    let dead = letter.envelope.as_ref().ok_or_else(not_a_job)?;
     let mut job = dead.replayed();
     job.queue.clone_from(&letter.info.queue);
     Ok(Replayed::new(job, backend.dead_letter_queue(&letter.info.queue)))

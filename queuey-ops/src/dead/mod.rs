@@ -132,7 +132,7 @@ impl DeadLetters {
     ///
     /// The errors of [`scan`](Self::scan). Deletions before the error are permanent.
     pub async fn remove(&self, filter: Filter) -> Result<SweepReport> {
-        remove::remove(&self.source, filter).await
+        remove::remove(&self.source, filter, |_| Ok(())).await
     }
 
     /// Deletes all dead letters except those that a running scan has received. Returns the number deleted.

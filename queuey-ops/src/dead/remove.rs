@@ -9,24 +9,31 @@ use super::{
 };
 use crate::{filter::Filter, letter::Letter};
 
-struct Remover {
+struct Remover<F> {
+    save: F,
     filter: Filter,
     removed: u64,
 }
 
-impl LetterProcessor for Remover {
+impl<F: FnMut(&[Letter]) -> Result<()> + Send> LetterProcessor for Remover<F> {
     fn select(&mut self, letter: &Letter) -> Selection {
         if self.filter.matches(letter) { Selection::Take } else { Selection::Keep }
     }
 
     async fn process(&mut self, letters: &[Letter]) -> Result<Vec<bool>> {
+        (self.save)(letters)?;
         self.removed += letters.len() as u64;
         Ok(vec![true; letters.len()])
     }
 }
 
-pub(super) async fn remove(source: &SourceQueue, filter: Filter) -> Result<SweepReport> {
-    let mut remover = Remover { filter, removed: 0 };
+/// Deletes the matching dead letters, each batch after `save` has accepted it.
+pub(super) async fn remove(
+    source: &SourceQueue,
+    filter: Filter,
+    save: impl FnMut(&[Letter]) -> Result<()> + Send,
+) -> Result<SweepReport> {
+    let mut remover = Remover { save, filter, removed: 0 };
     let unseen = sweep(source, &mut remover).await?;
     Ok(SweepReport { done: remover.removed, unseen })
 }

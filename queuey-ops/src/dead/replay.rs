@@ -126,17 +126,6 @@ struct Replayer<'a> {
     report: ReplayReport,
 }
 
-impl Replayer<'_> {
-    async fn publish(&self, jobs: &[Replayed]) -> Vec<Result<(), PublishFailure>> {
-        let backend = &self.source.backend;
-        let replay = |jobs: Vec<Replayed>| {
-            let backend = backend.clone();
-            async move { backend.replay(&jobs).await }
-        };
-        publish_with_retry(&self.source.progress, jobs, replay).await
-    }
-}
-
 impl LetterProcessor for Replayer<'_> {
     /// Resets the report for the next pass, which counts the remaining dead letters again. Unconfirmed jobs
     /// stay counted.
@@ -172,8 +161,11 @@ impl LetterProcessor for Replayer<'_> {
         let job = |letter| Ok(Replayed::new(self.replay.build_job(letter)?, &self.source.name));
         let jobs: Result<Vec<Replayed>, String> = letters.iter().map(job).collect();
         let jobs = jobs.map_err(Error::backend)?;
+        let backend = &self.source.backend;
+        let publish = |jobs: Vec<Replayed>| async move { backend.replay(&jobs).await };
+        let results = publish_with_retry(&self.source.progress, &jobs, publish).await;
         let mut removable = Vec::with_capacity(letters.len());
-        for (letter, result) in letters.iter().zip(self.publish(&jobs).await) {
+        for (letter, result) in letters.iter().zip(results) {
             removable.push(result.is_ok());
             match result {
                 Ok(()) => self.report.replayed += 1,

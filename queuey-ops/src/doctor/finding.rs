@@ -38,3 +38,8 @@ pub struct Finding {
 pub(super) fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -> Finding {
     Finding { severity, about, detail: detail.into() }
 }
+
+/// Lists `names` in backticks. Returns `None` if there are none.
+pub(super) fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    names.map(|name| format!("`{name}`")).reduce(|list, name| format!("{list}, {name}"))
+}

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures_util::future::try_join_all;
 use queuey_core::{Result, control::WorkerReport, operate::Operate};
 
-use super::finding::{Finding, Severity, finding};
+use super::finding::{Finding, Severity, finding, quoted};
 use crate::{
     fleet::Fleet,
     management::{Management, ManagementError, Policy, QueueSeen},
@@ -55,7 +55,7 @@ pub(super) async fn check(backend: &dyn Operate, api: &Management, queues: &[Que
 }
 
 fn is_eligible(queue: &QueueSeen) -> bool {
-    queue.is_quorum() && !queue.arguments.as_ref().is_some_and(|all| all.contains_key("x-message-ttl"))
+    queue.is_quorum() && queue.argument("x-message-ttl").is_none()
 }
 
 /// Selects the eligible queues that have a dead-letter queue or are `consumed` with the option.
@@ -149,9 +149,7 @@ fn advise(queues: &[&Candidate<'_>]) -> Option<Finding> {
 
 /// Lists the names of the matching queues. Returns `None` if no queue matches.
 fn names(queues: &[&Candidate<'_>], matches: impl Fn(&Candidate<'_>) -> bool) -> Option<String> {
-    let names: Vec<_> =
-        queues.iter().filter(|one| matches(one)).map(|one| format!("`{}`", one.name)).collect();
-    (!names.is_empty()).then(|| names.join(", "))
+    quoted(queues.iter().filter(|one| matches(one)).map(|one| one.name))
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! Errors of the management API.
 
-use std::fmt;
-
 /// Error from the management API. It never contains a password.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ManagementError {
     /// The API can't be reached, or its URL is invalid.
+    #[error("the management API can't be reached at {at}: {why}")]
     Unreachable {
         /// Host and port.
         at: String,
@@ -14,11 +13,15 @@ pub enum ManagementError {
         why: String,
     },
     /// The user lacks a tag that the request needs.
+    #[error("the management API refuses {what}")]
     Refused {
         /// The request, and the tag that it needs.
         what: String,
     },
     /// The broker does not accept the login.
+    #[error(
+        "the management API refuses the login of `{user}` ({why}): check its password, or give another login in `--mgmt-url`"
+    )]
     WrongLogin {
         /// The user.
         user: String,
@@ -26,42 +29,26 @@ pub enum ManagementError {
         why: String,
     },
     /// The requested resource does not exist, or this version of the broker does not know it.
+    #[error(
+        "the management API does not show {what}: the user has no permission on the virtual host, or this version does not know it"
+    )]
     Missing {
         /// The requested resource.
         what: String,
     },
     /// No management API was configured.
+    #[error("the management API was not asked")]
     NotAsked,
     /// The broker has no statistics for the request, or only old ones.
+    #[error("{why}")]
     NoFigures {
         /// The reason, and advice.
         why: String,
     },
     /// The response has an unexpected status or an invalid body.
+    #[error("the management API sent an unexpected response: {what}")]
     Answer {
         /// The requested resource, and the status or parse error.
         what: String,
     },
 }
-
-impl fmt::Display for ManagementError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreachable { at, why } => write!(f, "the management API can't be reached at {at}: {why}"),
-            Self::Refused { what } => write!(f, "the management API refuses {what}"),
-            Self::WrongLogin { user, why } => write!(
-                f,
-                "the management API refuses the login of `{user}` ({why}): check its password, or give another login in `--mgmt-url`"
-            ),
-            Self::Missing { what } => write!(
-                f,
-                "the management API does not show {what}: the user has no permission on the virtual host, or this version does not know it"
-            ),
-            Self::NoFigures { why } => f.write_str(why),
-            Self::NotAsked => f.write_str("the management API was not asked"),
-            Self::Answer { what } => write!(f, "the management API sent an unexpected response: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for ManagementError {}

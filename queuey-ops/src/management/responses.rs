@@ -38,8 +38,12 @@ impl QueueSeen {
     }
 
     pub(crate) fn is_quorum(&self) -> bool {
-        let kind = self.arguments.as_ref().and_then(|arguments| arguments.get("x-queue-type"));
-        kind.and_then(Value::as_str) == Some("quorum")
+        self.argument("x-queue-type").is_some_and(|kind| kind == "quorum")
+    }
+
+    /// Returns the value of an argument, or `None` if the queue was declared without it.
+    pub(crate) fn argument(&self, name: &str) -> Option<&Value> {
+        self.arguments.as_ref()?.get(name)
     }
 
     /// Number of messages in every state. `None` for a queue whose node is down.
@@ -90,20 +94,24 @@ pub(super) struct Page {
 
 /// A policy or an operator policy.
 #[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
 pub(crate) struct Policy {
-    #[serde(default)]
     pub(crate) name: String,
-    #[serde(default)]
     pub(crate) pattern: String,
-    #[serde(default, rename = "apply-to")]
+    #[serde(rename = "apply-to")]
     pub(crate) apply_to: String,
-    #[serde(default)]
     pub(crate) definition: Map<String, Value>,
-    #[serde(default)]
     pub(crate) priority: i64,
     /// `true` for an operator policy, which applies in addition to the other policies.
     #[serde(skip)]
     pub(crate) is_operator_policy: bool,
+}
+
+impl Policy {
+    /// Returns `true` if this policy replaces `other` on a queue that both match.
+    pub(crate) fn outranks(&self, other: &Policy) -> bool {
+        self.is_operator_policy == other.is_operator_policy && self.priority > other.priority
+    }
 }
 
 /// Messages per second of a queue. The rates are some seconds old, and `None` if the queue had no messages
@@ -197,22 +205,20 @@ pub(crate) struct Overview {
 
 /// A node of the broker.
 #[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
 pub(crate) struct Node {
     pub(crate) name: String,
-    #[serde(default)]
     pub(crate) running: bool,
     /// Uptime of the Erlang VM in milliseconds at the last statistics collection. `None` if the node collects
     /// no statistics.
     pub(crate) uptime: Option<u64>,
     /// True if the node blocks publishers because it is short of memory.
-    #[serde(default)]
     pub(crate) mem_alarm: bool,
     /// True if the node blocks publishers because it is short of disk space.
-    #[serde(default)]
     pub(crate) disk_free_alarm: bool,
     /// Memory use, one sample per minute. Samples from before statistics collection began are 0. Unlike
     /// `uptime`, this also reveals a restart with `rabbitmqctl stop_app`.
-    #[serde(default, rename = "mem_used_details")]
+    #[serde(rename = "mem_used_details")]
     pub(crate) memory: Samples,
 }
 
@@ -222,12 +228,10 @@ pub(crate) struct VirtualHost {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
 pub(crate) struct Permissions {
-    #[serde(default)]
     pub(crate) configure: String,
-    #[serde(default)]
     pub(crate) write: String,
-    #[serde(default)]
     pub(crate) read: String,
 }
 

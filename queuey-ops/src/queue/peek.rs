@@ -7,6 +7,7 @@ use queuey_core::{Error, QueueConfig, Result, operate::Operate};
 use crate::{
     letter::Letter,
     management::{Management, ManagementError, QueueSeen},
+    version::major_and_minor,
 };
 
 /// Returns the first jobs of a queue that workers consume, at most `limit`. The jobs keep their positions in
@@ -91,7 +92,13 @@ pub async fn is_quorum(
 async fn supports_quorum_peek(management: Option<&Management>) -> bool {
     let Some(api) = management else { return false };
     let Ok(overview) = api.overview().await else { return false };
-    let version = overview.rabbitmq_version.unwrap_or_default();
-    let mut numbers = version.split('.').map_while(|part| part.parse::<u32>().ok());
-    (numbers.next(), numbers.next()) >= (Some(4), Some(1))
+    overview.rabbitmq_version.as_deref().and_then(major_and_minor) >= Some((4, 1))
+}
+
+/// Returns the number of ready messages of `queue`, which is 0 for a missing queue.
+pub(super) async fn count_ready(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
+    match backend.level(queue).await {
+        Err(Error::NoQueue(_)) => Ok(0),
+        level => Ok(level?.ready),
+    }
 }

@@ -16,7 +16,7 @@ use crate::{
     letter::Letter,
     management::{Management, ManagementError},
     progress::Progress,
-    queue::peek::is_quorum,
+    queue::peek::{count_ready, is_quorum},
     rate::Throttle,
     topology::{delay_queues_of, delayed_in_place},
     version::supports_retry_in_place,
@@ -115,10 +115,8 @@ pub async fn relocate(
     if let Some(api) = holds {
         let queues = api.queues().await.map_err(|error| Error::backend(error.to_string()))?;
         for hold in delay_queues_of(&queues, &request.from) {
-            match backend.level(&hold).await {
-                Ok(level) if level.ready == 0 => continue,
-                Ok(_) | Err(Error::NoQueue(_)) => {}
-                Err(error) => return Err(error),
+            if count_ready(&**backend, &hold).await? == 0 {
+                continue;
             }
             match mover.move_from(&hold).await {
                 // The hold queue may have expired in the meantime.
@@ -234,26 +232,18 @@ impl LetterProcessor for Mover<'_> {
         let (backend, to, from_delay_queue) = (self.backend, &self.to, self.from_delay_queue);
         let messages: Vec<Message> =
             letters.iter().map(|letter| with_delivery_mode(&letter.message, to)).collect();
-        let put = |messages: Vec<Message>| {
-            let backend = backend.clone();
-            let to = to.clone();
-            async move {
-                if from_delay_queue {
-                    let held = messages
-                        .iter()
-                        .map(|message| backend.put_after(&to, message, remaining_delay(message, now_ms())));
-                    join_all(held).await
-                } else {
-                    backend.put(&to.name, &messages).await
-                }
+        let put = |messages: Vec<Message>| async move {
+            if !from_delay_queue {
+                return backend.put(&to.name, &messages).await;
             }
+            let held = messages.iter().map(|one| backend.put_after(to, one, remaining_delay(one, now_ms())));
+            join_all(held).await
         };
         let results = publish_with_retry(self.progress, &messages, put).await;
         let removable: Vec<bool> = results.iter().map(Result::is_ok).collect();
-        self.moved += removable.iter().filter(|is_moved| **is_moved).count() as u64;
         for (message, result) in messages.into_iter().zip(results) {
             match result {
-                Ok(()) => {}
+                Ok(()) => self.moved += 1,
                 Err(PublishFailure { may_arrive: true, .. }) => {
                     self.unconfirmed += 1;
                     self.unconfirmed_bodies.insert(message.body);

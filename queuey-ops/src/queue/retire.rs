@@ -7,6 +7,7 @@ use queuey_core::{
 
 use crate::{
     management::{Management, ManagementError},
+    queue::peek::count_ready,
     topology::{delayed_in_place, delete_companions, held_for},
 };
 
@@ -53,10 +54,6 @@ struct UsageErrors {
 }
 
 impl UsageErrors {
-    fn is_empty(&self) -> bool {
-        self.jobs.is_none() && self.arrivals.is_none()
-    }
-
     /// Formats the errors as reasons to keep the queue. With `blind` (`--blind`), only one error counts: the
     /// management API responded without job counts, which the broker will report later.
     fn reasons(&self, blind: bool) -> Vec<String> {
@@ -97,7 +94,7 @@ pub async fn retire(
     if let Some(api) = management
         && reasons_to_keep(&seen).is_empty()
         && errors.jobs.is_none()
-        && (blind || errors.is_empty())
+        && (blind || errors.arrivals.is_none())
     {
         let refreshed = api.refreshed().await;
         (seen, errors) = fetch_usage(backend, management, queue).await?;
@@ -109,11 +106,7 @@ pub async fn retire(
         return Ok(Retired::Refused(reasons));
     }
     let dead = backend.dead_letter_queue(queue);
-    let dead_letters = match backend.level(&dead).await {
-        Ok(level) => level.ready,
-        Err(Error::NoQueue(_)) => 0,
-        Err(error) => return Err(error),
-    };
+    let dead_letters = count_ready(backend, &dead).await?;
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
             return Ok(Retired::Refused(vec!["a job or a consumer arrived during the check".to_owned()]));
@@ -170,11 +163,7 @@ async fn fetch_usage(
 async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
     let mut delayed = 0;
     for companion in backend.companions(queue).iter().filter(|name| !name.ends_with(".cron")) {
-        match backend.level(companion).await {
-            Ok(level) => delayed += level.ready,
-            Err(Error::NoQueue(_)) => {}
-            Err(error) => return Err(error),
-        }
+        delayed += count_ready(backend, companion).await?;
     }
     Ok(delayed)
 }

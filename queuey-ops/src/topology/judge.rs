@@ -30,67 +30,43 @@ pub(super) fn judge(
     listing: Option<&BrokerListing>,
     dead_suffix: &str,
 ) -> Vec<Planned> {
-    let held = listing.map(|listing| delayed_by_target(&listing.queues));
-    let none = || Some(DelayedJobs::default());
-    let held_for = |queue: &str| held.as_ref().and_then(|held| held.get(queue).copied().unwrap_or_else(none));
+    let held_for = |queue: &str| count_delayed(&listing?.queues, queue);
     let ours = inspections.iter().flat_map(|(_, both)| both);
-    let mut planned: Vec<Planned> = ours.map(|one| judge_declared(one, held_for(&one.queue))).collect();
+    let mut planned: Vec<Planned> =
+        ours.map(|one| judge_declared(one, held_for(&one.queue).as_deref())).collect();
     if let Some(listing) = listing {
         planned.extend(judge_undeclared(inspections, listing, dead_suffix));
         let mut names: Vec<String> = listing.queues.iter().map(|queue| queue.name.clone()).collect();
         let expected = inspections.iter().flat_map(|(_, both)| both.iter().map(|one| &one.queue));
         names.extend(expected.filter(|name| !names.contains(name)).cloned().collect::<Vec<_>>());
-        planned.extend(
-            harmful_policies(&listing.policies, &QueuesByRole::new(&names, dead_suffix)).into_iter().map(
-                |(policy, detail)| Planned {
-                    state: Standing::Problem,
-                    queue: policy,
-                    detail,
-                    differences: Vec::new(),
-                    ready: None,
-                    consumers: None,
-                    held: None,
-                },
-            ),
-        );
+        let harms = harmful_policies(&listing.policies, &QueuesByRole::new(&names, dead_suffix));
+        planned.extend(harms.into_iter().map(|(policy, detail)| entry(Standing::Problem, policy, detail)));
     }
     planned
 }
 
-/// Number of delayed jobs for one queue, and of the queues that contain them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct DelayedJobs {
-    jobs: u64,
-    queues: u64,
+/// Creates an entry without differences and counts.
+fn entry(state: Standing, queue: String, detail: String) -> Planned {
+    Planned { state, queue, detail, differences: Vec::new(), ready: None, consumers: None, held: None }
 }
 
-/// Counts delayed jobs by destination queue. A value is `None` if a queue that may have some has no count.
-fn delayed_by_target(queues: &[QueueSeen]) -> BTreeMap<String, Option<DelayedJobs>> {
-    let mut held = BTreeMap::new();
-    for queue in queues {
-        let (to, jobs) = match delay_target(queue) {
-            Some(to) => (to, queue.total_messages()),
-            None => (queue.name.clone(), queue.delayed_in_place()),
-        };
-        if jobs != Some(0) {
-            let all = held.entry(to).or_insert(Some(DelayedJobs::default()));
-            let more = |(all, jobs): (DelayedJobs, u64)| DelayedJobs {
-                jobs: all.jobs + jobs,
-                queues: all.queues + 1,
-            };
-            *all = all.zip(jobs).map(more);
-        }
-    }
-    held
+/// Counts the delayed jobs for `queue`, with one number for each queue that contains some. `None` if a queue
+/// that may contain some has no count.
+pub(super) fn count_delayed(queues: &[QueueSeen], queue: &str) -> Option<Vec<u64>> {
+    let counts = queues.iter().map(|seen| match delay_target(seen) {
+        Some(to) if to == queue => seen.total_messages(),
+        _ if seen.name == queue => seen.delayed_in_place(),
+        _ => Some(0),
+    });
+    counts.filter(|jobs| *jobs != Some(0)).collect()
 }
 
 /// Returns the destination of a delay queue, or `None` for any other queue.
 pub(crate) fn delay_target(queue: &QueueSeen) -> Option<String> {
-    let argument = |name| queue.arguments.as_ref()?.get(name);
-    let key = argument("x-dead-letter-routing-key").and_then(Value::as_str);
+    let key = queue.argument("x-dead-letter-routing-key").and_then(Value::as_str);
     // Even with a custom suffix, the name of a hold queue starts with its destination and ends with its TTL.
     let is_hold = |key: &str| {
-        let time = argument("x-message-ttl").and_then(Value::as_u64);
+        let time = queue.argument("x-message-ttl").and_then(Value::as_u64);
         let rest = queue.name.strip_prefix(key).filter(|rest| rest.starts_with('.'));
         rest.zip(time).is_some_and(|(rest, time)| rest.ends_with(&format!(".{time}")))
     };
@@ -100,15 +76,15 @@ pub(crate) fn delay_target(queue: &QueueSeen) -> Option<String> {
 }
 
 /// Builds the plan entry for a queue that the program declares. `held` counts the queue's delayed jobs.
-fn judge_declared(inspected: &Inspected, held: Option<DelayedJobs>) -> Planned {
+fn judge_declared(inspected: &Inspected, held: Option<&[u64]>) -> Planned {
     let Inspected { queue, level, differences, drawback, .. } = inspected;
     let (state, detail) = match level {
         None => (Standing::Create, describe_arguments(differences)),
         Some(_) if differences.is_empty() => (Standing::Fine, drawback.clone().unwrap_or_default()),
         Some(level) => {
             let mut counts = vec![format!("{} ready", level.ready), format!("{} consumers", level.consumers)];
-            if let Some(held) = held.filter(|held| held.jobs > 0) {
-                counts.push(format!("{} delayed in {} queues", held.jobs, held.queues));
+            if let Some(held) = held.filter(|held| !held.is_empty()) {
+                counts.push(format!("{} delayed in {} queues", held.iter().sum::<u64>(), held.len()));
             }
             let what = "queue arguments can't be changed: give the queue a new name that `drains` this one";
             (Standing::Change, format!("{}; {what} ({})", describe_changes(differences), counts.join(", ")))
@@ -121,7 +97,7 @@ fn judge_declared(inspected: &Inspected, held: Option<DelayedJobs>) -> Planned {
         differences: if level.is_some() { differences.clone() } else { Vec::new() },
         ready: level.map(|level| level.ready),
         consumers: level.map(|level| level.consumers),
-        held: held.map(|held| held.jobs),
+        held: held.map(|held| held.iter().sum()),
     }
 }
 
@@ -160,15 +136,7 @@ fn judge_undeclared(
     };
     let to_planned = |queue: &QueueSeen| {
         let (state, detail) = known.judge_queue(queue)?;
-        Some(Planned {
-            state,
-            queue: queue.name.clone(),
-            detail,
-            differences: Vec::new(),
-            ready: queue.messages_ready,
-            consumers: None,
-            held: None,
-        })
+        Some(Planned { ready: queue.messages_ready, ..entry(state, queue.name.clone(), detail) })
     };
     listing.queues.iter().filter_map(to_planned).collect()
 }
@@ -234,9 +202,8 @@ impl KnownQueues<'_> {
 }
 
 /// Returns `true` for a stream. Streams carry control messages and never jobs.
-fn is_stream(queue: &QueueSeen) -> bool {
-    let kind = queue.arguments.as_ref().and_then(|arguments| arguments.get("x-queue-type"));
-    kind.and_then(Value::as_str) == Some("stream")
+pub fn is_stream(queue: &QueueSeen) -> bool {
+    queue.argument("x-queue-type").is_some_and(|kind| kind == "stream")
 }
 
 /// Returns the part of a name before the first dot, which identifies the application.
@@ -270,8 +237,7 @@ fn is_delay_level(queue: &QueueSeen) -> bool {
 /// Returns `true` if the queue has `x-single-active-consumer`, as schedule queues do. The suffix `.cron`
 /// alone is ambiguous, because another program may use it.
 fn is_schedule_queue(queue: &QueueSeen) -> bool {
-    let arguments = queue.arguments.as_ref();
-    arguments.and_then(|arguments| arguments.get("x-single-active-consumer")) == Some(&Value::Bool(true))
+    queue.argument("x-single-active-consumer") == Some(&Value::Bool(true))
 }
 
 /// Returns the names of deleted queues whose leftover queues are all unused. A delay queue is unused if it is
@@ -343,8 +309,8 @@ mod tests {
     fn a_missing_count_is_unknown_instead_of_zero() {
         let holds =
             |messages| [level("q.deferred.1000", 1_000, Some(2)), level("q.deferred.2000", 2_000, messages)];
-        let all = |messages| delayed_by_target(&holds(messages))["q"];
-        assert_eq!(all(Some(3)), Some(DelayedJobs { jobs: 5, queues: 2 }));
+        let all = |messages| count_delayed(&holds(messages), "q");
+        assert_eq!(all(Some(3)), Some(vec![2, 3]));
         assert_eq!((all(None), super::super::held_for(&holds(None), "q")), (None, None));
         assert_eq!(super::super::held_for(&holds(Some(0)), "q"), Some(2));
     }

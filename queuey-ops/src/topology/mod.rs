@@ -9,6 +9,7 @@ mod cleanup;
 pub(crate) use cleanup::delete_companions;
 pub use cleanup::{CleanUp, clean_up, prune};
 use judge::BrokerListing;
+pub use judge::is_stream;
 pub use report::{Plan, Planned, Standing};
 
 use crate::{
@@ -19,8 +20,7 @@ use crate::{
 /// Returns the number of delayed jobs for `queue`, in its delay queues and in the queue itself. `None` if
 /// one of these queues has no count, for example because its node is down.
 pub fn held_for(queues: &[QueueSeen], queue: &str) -> Option<u64> {
-    let holds = queues.iter().filter(|hold| judge::delay_target(hold).as_deref() == Some(queue));
-    holds.map(QueueSeen::total_messages).chain([delayed_in_place(queues, queue)]).sum()
+    Some(judge::count_delayed(queues, queue)?.iter().sum())
 }
 
 /// Returns the number of delayed jobs inside `queue` itself. `None` if the queue is listed without counts.
