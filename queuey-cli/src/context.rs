@@ -1,18 +1,20 @@
 //! Access to the broker and its management API.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{cell::RefCell, sync::Arc};
 
 use queuey_core::{Backend, QueueConfig};
-use queuey_ops::{DeadLetters, Management};
+use queuey_ops::{DeadLetters, Management, QueueSeen};
 use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
 use crate::{
     exit::{Exit, Failure},
     options::GlobalOptions,
+    output::Output,
 };
 
-/// Settings and broker connections of one command.
+/// Settings, output and broker connections of one command.
 pub(crate) struct Context {
+    pub(crate) output: Output,
     url: Option<String>,
     mgmt_url: Option<String>,
     dead_suffix: String,
@@ -21,27 +23,27 @@ pub(crate) struct Context {
     /// Queues from the embedding program and from `--spec`.
     pub(crate) known_queues: Vec<QueueConfig>,
     /// Connections of the command, to close at its end.
-    connections: Mutex<Vec<RabbitMqBackend>>,
+    connections: RefCell<Vec<RabbitMqBackend>>,
 }
 
 impl Context {
     pub(crate) fn new(options: &GlobalOptions, known_queues: Vec<QueueConfig>) -> Self {
         let env_var = |name| std::env::var(name).ok().filter(|url| !url.is_empty());
         Context {
+            output: Output::new(options),
             url: options.url.clone().or_else(|| env_var("QUEUEY_URL")).or_else(|| env_var("AMQP_URL")),
             mgmt_url: options.mgmt_url.clone().or_else(|| env_var("QUEUEY_MGMT_URL")),
             dead_suffix: options.dead_suffix.clone(),
             assume_yes: options.yes,
             known_queues,
-            connections: Mutex::default(),
+            connections: RefCell::default(),
         }
     }
 
     /// Closes all connections with the AMQP handshake. The broker logs a warning for each connection without
     /// it.
     pub(crate) async fn close(&self) {
-        let connected = std::mem::take(&mut *self.connections.lock().unwrap_or_else(PoisonError::into_inner));
-        for backend in connected {
+        for backend in self.connections.take() {
             // The command ends even if the broker does not answer.
             let _ = backend.close().await;
         }
@@ -70,7 +72,7 @@ impl Context {
             let Failure { exit, why } = error.into();
             Failure { exit: if exit == Exit::Failed { Exit::NoAccess } else { exit }, why }
         })?;
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(backend.clone());
+        self.connections.borrow_mut().push(backend.clone());
         Ok(backend)
     }
 
@@ -89,6 +91,12 @@ impl Context {
         management.map_err(|error| Failure::new(Exit::Usage, error.to_string()))
     }
 
+    /// Lists the queues over the management API. The message of a failure ends with `hint`.
+    pub(crate) async fn list_queues(&self, hint: &str) -> Result<Vec<QueueSeen>, Failure> {
+        let queues = self.management()?.queues().await;
+        queues.map_err(|error| Failure::new(Exit::NoAccess, format!("{error}{hint}")))
+    }
+
     pub(crate) async fn dead_letters(&self, queue: &str) -> Result<DeadLetters, Failure> {
         // Accept the name of the dead-letter queue too, because the management UI shows that name.
         let queue = queue.strip_suffix(&self.dead_suffix).unwrap_or(queue);
@@ -101,10 +109,8 @@ impl Context {
         if !self.known_queues.is_empty() {
             return Ok(self.known_queues.iter().map(|queue| queue.name.clone()).collect());
         }
-        let queues = self.management()?.queues().await.map_err(|error| {
-            let hint = "name a queue instead: `queuey dead ls QUEUE`, or give `--spec` or `--mgmt-url`";
-            Failure::new(Exit::NoAccess, format!("{error}; {hint}"))
-        })?;
+        let hint = "; name a queue instead: `queuey dead ls QUEUE`, or give `--spec` or `--mgmt-url`";
+        let queues = self.list_queues(hint).await?;
         let dead = |name: &str| name.strip_suffix(&self.dead_suffix).map(str::to_owned);
         Ok(queues.iter().filter_map(|queue| dead(&queue.name)).collect())
     }

@@ -6,16 +6,15 @@ use serde_json::json;
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::Output,
 };
 
 const COLUMNS: [&str; 3] = ["state", "about", "detail"];
 
-pub(crate) async fn run(context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(context: &Context) -> Result<Exit, Failure> {
     let backend = context.connect().await?;
     let findings = examine(&backend, Some(&context.management()?)).await;
     let object = |finding: &Finding| json!({ "state": finding.severity.as_str(), "about": finding.about, "detail": finding.detail });
-    output.list(&COLUMNS, findings.iter().map(object))?;
+    context.output.list(&COLUMNS, findings.iter().map(object))?;
     let has_problem = findings.iter().any(|finding| finding.severity == Severity::Problem);
     Ok(if has_problem { Exit::ProblemFound } else { Exit::Done })
 }

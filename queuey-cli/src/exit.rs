@@ -45,15 +45,15 @@ impl Failure {
     pub(crate) fn new(exit: Exit, why: impl Into<String>) -> Self {
         Failure { exit, why: why.into() }
     }
-}
 
-/// Formats a path for messages. A path that begins or ends with white space is put in quotes.
-pub(crate) fn display_path(path: &Path) -> String {
-    let text = path.display().to_string();
-    if text.trim() == text { text } else { format!("{text:?}") }
-}
+    /// Creates the failure for a file that can't be used. A path that begins or ends with white space is put
+    /// in quotes.
+    pub(crate) fn of_file(path: &Path, why: impl std::fmt::Display) -> Self {
+        let text = path.display().to_string();
+        let path = if text.trim() == text { text } else { format!("{text:?}") };
+        Failure::new(Exit::Usage, format!("{path}: {why}"))
+    }
 
-impl Failure {
     /// Creates the silent failure for Ctrl-C or SIGTERM.
     pub(crate) fn interrupted() -> Self {
         Failure::new(Exit::Interrupted, "")

@@ -1,10 +1,10 @@
 //! Finds and joins control logs, the streams that carry control messages to workers.
 
-use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use clap::Args;
 use queuey_core::{__private::hostname, Backend, control::WorkerReport};
-use queuey_ops::Fleet;
+use queuey_ops::{Fleet, is_stream};
 use queuey_rabbitmq::RabbitMqBackend;
 
 use crate::{
@@ -69,13 +69,18 @@ pub(crate) async fn join_for_queue(
     Ok(Fleet::join(backend, &log, &operator_name()).await?)
 }
 
-/// Joins control logs and returns the name and [`Fleet`] of each. Uses `--log` if given, otherwise the logs
-/// of [`Context::known_queues`]. If that list is empty, uses all logs that the management API lists.
+/// Joins control logs and returns the name and [`Fleet`] of each. Uses `--log` if given, otherwise the log of
+/// `queue`, otherwise the logs of [`Context::known_queues`]. If that list is empty, uses all logs that the
+/// management API lists. The name is empty if `queue` is given.
 pub(crate) async fn join_all(
     context: &Context,
     backend: &Arc<RabbitMqBackend>,
+    queue: Option<&str>,
     control: &ControlLogArg,
 ) -> Result<Vec<(String, Fleet)>, Failure> {
+    if let Some(queue) = queue {
+        return Ok(vec![(String::new(), join_for_queue(backend, queue, control).await?)]);
+    }
     let mut logs: BTreeSet<String> = control.log.iter().cloned().collect();
     if logs.is_empty() {
         for queue in &context.known_queues {
@@ -99,16 +104,9 @@ pub(crate) async fn join_all(
 
 /// Lists the control logs over the management API.
 async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failure> {
-    let queues = context.management()?.queues().await.map_err(|error| {
-        let hint = "name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
-        Failure::new(Exit::NoAccess, format!("{error}; {hint}"))
-    })?;
-    let is_log = |arguments: &serde_json::Map<_, _>| {
-        arguments.get("x-queue-type").is_some_and(|kind| kind == "stream")
-    };
-    let logs = queues
-        .into_iter()
-        .filter(|queue| queue.name.ends_with(".control") && queue.arguments.as_ref().is_some_and(is_log));
+    let hint = "; name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
+    let queues = context.list_queues(hint).await?;
+    let logs = queues.into_iter().filter(|queue| queue.name.ends_with(".control") && is_stream(queue));
     Ok(logs.map(|queue| queue.name).collect())
 }
 

@@ -12,6 +12,7 @@ use queuey_core::QueueConfig;
 mod exit;
 mod time;
 mod options;
+#[macro_use]
 mod output;
 mod context;
 mod signal;
@@ -32,7 +33,6 @@ mod generate;
 use arguments::{Arguments, Command};
 use context::Context;
 use exit::{Exit, Failure};
-use output::Output;
 use signal::unless_interrupted;
 
 /// Runs the command line with the arguments of this process and returns the exit code.
@@ -63,30 +63,29 @@ pub async fn run(arguments: impl IntoIterator<Item = OsString>, known: Vec<Queue
             return if is_help_or_version { Exit::Done } else { Exit::Usage }.into();
         }
     };
-    let output = Output::new(&arguments.options);
-    match execute(arguments, known, &output).await {
+    match execute(arguments, known).await {
         Ok(exit) => exit.into(),
         Err(Failure { exit, why }) => {
             if !why.is_empty() {
-                output.print_message(&format!("queuey: {why}"));
+                message!("queuey: {why}");
             }
             exit.into()
         }
     }
 }
 
-async fn execute(arguments: Arguments, known: Vec<QueueConfig>, output: &Output) -> Result<Exit, Failure> {
+async fn execute(arguments: Arguments, known: Vec<QueueConfig>) -> Result<Exit, Failure> {
     let known = spec::extend_from_file(known, arguments.options.spec.as_deref())?;
     let context = Context::new(&arguments.options, known);
     let result = match arguments.command {
-        Command::Dead(dead) => dead::run(*dead, &context, output).await,
-        Command::Queue(command) => queue::run(command, &context, output).await,
-        Command::Workers(args) => workers::list(&args, &context, output).await,
-        Command::Worker(command) => unless_interrupted(workers::run(command, &context, output)).await,
-        Command::Stats(args) => stats::run(&args, &context, output).await,
-        Command::Topology(topology) => unless_interrupted(topology::run(&topology, &context, output)).await,
-        Command::Schedules(args) => schedules::run(&args, &context, output).await,
-        Command::Doctor => doctor::run(&context, output).await,
+        Command::Dead(dead) => dead::run(*dead, &context).await,
+        Command::Queue(command) => queue::run(command, &context).await,
+        Command::Workers(args) => workers::list(&args, &context).await,
+        Command::Worker(command) => unless_interrupted(workers::run(command, &context)).await,
+        Command::Stats(args) => stats::run(&args, &context).await,
+        Command::Topology(topology) => unless_interrupted(topology::run(&topology, &context)).await,
+        Command::Schedules(args) => schedules::run(&args, &context).await,
+        Command::Doctor => doctor::run(&context).await,
         Command::Completions { shell } => generate::completions(shell),
         Command::Man => generate::man(),
     };

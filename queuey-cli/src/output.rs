@@ -6,9 +6,16 @@ use std::{
 };
 
 use comfy_table::{ContentArrangement, Table, presets};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::options::{ColorMode, GlobalOptions};
+
+/// Prints a line to standard error like `eprintln!`, but ignores a failure, which can't be reported anywhere.
+macro_rules! message {
+    ($($format:tt)+) => {{
+        let _ = std::io::Write::write_all(&mut std::io::stderr(), (format!($($format)+) + "\n").as_bytes());
+    }};
+}
 
 /// Printer for results: JSON with `--json`, a table on a terminal, otherwise tab-separated lines.
 #[derive(Debug)]
@@ -42,12 +49,6 @@ impl Output {
         }
     }
 
-    /// Prints a line to standard error.
-    pub(crate) fn print_message(&self, text: &str) {
-        // A failure to print can't be reported anywhere.
-        let _ = writeln!(io::stderr(), "{text}");
-    }
-
     /// Prints `object` as JSON, or its `columns` as a row. On a terminal, rows are buffered until
     /// [`finish_table`](Self::finish_table), because the column widths depend on all rows.
     pub(crate) fn row(&self, columns: &[&str], object: &Value) -> io::Result<()> {
@@ -62,11 +63,7 @@ impl Output {
         adjust_for_table: impl FnOnce(&mut Value),
     ) -> io::Result<()> {
         if self.json {
-            return writeln!(
-                io::stdout(),
-                "{}",
-                with_version(object.as_object().cloned().unwrap_or_default())
-            );
+            return writeln!(io::stdout(), "{}", with_version(object));
         }
         let mut object = object.clone();
         adjust_for_table(&mut object);
@@ -93,23 +90,15 @@ impl Output {
 
     /// Prints all objects and finishes the table. Ignores a closed pipe, so the command keeps its exit code.
     pub(crate) fn list(&self, columns: &[&str], objects: impl IntoIterator<Item = Value>) -> io::Result<()> {
-        let mut objects = objects.into_iter();
-        ignore_broken_pipe(
-            objects
-                .try_for_each(|object| self.row(columns, &object))
-                .and_then(|()| self.finish_table(columns)),
-        )
+        let written = objects.into_iter().try_for_each(|object| self.row(columns, &object));
+        ignore_broken_pipe(written.and_then(|()| self.finish_table(columns)))
     }
 
     /// Prints `object` with `--json`, otherwise `sentence`. Ignores a closed pipe, so the command keeps its
     /// exit code.
     pub(crate) fn report(&self, sentence: &str, object: &Value) -> io::Result<()> {
-        ignore_broken_pipe(match self.json {
-            true => {
-                writeln!(io::stdout(), "{}", with_version(object.as_object().cloned().unwrap_or_default()))
-            }
-            false => writeln!(io::stdout(), "{sentence}"),
-        })
+        let line = if self.json { &with_version(object) } else { sentence };
+        ignore_broken_pipe(writeln!(io::stdout(), "{line}"))
     }
 }
 
@@ -183,8 +172,8 @@ fn render_table(columns: Vec<String>, rows: Vec<Vec<String>>) -> String {
 }
 
 /// Serializes an object with the format version, `"v":1`, as its first key.
-fn with_version(object: Map<String, Value>) -> String {
-    let rest = Value::Object(object).to_string();
+fn with_version(object: &Value) -> String {
+    let rest = object.to_string();
     if rest == "{}" { r#"{"v":1}"#.to_owned() } else { format!(r#"{{"v":1,{}"#, &rest[1..]) }
 }
 
@@ -206,9 +195,7 @@ pub(crate) fn sanitize_line(text: &str) -> String {
 
 /// Formats a number with thousands separators: `1,204`.
 pub(crate) fn format_count(number: u64) -> String {
-    let digits = number.to_string();
-    let groups = digits.as_bytes().rchunks(3).rev();
-    groups.map(|group| String::from_utf8_lossy(group)).collect::<Vec<_>>().join(",")
+    indicatif::HumanCount(number).to_string()
 }
 
 #[cfg(test)]
@@ -241,10 +228,7 @@ mod tests {
 
     #[test]
     fn the_version_is_the_first_json_key() {
-        assert_eq!(
-            with_version(serde_json::json!({"a": 1}).as_object().unwrap().clone()),
-            r#"{"v":1,"a":1}"#
-        );
-        assert_eq!(with_version(Map::new()), r#"{"v":1}"#);
+        assert_eq!(with_version(&serde_json::json!({"a": 1})), r#"{"v":1,"a":1}"#);
+        assert_eq!(with_version(&serde_json::json!({})), r#"{"v":1}"#);
     }
 }

@@ -1,11 +1,11 @@
 //! Progress bar and graceful interruption for long operations.
 
-use std::{future::Future, time::Duration};
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use queuey_ops::Progress;
 
-use crate::{output::Output, signal::shutdown_signal};
+use crate::{context::Context, signal::shutdown_signal};
 
 /// Time that an operation runs before its progress bar appears.
 const PROGRESS_BAR_DELAY: Duration = Duration::from_secs(1);
@@ -17,42 +17,40 @@ const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 /// Time between two redraws of the progress bar.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs `work` with a progress bar. The first signal stops it gracefully, which requeues unprocessed
-/// messages. Another signal, at least a second later, exits the process immediately.
-pub(crate) async fn with_progress<T>(
-    output: &Output,
-    progress: &Progress,
-    work: impl Future<Output = T>,
-) -> T {
-    tokio::pin!(work);
-    let started = tokio::time::Instant::now();
-    let bar = ProgressBar::hidden();
-    // Created outside the loop, so that no signal is missed between iterations.
-    let mut signal = Box::pin(shutdown_signal());
-    let mut stopped_at: Option<tokio::time::Instant> = None;
-    loop {
-        tokio::select! {
-            biased;
-            result = &mut work => {
-                bar.finish_and_clear();
-                return result;
-            }
-            () = &mut signal => {
-                signal.set(shutdown_signal());
-                if let Some(stopped_at) = stopped_at {
-                    if stopped_at.elapsed() < SIGNAL_DEBOUNCE {
-                        continue;
-                    }
-                    output.print_message("aborted: messages already sent may still arrive, and their originals are kept");
-                    std::process::exit(crate::exit::Exit::Interrupted as i32);
+impl Context {
+    /// Runs `work` with a progress bar. The first signal stops it gracefully, which requeues unprocessed
+    /// messages. Another signal, at least a second later, exits the process immediately.
+    pub(crate) async fn with_progress<T>(&self, progress: &Progress, work: impl Future<Output = T>) -> T {
+        tokio::pin!(work);
+        let started = tokio::time::Instant::now();
+        let bar = ProgressBar::hidden();
+        // Created outside the loop, so that no signal is missed between iterations.
+        let mut signal = Box::pin(shutdown_signal());
+        let mut stopped_at: Option<tokio::time::Instant> = None;
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut work => {
+                    bar.finish_and_clear();
+                    return result;
                 }
-                stopped_at = Some(tokio::time::Instant::now());
-                output.print_message("interrupted: finishing the current batch and requeueing the rest");
-                progress.stop();
-            }
-            () = tokio::time::sleep(REDRAW_INTERVAL) => {
-                if output.shows_progress && started.elapsed() > PROGRESS_BAR_DELAY {
-                    draw_bar(&bar, progress);
+                () = &mut signal => {
+                    signal.set(shutdown_signal());
+                    if let Some(stopped_at) = stopped_at {
+                        if stopped_at.elapsed() < SIGNAL_DEBOUNCE {
+                            continue;
+                        }
+                        message!("aborted: messages already sent may still arrive, and their originals are kept");
+                        std::process::exit(crate::exit::Exit::Interrupted as i32);
+                    }
+                    stopped_at = Some(tokio::time::Instant::now());
+                    message!("interrupted: finishing the current batch and requeueing the rest");
+                    progress.stop();
+                }
+                () = tokio::time::sleep(REDRAW_INTERVAL) => {
+                    if self.output.shows_progress && started.elapsed() > PROGRESS_BAR_DELAY {
+                        draw_bar(&bar, progress);
+                    }
                 }
             }
         }

@@ -10,8 +10,6 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::{ControlLogArg, await_replies, join_for_queue},
-    output::Output,
-    prompt,
     stats::show_if_blocked,
     time::format_time,
 };
@@ -44,12 +42,12 @@ enum ScheduleCommand {
     },
 }
 
-pub(crate) async fn run(args: &SchedulesArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &SchedulesArgs, context: &Context) -> Result<Exit, Failure> {
     match &args.command {
         Some(ScheduleCommand::Run { queue, schedule, dry_run, control }) => {
-            run_now((queue, schedule), *dry_run, control, context, output).await
+            run_now((queue, schedule), *dry_run, control, context).await
         }
-        None => list(&args.queue, context, output).await,
+        None => list(&args.queue, context).await,
     }
 }
 
@@ -59,11 +57,8 @@ async fn run_now(
     dry_run: bool,
     control: &ControlLogArg,
     context: &Context,
-    output: &Output,
 ) -> Result<Exit, Failure> {
-    if !dry_run {
-        prompt::ensure_confirmable(context, "running a scheduled job")?;
-    }
+    context.ensure_confirmable_unless(dry_run, "running a scheduled job")?;
     let backend = Arc::new(context.connect().await?);
     let request = async {
         let mut fleet = join_for_queue(&backend, queue, control).await?;
@@ -77,21 +72,21 @@ async fn run_now(
     })?;
     let verb = if dry_run { "would be" } else { "is" };
     if !dry_run {
-        prompt::confirm(context, &format!("Run {} of {queue} now?", job.job_type)).await?;
+        context.confirm(&format!("Run {} of {queue} now?", job.job_type)).await?;
         backend.publish(&job, None).await?;
     }
-    output.report(
+    context.output.report(
         &format!("{} {verb} enqueued as {}", job.job_type, job.job_id),
         &json!({ "dry_run": dry_run, "queue": queue, "schedule": schedule, "type": job.job_type, "id": job.job_id }),
     )?;
     Ok(Exit::Done)
 }
 
-async fn list(queue: &str, context: &Context, output: &Output) -> Result<Exit, Failure> {
+async fn list(queue: &str, context: &Context) -> Result<Exit, Failure> {
     let backend = context.connect().await?;
     let listing = match await_replies(&backend, backend.schedules(queue)).await {
         Ok(listing) => listing,
-        Err(failure) => return show_if_blocked(&backend, failure, Some(queue), context, output).await,
+        Err(failure) => return show_if_blocked(&backend, failure, Some(queue), context).await,
     };
     if listing.schedules.is_empty() {
         // Report a missing queue as an error instead of an empty list.
@@ -103,13 +98,13 @@ async fn list(queue: &str, context: &Context, output: &Output) -> Result<Exit, F
             "next": firing.next().and_then(format_time), "fired_by": Some(&firing.by).filter(|by| !by.is_empty()),
             "leader": listing.leader,
         });
-        output.row(&COLUMNS, &object)?;
+        context.output.row(&COLUMNS, &object)?;
     }
-    output.finish_table(&COLUMNS)?;
+    context.output.finish_table(&COLUMNS)?;
     match &listing.leader {
-        None if listing.schedules.is_empty() => output.print_message(&format!("{queue} has no schedules")),
-        None => output.print_message("no worker fires them now"),
-        Some(leader) => output.print_message(&format!("{leader} fires them")),
+        None if listing.schedules.is_empty() => message!("{queue} has no schedules"),
+        None => message!("no worker fires them now"),
+        Some(leader) => message!("{leader} fires them"),
     }
     Ok(Exit::Done)
 }

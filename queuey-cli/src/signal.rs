@@ -1,7 +1,5 @@
 //! Waits for Ctrl-C and SIGTERM.
 
-use std::future::Future;
-
 use crate::exit::Failure;
 
 /// Runs `work`, but cancels it and fails on Ctrl-C or SIGTERM. `work` must be cancel safe.

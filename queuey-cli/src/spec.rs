@@ -6,7 +6,7 @@ use queuey_core::QueueConfig;
 use queuey_ops::{other_format, without_mark};
 use serde::{Deserialize, Serialize};
 
-use crate::exit::{Exit, Failure, display_path};
+use crate::exit::Failure;
 
 const VERSION: u32 = 1;
 
@@ -22,16 +22,13 @@ pub(crate) fn extend_from_file(
     file: Option<&Path>,
 ) -> Result<Vec<QueueConfig>, Failure> {
     let Some(file) = file else { return Ok(known) };
-    let usage_error = |why: String| Failure::new(Exit::Usage, format!("{}: {why}", display_path(file)));
-    let bytes = std::fs::read(file).map_err(|error| usage_error(error.to_string()))?;
-    let spec = parse(&bytes).map_err(usage_error)?;
-    if spec.v != VERSION {
-        return Err(usage_error(format!(
-            "it has format version {}, but this program supports only version {VERSION}",
-            spec.v
-        )));
+    let bytes = std::fs::read(file).map_err(|error| Failure::of_file(file, error))?;
+    let Spec { v, queues } = parse(&bytes).map_err(|why| Failure::of_file(file, why))?;
+    if v != VERSION {
+        let why = format!("it has format version {v}, but this program supports only version {VERSION}");
+        return Err(Failure::of_file(file, why));
     }
-    known.extend(spec.queues);
+    known.extend(queues);
     Ok(known)
 }
 

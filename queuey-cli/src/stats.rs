@@ -12,7 +12,6 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::{self, ControlLogArg},
-    output::Output,
     signal::shutdown_signal,
     time::parse_duration,
 };
@@ -50,31 +49,23 @@ pub(crate) struct StatsArgs {
 /// Sources of the queue statistics. An unavailable value is reported as unknown, never as zero.
 struct Sources<'a> {
     context: &'a Context,
-    output: &'a Output,
     backend: Arc<RabbitMqBackend>,
     fleets: Vec<(String, Fleet)>,
 }
 
-pub(crate) async fn run(args: &StatsArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit, Failure> {
     let backend = Arc::new(context.connect().await?);
-    let joining = async {
-        match &args.queue {
-            Some(queue) => {
-                Ok(vec![(String::new(), fleet::join_for_queue(&backend, queue, &args.control).await?)])
-            }
-            None => fleet::join_all(context, &backend, &args.control).await,
-        }
-    };
+    let joining = fleet::join_all(context, &backend, args.queue.as_deref(), &args.control);
     let fleets = match fleet::await_replies(&backend, joining).await {
         Ok(fleets) => fleets,
         // Only workers with a control log can answer.
         Err(Failure { exit: Exit::NoAccess, why }) => {
-            output.print_message(&format!("running, workers and paused are unknown: {why}"));
+            message!("running, workers and paused are unknown: {why}");
             Vec::new()
         }
         Err(_) => Vec::new(),
     };
-    let mut sources = Sources { context, output, backend, fleets };
+    let mut sources = Sources { context, backend, fleets };
     // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
     tokio::pin!(signal);
@@ -83,8 +74,8 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context, output: &Output) ->
         if args.prometheus {
             io::Write::write_all(&mut io::stdout(), format_prometheus(&rows).as_bytes())?;
         } else {
-            rows.iter().try_for_each(|row| output.row(&COLUMNS, row))?;
-            output.finish_table(&COLUMNS)?;
+            rows.iter().try_for_each(|row| context.output.row(&COLUMNS, row))?;
+            context.output.finish_table(&COLUMNS)?;
         }
         let Some(pause) = args.watch else { return Ok(Exit::Done) };
         tokio::select! {
@@ -105,16 +96,15 @@ pub(crate) async fn show_if_blocked(
     failure: Failure,
     queue: Option<&str>,
     context: &Context,
-    output: &Output,
 ) -> Result<Exit, Failure> {
     let Some(reason) = backend.health().await.blocked else { return Err(failure) };
-    output.print_message(&format!(
+    message!(
         "workers can't answer while the broker blocks publishers ({reason}); showing the broker's statistics"
-    ));
+    );
     // The broker has stopped reading from the connection that published the request.
     let backend = Arc::new(context.connect().await?);
-    let rows = Sources { context, output, backend, fleets: Vec::new() }.rows(queue).await?;
-    output.list(&COLUMNS, rows)?;
+    let rows = Sources { context, backend, fleets: Vec::new() }.rows(queue).await?;
+    context.output.list(&COLUMNS, rows)?;
     Ok(Exit::PartlyDone)
 }
 
@@ -143,8 +133,7 @@ impl Sources<'_> {
                 return Err(Failure::new(Exit::Usage, why));
             }
             (Some(error), false) => {
-                self.output
-                    .print_message(&format!("jobs in flight, delayed jobs and rates are unknown: {error}"));
+                message!("jobs in flight, delayed jobs and rates are unknown: {error}");
             }
             (None, false) => {}
         }
@@ -166,12 +155,8 @@ impl Sources<'_> {
             return None;
         }
         let reports = fleet::await_replies(&self.backend, fleet::worker_reports(&mut self.fleets)).await;
-        reports
-            .inspect_err(|failure| {
-                self.output
-                    .print_message(&format!("running, workers and paused are unknown: {}", failure.why));
-            })
-            .ok()
+        let warn = |failure: &Failure| message!("running, workers and paused are unknown: {}", failure.why);
+        reports.inspect_err(warn).ok()
     }
 
     /// Returns the number of dead letters of a queue, or `None` if it is unknown. Normally uses the ready

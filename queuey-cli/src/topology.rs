@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::Output,
-    prompt, spec,
+    spec,
 };
 
 const COLUMNS: [&str; 3] = ["state", "queue", "detail"];
@@ -38,13 +37,9 @@ pub(crate) enum TopologyCommand {
     },
 }
 
-pub(crate) async fn run(
-    command: &TopologyCommand,
-    context: &Context,
-    output: &Output,
-) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<Exit, Failure> {
     if let TopologyCommand::Prune { dry_run } = command {
-        return run_prune(*dry_run, context, output).await;
+        return run_prune(*dry_run, context).await;
     }
     if context.known_queues.is_empty() {
         let hint = "this program knows no queues: run the command in your application with `queuey::ops::main`, or give `--spec`";
@@ -55,7 +50,7 @@ pub(crate) async fn run(
             io::stdout().write_all(spec::to_json(&context.known_queues).as_bytes())?;
             Ok(Exit::Done)
         }
-        TopologyCommand::Declare { dry_run: false } => run_declare(context, output).await,
+        TopologyCommand::Declare { dry_run: false } => run_declare(context).await,
         _ => {
             let management = context.management()?;
             let plan = plan(&context.connect().await?, &context.known_queues, Some(&management)).await?;
@@ -64,7 +59,7 @@ pub(crate) async fn run(
                 TopologyCommand::Declare { .. } => one.state == Standing::Create,
                 _ => true,
             };
-            print_plan(&plan, is_shown, output)?;
+            print_plan(&plan, is_shown, context)?;
             let is_clean = !plan.queues.iter().any(|one| one.state.is_wrong());
             let is_dry_run = matches!(command, TopologyCommand::Declare { .. });
             Ok(if is_clean || is_dry_run { Exit::Done } else { Exit::ProblemFound })
@@ -72,7 +67,7 @@ pub(crate) async fn run(
     }
 }
 
-fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output) -> Result<(), Failure> {
+fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Context) -> Result<(), Failure> {
     let difference =
         |one: &Difference| json!({ "argument": one.argument, "found": one.found, "wanted": one.wanted });
     let object = |one: &Planned| {
@@ -82,20 +77,20 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, output: &Output
             "ready": one.ready, "consumers": one.consumers, "held": one.held,
         })
     };
-    output.list(&COLUMNS, plan.queues.iter().filter(is_shown).map(object))?;
+    context.output.list(&COLUMNS, plan.queues.iter().filter(is_shown).map(object))?;
     if let Some(unseen) = &plan.unseen {
-        output.print_message(&format!("not checked: {unseen}"));
+        message!("not checked: {unseen}");
     }
     Ok(())
 }
 
-async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure> {
-    prompt::ensure_confirmable(context, "creating queues")?;
+async fn run_declare(context: &Context) -> Result<Exit, Failure> {
+    context.ensure_confirmable("creating queues")?;
     let (backend, management) = (context.connect().await?, context.management()?);
     let before = plan(&backend, &context.known_queues, Some(&management)).await?;
     let missing = before.queues.iter().filter(|one| one.state == Standing::Create).count();
     if missing > 0 {
-        prompt::confirm(context, &format!("Create {missing} queues?")).await?;
+        context.confirm(&format!("Create {missing} queues?")).await?;
     }
     let made = declare(&backend, &context.known_queues, Some(&management)).await?;
     let count = |state| made.queues.iter().filter(|one| one.state == state).count();
@@ -103,28 +98,23 @@ async fn run_declare(context: &Context, output: &Output) -> Result<Exit, Failure
     print_plan(
         &made,
         |one| matches!(one.state, Standing::Create | Standing::Change | Standing::Problem),
-        output,
+        context,
     )?;
-    output.print_message(&format!(
-        "created: {}; existing with different arguments: {changed}",
-        count(Standing::Create)
-    ));
+    message!("created: {}; existing with different arguments: {changed}", count(Standing::Create));
     Ok(if changed > 0 { Exit::PartlyDone } else { Exit::Done })
 }
 
 /// Runs `topology prune`, which deletes the delay and schedule queues left over from deleted queues.
-async fn run_prune(dry_run: bool, context: &Context, output: &Output) -> Result<Exit, Failure> {
-    if !dry_run {
-        prompt::ensure_confirmable(context, "deleting queues")?;
-    }
+async fn run_prune(dry_run: bool, context: &Context) -> Result<Exit, Failure> {
+    context.ensure_confirmable_unless(dry_run, "deleting queues")?;
     let management = context.management()?;
     let backend = context.connect().await?;
     // `clean_up` reports a refusal of the API as a general error, which has another exit code.
-    management.queues().await.map_err(|error| Failure::new(Exit::NoAccess, error.to_string()))?;
+    context.list_queues("").await?;
     let found = clean_up(&backend, &management, true).await?.deleted;
     let (mut gone, mut reasons) = (found.clone(), Vec::new());
     if !dry_run && !found.is_empty() {
-        prompt::confirm(context, &format!("Delete the leftover queues of {}?", found.join(", "))).await?;
+        context.confirm(&format!("Delete the leftover queues of {}?", found.join(", "))).await?;
         let cleaned = clean_up(&backend, &management, false).await?;
         (gone, reasons) = (cleaned.deleted, cleaned.left);
     }
@@ -135,12 +125,12 @@ async fn run_prune(dry_run: bool, context: &Context, output: &Output) -> Result<
         (false, true) => "some leftover queues could not be deleted".to_owned(),
         (false, false) => format!("the leftover queues of {} {verb} deleted", gone.join(", ")),
     };
-    output.report(&sentence, &json!({ "dry_run": dry_run, "queues": gone, "left": left }))?;
+    context.output.report(&sentence, &json!({ "dry_run": dry_run, "queues": gone, "left": left }))?;
     for queue in &left {
         // Without a reason, the queue was recreated or received a delayed job in the meantime.
         let reason = reasons.iter().find(|(name, _)| name == queue);
         let why = reason.map_or("it is in use again", |(_, why)| why);
-        output.print_message(&format!("queuey: the leftover queues of {queue} were kept: {why}"));
+        message!("queuey: the leftover queues of {queue} were kept: {why}");
     }
     Ok(if left.is_empty() { Exit::Done } else { Exit::PartlyDone })
 }

@@ -13,8 +13,6 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::{self, ControlLogArg},
-    output::Output,
-    prompt,
     stats::show_if_blocked,
     time::format_duration,
 };
@@ -45,27 +43,22 @@ pub(crate) enum WorkerCommand {
     },
 }
 
-pub(crate) async fn list(args: &WorkersArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn list(args: &WorkersArgs, context: &Context) -> Result<Exit, Failure> {
     const COLUMNS: [&str; 8] = ["id", "host", "pid", "version", "slots", "running", "oldest", "queues"];
     let backend = Arc::new(context.connect().await?);
     let request = async {
-        let mut fleets = match &args.queue {
-            Some(queue) => {
-                vec![(String::new(), fleet::join_for_queue(&backend, queue, &args.control).await?)]
-            }
-            None => fleet::join_all(context, &backend, &args.control).await?,
-        };
+        let mut fleets = fleet::join_all(context, &backend, args.queue.as_deref(), &args.control).await?;
         fleet::worker_reports(&mut fleets).await
     };
     let workers = match fleet::await_replies(&backend, request).await {
         Ok(workers) => workers,
         Err(Failure { exit, why }) => {
             let failure = Failure::new(exit, format!("{why}; `queuey stats` shows what the broker knows"));
-            return show_if_blocked(&backend, failure, args.queue.as_deref(), context, output).await;
+            return show_if_blocked(&backend, failure, args.queue.as_deref(), context).await;
         }
     };
     for worker in &workers {
-        output.row_with(&COLUMNS, &worker_to_json(worker), |object| {
+        context.output.row_with(&COLUMNS, &worker_to_json(worker), |object| {
             object["oldest"] =
                 worker.oldest_ms.map(|millis| format_duration(Duration::from_millis(millis))).into();
             let names = worker.queues.keys().cloned().collect::<Vec<_>>().join(", ");
@@ -75,9 +68,9 @@ pub(crate) async fn list(args: &WorkersArgs, context: &Context, output: &Output)
             object["queues"] = [names].into_iter().chain(pauses).collect::<Vec<_>>().join("; ").into();
         })?;
     }
-    output.finish_table(&COLUMNS)?;
+    context.output.finish_table(&COLUMNS)?;
     if workers.is_empty() {
-        output.print_message("no worker answers");
+        message!("no worker answers");
     }
     Ok(Exit::Done)
 }
@@ -98,42 +91,32 @@ fn worker_to_json(worker: &WorkerReport) -> Value {
     })
 }
 
-pub(crate) async fn run(command: WorkerCommand, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exit, Failure> {
     let WorkerCommand::Drain { id, dry_run, control } = command;
-    if !dry_run {
-        prompt::ensure_confirmable(context, "to shut a worker down")?;
-    }
+    context.ensure_confirmable_unless(dry_run, "to shut a worker down")?;
     let backend = Arc::new(context.connect().await?);
-    for (_, mut fleet) in fleet::join_all(context, &backend, &control).await? {
+    for (_, mut fleet) in fleet::join_all(context, &backend, None, &control).await? {
         let Some(worker) = fleet.workers().await?.into_iter().find(|worker| worker.id == id) else {
             continue;
         };
         let description =
             format!("{id} ({}, process {}), which runs {} jobs", worker.host, worker.pid, worker.running);
         if dry_run {
-            output
-                .report(&format!("{description}, would shut down"), &json!({ "dry_run": true, "id": id }))?;
+            let object = json!({ "dry_run": true, "id": id });
+            context.output.report(&format!("{description}, would shut down"), &object)?;
             return Ok(Exit::Done);
         }
-        prompt::confirm(context, &format!("Shut down worker {description}?")).await?;
+        context.confirm(&format!("Shut down worker {description}?")).await?;
         fleet.drain(&id).await?;
-        let started = Instant::now();
-        while started.elapsed() < DRAIN_START_TIMEOUT {
-            let workers = fleet.workers().await?;
+        let (started, mut drains) = (Instant::now(), false);
+        while !drains && started.elapsed() < DRAIN_START_TIMEOUT {
             // A worker that has already exited sends no report.
-            if workers.iter().find(|worker| worker.id == id).is_none_or(|worker| worker.drains) {
-                output.report(
-                    &format!("worker {id} shuts down"),
-                    &json!({ "dry_run": false, "id": id, "drains": true }),
-                )?;
-                return Ok(Exit::Done);
-            }
+            drains = fleet.workers().await?.iter().all(|worker| worker.id != id || worker.drains);
         }
-        output.report(
-            &format!("worker {id} was asked to shut down but has not started to; check `queuey workers`"),
-            &json!({ "dry_run": false, "id": id, "drains": false }),
-        )?;
-        return Ok(Exit::PartlyDone);
+        let pending = "was asked to shut down but has not started to; check `queuey workers`";
+        let sentence = format!("worker {id} {}", if drains { "shuts down" } else { pending });
+        context.output.report(&sentence, &json!({ "dry_run": false, "id": id, "drains": drains }))?;
+        return Ok(if drains { Exit::Done } else { Exit::PartlyDone });
     }
     Err(Failure::new(Exit::Failed, format!("there is no worker {id}; `queuey workers` lists them")))
 }

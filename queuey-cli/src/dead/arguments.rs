@@ -232,23 +232,13 @@ impl FilterArgs {
     }
 
     pub(crate) fn filter(&self) -> Filter {
-        fn apply_if_some<T>(
-            filter: Filter,
-            value: Option<T>,
-            with: impl FnOnce(Filter, T) -> Filter,
-        ) -> Filter {
-            match value {
-                Some(value) => with(filter, value),
-                None => filter,
-            }
-        }
         let mut filter = self.id.iter().fold(Filter::new(), |filter, id| filter.id(*id));
-        filter = apply_if_some(filter, self.job_type.as_deref(), Filter::job_type);
-        filter = apply_if_some(filter, self.cause.as_deref(), Filter::cause);
-        filter = apply_if_some(filter, self.reason.as_deref(), Filter::reason_contains);
-        filter = apply_if_some(filter, self.after, Filter::dead_after);
-        filter = apply_if_some(filter, self.before, Filter::dead_before);
-        filter = apply_if_some(filter, self.attempts, Filter::attempts);
+        filter = self.job_type.iter().fold(filter, Filter::job_type);
+        filter = self.cause.iter().fold(filter, Filter::cause);
+        filter = self.reason.iter().fold(filter, Filter::reason_contains);
+        filter = self.after.into_iter().fold(filter, Filter::dead_after);
+        filter = self.before.into_iter().fold(filter, Filter::dead_before);
+        filter = self.attempts.into_iter().fold(filter, Filter::attempts);
         self.payload_has.iter().fold(filter, |filter, (pointer, value)| filter.payload(pointer, value))
     }
 }

@@ -9,23 +9,17 @@ use std::{
 use queuey_ops::{Import, ImportReport, Progress, import};
 use serde_json::json;
 
-use super::arguments;
+use super::arguments::ImportArgs;
 use crate::{
     context::Context,
-    exit::{Exit, Failure, display_path},
-    output::{Output, format_count},
-    progress::with_progress,
-    prompt,
+    exit::{Exit, Failure},
+    output::format_count,
 };
 
-pub(super) async fn run(
-    args: &arguments::ImportArgs,
-    context: &Context,
-    output: &Output,
-) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &ImportArgs, context: &Context) -> Result<Exit, Failure> {
     let is_stdin = args.file == Path::new("-");
     if !args.dry_run {
-        prompt::ensure_confirmable(context, "an import")?;
+        context.ensure_confirmable("an import")?;
         if is_stdin && !context.assume_yes {
             let why =
                 "an import from standard input needs `--yes`, because the answer would be read from there";
@@ -43,7 +37,7 @@ pub(super) async fn run(
         let importing = import(&backend, reader, options.progress(&progress));
         // A read of standard input can't be cancelled, so no signal is handled here.
         let report =
-            if is_stdin { importing.await } else { with_progress(output, &progress, importing).await };
+            if is_stdin { importing.await } else { context.with_progress(&progress, importing).await };
         (report, progress.is_stopped())
     };
     if !args.dry_run && !context.assume_yes {
@@ -52,19 +46,16 @@ pub(super) async fn run(
             return Ok(Exit::Interrupted);
         }
         if preview.imported == 0 {
-            return print_report(&preview, false, true, output);
+            return print_report(&preview, false, true, context);
         }
         let what = if args.to_dead { "dead letters" } else { "jobs" };
-        prompt::confirm(
-            context,
-            &format!("Import {} {what} of {}?", format_count(preview.imported), args.file.display()),
-        )
-        .await?;
+        let count = format_count(preview.imported);
+        context.confirm(&format!("Import {count} {what} of {}?", args.file.display())).await?;
         reader = open(&args.file)?;
     }
     let options = if args.dry_run { import_options(args).dry_run() } else { import_options(args) };
     let (report, is_stopped) = read(reader, options).await;
-    print_report(&report, is_stopped, args.dry_run, output)
+    print_report(&report, is_stopped, args.dry_run, context)
 }
 
 fn open(file: &Path) -> Result<Box<dyn BufRead + Send>, Failure> {
@@ -76,12 +67,10 @@ fn open(file: &Path) -> Result<Box<dyn BufRead + Send>, Failure> {
         reader.fill_buf()?;
         Ok(reader)
     });
-    let reader =
-        opened.map_err(|error| Failure::new(Exit::Usage, format!("{}: {error}", display_path(file))))?;
-    Ok(Box::new(reader))
+    Ok(Box::new(opened.map_err(|error| Failure::of_file(file, error))?))
 }
 
-fn import_options(args: &arguments::ImportArgs) -> Import {
+fn import_options(args: &ImportArgs) -> Import {
     let mut options =
         if args.to_dead { Import::to_dead() } else { Import::as_jobs() }.from_line(args.from_line);
     if let Some(rate) = args.rate {
@@ -97,7 +86,7 @@ fn print_report(
     report: &ImportReport,
     is_stopped: bool,
     is_dry_run: bool,
-    output: &Output,
+    context: &Context,
 ) -> Result<Exit, Failure> {
     let ImportReport { imported, repeated, unconfirmed, last_line, .. } = report;
     let stopped = report.stopped.as_ref().map(|(line, why)| json!({ "line": line, "why": why }));
@@ -106,7 +95,7 @@ fn print_report(
     if *repeated > 0 {
         sentence += &format!("; {} left out, because they are in the file twice", format_count(*repeated));
     }
-    output.report(
+    context.output.report(
         &sentence,
         &json!({
             "dry_run": is_dry_run, "imported": imported, "repeated": repeated, "unconfirmed": unconfirmed,
@@ -115,14 +104,17 @@ fn print_report(
     )?;
     if *unconfirmed > 0 {
         let jobs = format_count(*unconfirmed);
-        output.print_message(&format!("{jobs} from line {} on were sent and not confirmed: they may have arrived, so resuming may duplicate them", last_line + 1));
+        message!(
+            "{jobs} from line {} on were sent and not confirmed: they may have arrived, so resuming may duplicate them",
+            last_line + 1
+        );
     }
     if let Some((line, why)) = &report.stopped {
-        output.print_message(&format!("stopped at line {line}: {why}{}", resume_hint(report, *line)));
+        message!("stopped at line {line}: {why}{}", resume_hint(report, *line));
         return Ok(if *imported + unconfirmed == 0 { Exit::Failed } else { Exit::PartlyDone });
     }
     if is_stopped {
-        output.print_message(&format!("resume with `--from-line {}`", last_line + 1));
+        message!("resume with `--from-line {}`", last_line + 1);
         return Ok(Exit::Interrupted);
     }
     Ok(Exit::Done)

@@ -7,25 +7,19 @@ use queuey_ops::{DeadLetters, Filter, Replay, ReplayReport};
 use serde_json::json;
 
 use super::{
-    arguments,
-    report::{describe_remaining, format_lower_bound, interrupted_or},
+    arguments::ReplayArgs,
+    report::{describe_remaining, describe_unseen, for_each_match, format_lower_bound, interrupted_or},
 };
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::{Output, format_count},
-    progress::with_progress,
-    prompt,
+    output::format_count,
 };
 
 /// Maximum number of reasons printed for dead letters that were not replayed.
 const MAX_PRINTED_REASONS: usize = 10;
 
-pub(super) async fn run(
-    args: &arguments::ReplayArgs,
-    context: &Context,
-    output: &Output,
-) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &ReplayArgs, context: &Context) -> Result<Exit, Failure> {
     let filter = args.ids.add_to(args.filters.filter());
     if filter.is_empty() && args.limit.is_none() && !args.all {
         return Err(Failure::new(
@@ -33,31 +27,29 @@ pub(super) async fn run(
             "no dead letters selected: pass a filter, `--limit N`, or `--all`",
         ));
     }
-    if !args.dry_run {
-        prompt::ensure_confirmable(context, "a replay")?;
-    }
+    context.ensure_confirmable_unless(args.dry_run, "a replay")?;
     let letters = context.dead_letters(&args.queue.name).await?;
     if !args.dry_run && !context.assume_yes {
         let question =
-            with_progress(output, letters.progress(), confirmation_question(&letters, &filter, args)).await;
+            context.with_progress(letters.progress(), confirmation_question(&letters, &filter, args)).await;
         if letters.progress().is_stopped() {
             return Ok(Exit::Interrupted);
         }
         match question? {
-            Some(question) => prompt::confirm(context, &question).await?,
+            Some(question) => context.confirm(&question).await?,
             None => return Err(Failure::new(Exit::Failed, "no such dead letters")),
         }
     }
     let report =
-        with_progress(output, letters.progress(), letters.replay(replay_options(filter, args))).await?;
+        context.with_progress(letters.progress(), letters.replay(replay_options(filter, args))).await?;
     let found = report.replayed + report.skipped + report.failed + report.unconfirmed + report.unseen;
     if found == 0 && args.ids.are_given(&args.filters) && !letters.progress().is_stopped() {
         return Err(Failure::new(Exit::Failed, "no such dead letters"));
     }
-    print_report(&letters, &report, args.dry_run, output)
+    print_report(&letters, &report, args.dry_run, context)
 }
 
-fn replay_options(filter: Filter, args: &arguments::ReplayArgs) -> Replay {
+fn replay_options(filter: Filter, args: &ReplayArgs) -> Replay {
     let mut replay = Replay::of(filter);
     if let Some(limit) = args.limit {
         replay = replay.limit(limit);
@@ -82,24 +74,20 @@ fn replay_options(filter: Filter, args: &arguments::ReplayArgs) -> Replay {
 async fn confirmation_question(
     letters: &DeadLetters,
     filter: &Filter,
-    args: &arguments::ReplayArgs,
+    args: &ReplayArgs,
 ) -> Result<Option<String>, Error> {
     let mut types = BTreeMap::<String, u64>::new();
-    let mut scan = letters.scan(filter.clone(), args.limit.unwrap_or(u64::MAX)).await?;
-    while let Some(info) = scan.next().await? {
+    let scanning = for_each_match(letters.scan(filter.clone(), args.limit.unwrap_or(u64::MAX)), |info| {
         *types.entry(info.job_type.unwrap_or_else(|| "no type".to_owned())).or_default() += 1;
-    }
-    let unseen = scan.unseen();
-    scan.end().await;
+        Ok::<_, Error>(())
+    });
+    let unseen = scanning.await?;
     let all: u64 = types.values().sum();
     // Once the limit is reached, unread dead letters can't add to the count.
     let unseen = if Some(all) == args.limit { 0 } else { unseen };
     let of = match types.len() {
         0 if unseen > 0 => {
-            return Err(Error::backend(format!(
-                "no dead letter matched, and {} were not scanned: the scan reached its time or size limit",
-                format_count(unseen)
-            )));
+            return Err(Error::backend(format!("no dead letter matched, and {}", describe_unseen(unseen))));
         }
         0 => return Ok(None),
         1..=3 => types.into_keys().collect::<Vec<_>>().join(", "),
@@ -113,17 +101,17 @@ fn print_report(
     letters: &DeadLetters,
     report: &ReplayReport,
     dry_run: bool,
-    output: &Output,
+    context: &Context,
 ) -> Result<Exit, Failure> {
     let ReplayReport { replayed, skipped, failed, unconfirmed, remaining, unseen, .. } = report;
     for (id, why) in report.stayed.iter().take(MAX_PRINTED_REASONS) {
         let id = id.map_or_else(|| "a message".to_owned(), |id| id.to_string());
-        output.print_message(&format!("{id} stays: {why}"));
+        message!("{id} stays: {why}");
     }
     if let Some(more) =
         (skipped + failed + unconfirmed).checked_sub(MAX_PRINTED_REASONS as u64).filter(|more| *more > 0)
     {
-        output.print_message(&format!("{} more dead letters stay on the queue", format_count(more)));
+        message!("{} more dead letters stay on the queue", format_count(more));
     }
     let stayed: Vec<_> = report.stayed.iter().map(|(id, why)| json!({ "id": id, "why": why })).collect();
     let verb = if dry_run { "would be replayed" } else { "replayed" };
@@ -140,7 +128,7 @@ fn print_report(
     }
     let left = if dry_run { "there" } else { "left" };
     sentence += &format!("; {}", describe_remaining(*remaining, left));
-    output.report(
+    context.output.report(
         &sentence,
         &json!({
             "dry_run": dry_run, "replayed": replayed, "skipped": skipped, "failed": failed,
@@ -175,9 +163,9 @@ mod tests {
         backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
         backend.put("mails.dead", &[Message::new("a"), Message::new("b")]).await;
         let letters = DeadLetters::open(&backend, "mails").await.unwrap();
-        let command = arguments::ReplayArgs::augment_args(Command::new("replay"));
+        let command = ReplayArgs::augment_args(Command::new("replay"));
         let matches = command.get_matches_from(["replay", "mails"]);
-        let args = arguments::ReplayArgs::from_arg_matches(&matches).unwrap();
+        let args = ReplayArgs::from_arg_matches(&matches).unwrap();
         let filter = Filter::new().cause("expired");
         assert_eq!(confirmation_question(&letters, &filter, &args).await.unwrap(), None);
         // A stop ends the scan early, as its limits do.

@@ -1,11 +1,39 @@
-//! Texts, JSON objects and exit codes that the `dead` commands share.
+//! Scans, texts, JSON objects and exit codes that the `dead` commands share.
 
 use std::time::SystemTime;
 
-use queuey_ops::{DeadLetterInfo, DeadLetters};
+use queuey_ops::{DeadLetterInfo, DeadLetters, Scan};
 use serde_json::{Value, json};
 
 use crate::{exit::Exit, output::format_count, time::format_time};
+
+/// Calls `visit` for each match of `scan`, and ends the scan. Returns the number of unread dead letters.
+pub(super) async fn for_each_match<E: From<queuey_core::Error>>(
+    scan: impl Future<Output = queuey_core::Result<Scan>>,
+    mut visit: impl FnMut(DeadLetterInfo) -> Result<(), E>,
+) -> Result<u64, E> {
+    let mut scan = scan.await?;
+    while let Some(info) = scan.next().await? {
+        visit(info)?;
+    }
+    let unseen = scan.unseen();
+    scan.end().await;
+    Ok(unseen)
+}
+
+/// Says that a scan left `unseen` dead letters unread.
+pub(super) fn describe_unseen(unseen: u64) -> String {
+    format!("{} were not scanned: the scan reached its time or size limit", format_count(unseen))
+}
+
+/// Returns the exit code after a scan. Prints a message if a limit left dead letters unread.
+pub(super) fn finish_scan(letters: &DeadLetters, unseen: u64) -> Exit {
+    if unseen == 0 || letters.progress().is_stopped() {
+        return interrupted_or(letters, Exit::Done);
+    }
+    message!("{}", describe_unseen(unseen));
+    Exit::PartlyDone
+}
 
 /// Formats a count as a sentence that ends in `what`, such as `1 dead letter is left`.
 pub(super) fn describe_remaining(number: u64, what: &str) -> String {

@@ -8,8 +8,7 @@ use super::{arguments::QueueArg, report::info_to_json};
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::{Output, sanitize_line},
-    progress::with_progress,
+    output::sanitize_line,
 };
 
 pub(super) async fn run(
@@ -17,10 +16,9 @@ pub(super) async fn run(
     id: Uuid,
     payload: bool,
     context: &Context,
-    output: &Output,
 ) -> Result<Exit, Failure> {
     let letters = context.dead_letters(&queue.name).await?;
-    let found = with_progress(output, letters.progress(), letters.get(id)).await;
+    let found = context.with_progress(letters.progress(), letters.get(id)).await;
     if letters.progress().is_stopped() {
         return Err(Failure::interrupted());
     }
@@ -31,7 +29,7 @@ pub(super) async fn run(
         ));
     };
     let object = letter_to_json(&letter, payload);
-    output.report(&format_details(&object), &object)?;
+    context.output.report(&format_details(&object), &object)?;
     Ok(Exit::Done)
 }
 

@@ -14,7 +14,6 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::ControlLogArg,
-    output::Output,
     signal::unless_interrupted,
     time::parse_duration,
 };
@@ -24,7 +23,7 @@ pub(crate) enum QueueCommand {
     /// Pauses queues on all workers. Running jobs finish, and other jobs stay queued
     Pause(pause::PauseArgs),
     /// Resumes paused queues on all workers
-    Resume(pause::ResumeArgs),
+    Resume(pause::QueueSelection),
     /// Moves ready jobs to another queue, and delayed jobs too with `--holds`. If the command is killed, no
     /// job is lost, but up to 256 may run twice
     Move(relocate::MoveArgs),
@@ -47,15 +46,15 @@ pub(crate) enum QueueCommand {
     },
 }
 
-pub(crate) async fn run(command: QueueCommand, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit, Failure> {
     match command {
-        QueueCommand::Pause(args) => unless_interrupted(pause::pause(args, context, output)).await,
-        QueueCommand::Resume(args) => unless_interrupted(pause::resume(args, context, output)).await,
-        QueueCommand::Move(args) => relocate::run(args, context, output).await,
-        QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context, output)).await,
-        QueueCommand::Peek(args) => peek::run(&args, context, output).await,
+        QueueCommand::Pause(args) => unless_interrupted(pause::pause(args, context)).await,
+        QueueCommand::Resume(args) => unless_interrupted(pause::pause_or_resume(&args, None, context)).await,
+        QueueCommand::Move(args) => relocate::run(args, context).await,
+        QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context)).await,
+        QueueCommand::Peek(args) => peek::run(&args, context).await,
         QueueCommand::Wait { queue, timeout, control, .. } => {
-            wait::run(&queue, timeout, &control, context, output).await
+            wait::run(&queue, timeout, &control, context).await
         }
     }
 }

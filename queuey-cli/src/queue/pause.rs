@@ -15,8 +15,6 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::{self, ControlLogArg, operator_name},
-    output::Output,
-    prompt,
     signal::shutdown_signal,
     time::{format_time, parse_duration},
 };
@@ -41,13 +39,7 @@ pub(crate) struct PauseArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct ResumeArgs {
-    #[command(flatten)]
-    selection: QueueSelection,
-}
-
-#[derive(Debug, Args)]
-struct QueueSelection {
+pub(crate) struct QueueSelection {
     /// The queues, such as myapp.emails
     #[arg(value_name = "QUEUE", required_unless_present = "all")]
     queues: Vec<String>,
@@ -61,7 +53,7 @@ struct QueueSelection {
     control: ControlLogArg,
 }
 
-pub(crate) async fn pause(args: PauseArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn pause(args: PauseArgs, context: &Context) -> Result<Exit, Failure> {
     let pause = Pause::new(operator_name(), args.why);
     let until = args.time.and_then(|time| SystemTime::now().checked_add(time));
     let millis = until.and_then(|until| until.duration_since(UNIX_EPOCH).ok()).map(|until| until.as_millis());
@@ -69,24 +61,17 @@ pub(crate) async fn pause(args: PauseArgs, context: &Context, output: &Output) -
         Some(millis) => pause.until_ms(millis),
         None => pause,
     };
-    pause_or_resume(&args.selection, Some(&pause), context, output).await
-}
-
-pub(crate) async fn resume(args: ResumeArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
-    pause_or_resume(&args.selection, None, context, output).await
+    pause_or_resume(&args.selection, Some(&pause), context).await
 }
 
 /// Pauses the selected queues, or resumes them if `pause` is `None`, and reports how many workers did so.
-async fn pause_or_resume(
+pub(crate) async fn pause_or_resume(
     selection: &QueueSelection,
     pause: Option<&Pause>,
     context: &Context,
-    output: &Output,
 ) -> Result<Exit, Failure> {
     let verb = if pause.is_some() { "Pause" } else { "Resume" };
-    if !selection.dry_run {
-        prompt::ensure_confirmable(context, &format!("to {} queues", verb.to_lowercase()))?;
-    }
+    context.ensure_confirmable_unless(selection.dry_run, &format!("to {} queues", verb.to_lowercase()))?;
     let backend = Arc::new(context.connect().await?);
     let targets = resolve_targets(selection, pause, context, &backend).await;
     // The broker reports an alarm only after a publish, and joining a control log publishes.
@@ -105,10 +90,10 @@ async fn pause_or_resume(
     let until = pause.and_then(Pause::until).and_then(format_time);
     if selection.dry_run {
         let object = json!({ "dry_run": true, "queues": queues, "paused": pause.is_some(), "until": until });
-        output.report(&format!("{names} would be {}d", verb.to_lowercase()), &object)?;
+        context.output.report(&format!("{names} would be {}d", verb.to_lowercase()), &object)?;
         return Ok(Exit::Done);
     }
-    prompt::confirm(context, &format!("{verb} {names} on all workers?")).await?;
+    context.confirm(&format!("{verb} {names} on all workers?")).await?;
     for (fleet, queues) in &mut targets {
         let changed = match pause {
             Some(pause) => fleet.pause(queues.clone(), pause.clone()).await,
@@ -123,7 +108,7 @@ async fn pause_or_resume(
         biased;
         reached = wait_until_applied(&mut targets, pause.is_some(), &*backend) => reached?,
         () = shutdown_signal() => {
-            output.print_message(&format!("{names}: the request to {} was sent; interrupted before the workers confirmed it", verb.to_lowercase()));
+            message!("{names}: the request to {} was sent; interrupted before the workers confirmed it", verb.to_lowercase());
             return Ok(Exit::PartlyDone);
         }
     };
@@ -135,11 +120,9 @@ async fn pause_or_resume(
         "dry_run": false, "queues": queues, "paused": pause.is_some(), "until": until,
         "workers": workers, "done": done, "running": running,
     });
-    output.report(&sentence, &object)?;
+    context.output.report(&sentence, &object)?;
     if workers == 0 {
-        output.print_message(
-            "no worker consumes these queues now; the change applies to workers that start later",
-        );
+        message!("no worker consumes these queues now; the change applies to workers that start later");
     }
     Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
 }
@@ -204,7 +187,7 @@ async fn resolve_targets(
 ) -> Result<Vec<(Fleet, Vec<String>)>, Failure> {
     if selection.all {
         let mut targets = Vec::new();
-        for (log, mut fleet) in fleet::join_all(context, backend, &selection.control).await? {
+        for (log, mut fleet) in fleet::join_all(context, backend, None, &selection.control).await? {
             let consumed = fleet.workers().await?.into_iter().flat_map(|worker| worker.queues.into_keys());
             let mut queues: BTreeSet<String> = consumed.collect();
             if pause.is_none() {

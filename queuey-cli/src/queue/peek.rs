@@ -10,7 +10,6 @@ use serde_json::json;
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::Output,
     time::format_time,
 };
 
@@ -31,7 +30,7 @@ pub(crate) struct PeekArgs {
     count_a_delivery: bool,
 }
 
-pub(crate) async fn run(args: &PeekArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit, Failure> {
     if !args.count_a_delivery {
         let why = "peeking counts as a delivery of each job, and the broker gives up on a job at its delivery limit: \
                    pass `--count-a-delivery` to accept this";
@@ -50,8 +49,8 @@ pub(crate) async fn run(args: &PeekArgs, context: &Context, output: &Output) -> 
         if let (true, Some(job)) = (args.payload, &letter.envelope) {
             object["payload"] = job.payload.get().into();
         }
-        output.row(&columns, &object)?;
+        context.output.row(&columns, &object)?;
     }
-    output.finish_table(&columns)?;
+    context.output.finish_table(&columns)?;
     Ok(Exit::Done)
 }

@@ -10,9 +10,7 @@ use serde_json::json;
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::{Output, format_count},
-    progress::with_progress,
-    prompt,
+    output::format_count,
 };
 
 #[derive(Debug, Args)]
@@ -33,22 +31,18 @@ pub(crate) struct MoveArgs {
     dry_run: bool,
 }
 
-pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
-    if !args.dry_run {
-        prompt::ensure_confirmable(context, "moving jobs")?;
-    }
+pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit, Failure> {
+    context.ensure_confirmable_unless(args.dry_run, "moving jobs")?;
     let backend: Arc<dyn Operate> = Arc::new(context.connect_to_publish().await?);
     let ready = backend.level(&args.from).await?.ready;
     backend.level(&args.to).await?;
     let management = if args.holds { Some(context.management()?) } else { None };
-    let (held, in_place) = match &management {
-        Some(api) => {
-            let queues =
-                api.queues().await.map_err(|error| Failure::new(Exit::NoAccess, error.to_string()))?;
-            let in_place = delayed_in_place(&queues, &args.from).unwrap_or_default();
-            (held_for(&queues, &args.from).map(|all| all - in_place), in_place)
-        }
-        None => (None, 0),
+    let (held, in_place) = if args.holds {
+        let queues = context.list_queues("").await?;
+        let in_place = delayed_in_place(&queues, &args.from).unwrap_or_default();
+        (held_for(&queues, &args.from).map(|all| all - in_place), in_place)
+    } else {
+        (None, 0)
     };
     let all = match held {
         Some(held) => format!("{} jobs, {} of them delayed,", format_count(ready + held), format_count(held)),
@@ -57,11 +51,11 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     };
     if args.dry_run {
         let object = json!({ "dry_run": true, "moved": ready, "held": held, "remaining": ready });
-        output.report(&format!("{all} would be moved"), &object)?;
-        explain_delayed_in_place(output, &args.from, in_place);
+        context.output.report(&format!("{all} would be moved"), &object)?;
+        explain_delayed_in_place(&args.from, in_place);
         return Ok(Exit::Done);
     }
-    prompt::confirm(context, &format!("Move {all} of {} to {}?", args.from, args.to)).await?;
+    context.confirm(&format!("Move {all} of {} to {}?", args.from, args.to)).await?;
     let known = context.known_queues.iter().find(|queue| queue.name == args.to).cloned();
     let mut request = Move::new(&args.from, known.unwrap_or_else(|| QueueConfig::new(&args.to)));
     if let Some(rate) = args.rate {
@@ -69,7 +63,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
     }
     let progress = Progress::default();
     let moved = relocate(&backend, management.as_ref(), &request, &progress);
-    let report = with_progress(output, &progress, moved).await?;
+    let report = context.with_progress(&progress, moved).await?;
     let sentence = format!(
         "{} jobs moved, {} of them delayed; {} are left",
         format_count(report.moved + report.held),
@@ -80,16 +74,16 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
         "dry_run": false, "moved": report.moved, "held": report.held, "remaining": report.remaining,
         "unconfirmed": report.unconfirmed,
     });
-    output.report(&sentence, &object)?;
-    explain_delayed_in_place(output, &args.from, report.delayed_in_place);
+    context.output.report(&sentence, &object)?;
+    explain_delayed_in_place(&args.from, report.delayed_in_place);
     if let Some(why) = &report.refused {
-        output.print_message(&format!("queuey: some jobs were not moved: {why}"));
+        message!("queuey: some jobs were not moved: {why}");
     }
     if report.unconfirmed > 0 {
         let jobs = format_count(report.unconfirmed);
-        output.print_message(&format!(
+        message!(
             "queuey: {jobs} jobs were sent and not confirmed: they may be on both queues, and run twice"
-        ));
+        );
         return Ok(Exit::PartlyDone);
     }
     Ok(match report.remaining {
@@ -100,11 +94,11 @@ pub(crate) async fn run(args: MoveArgs, context: &Context, output: &Output) -> R
 }
 
 /// Prints advice if any `jobs` wait inside `queue`.
-fn explain_delayed_in_place(output: &Output, queue: &str, jobs: u64) {
+fn explain_delayed_in_place(queue: &str, jobs: u64) {
     if jobs > 0 {
         let jobs = format_count(jobs);
-        output.print_message(&format!(
+        message!(
             "queuey: {jobs} delayed jobs wait inside {queue} and can't be moved yet: repeat the move when they are due"
-        ));
+        );
     }
 }

@@ -7,8 +7,7 @@ use serde_json::json;
 use crate::{
     context::Context,
     exit::{Exit, Failure},
-    output::{Output, format_count},
-    prompt,
+    output::format_count,
 };
 
 #[derive(Debug, Args)]
@@ -21,14 +20,14 @@ pub(crate) struct RetireArgs {
     blind: bool,
 }
 
-pub(crate) async fn run(args: &RetireArgs, context: &Context, output: &Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit, Failure> {
     let queue = &args.queue;
-    prompt::ensure_confirmable(context, "deleting a queue")?;
-    prompt::confirm(context, &format!("Delete {queue} if it is unused?")).await?;
+    context.ensure_confirmable("deleting a queue")?;
+    context.confirm(&format!("Delete {queue} if it is unused?")).await?;
     let (backend, management) = (context.connect().await?, context.management()?);
     match retire(&backend, Some(&management), queue, args.blind).await? {
         Retired::Refused(why) => {
-            output.report(
+            context.output.report(
                 &format!("{queue} stays"),
                 &json!({ "queue": queue, "deleted": false, "why": why }),
             )?;
@@ -40,19 +39,19 @@ pub(crate) async fn run(args: &RetireArgs, context: &Context, output: &Output) -
                 some => format!("; its {} dead letters stay", format_count(some)),
             };
             let object = json!({ "queue": queue, "deleted": true, "dead_letters": dead_letters });
-            output.report(&format!("{queue} is deleted{left}"), &object)?;
+            context.output.report(&format!("{queue} is deleted{left}"), &object)?;
             Ok(Exit::Done)
         }
         Retired::PartlyDeleted { dead_letters, left, why } => {
             let object = json!({
                 "queue": queue, "deleted": true, "dead_letters": dead_letters, "left": left, "why": [why],
             });
-            output.report(&format!("{queue} is deleted"), &object)?;
+            context.output.report(&format!("{queue} is deleted"), &object)?;
             let left = match &left[..] {
                 [first, .., last] => format!("{first} to {last}"),
                 few => few.concat(),
             };
-            output.print_message(&format!("queuey: its auxiliary queues may still exist ({left}): {why}"));
+            message!("queuey: its auxiliary queues may still exist ({left}): {why}");
             Ok(Exit::PartlyDone)
         }
         _ => Ok(Exit::Done),

@@ -14,7 +14,7 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::{ControlLogArg, join_for_queue},
-    output::{Output, format_count},
+    output::format_count,
     signal::shutdown_signal,
 };
 
@@ -44,15 +44,14 @@ pub(crate) async fn run(
     timeout: Duration,
     control: &ControlLogArg,
     context: &Context,
-    output: &Output,
 ) -> Result<Exit, Failure> {
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
     if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
     {
-        output.print_message(&format!(
+        message!(
             "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
-        ));
+        );
     }
     let deadline = Instant::now() + timeout;
     // Created outside the loop, so that no signal is missed between iterations.
@@ -65,9 +64,9 @@ pub(crate) async fn run(
         // A worker that has just lost its connection has reconnected by then.
         if polls_without_consumer == POLLS_BEFORE_WARNING {
             let jobs = format_count(ready);
-            output.print_message(&format!(
+            message!(
                 "no worker consumes {queue}, so its {jobs} jobs stay: the queue is paused, or no worker runs; check `queuey workers`"
-            ));
+            );
         }
         if ready == 0 && matches!(source, InFlightSource::Unavailable) {
             let why = "no job is ready, but the jobs in flight can't be counted: this needs `WorkerBuilder::control(true)` or the management API";
@@ -97,7 +96,7 @@ pub(crate) async fn run(
                     format!("{queue} still has {} ready, {in_flight} in flight{delayed}", format_count(ready))
                 }
             };
-            output.report(&sentence, &object)?;
+            context.output.report(&sentence, &object)?;
             return Ok(if is_empty { Exit::Done } else { Exit::ProblemFound });
         }
         tokio::select! {
