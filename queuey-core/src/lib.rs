@@ -33,6 +33,8 @@ mod health;
 pub mod operate;
 pub mod observe;
 pub mod propagator;
+#[doc(hidden)]
+pub mod metrics;
 mod producer;
 mod job_error;
 mod context;

@@ -62,7 +62,6 @@ mod spans;
 mod outcome;
 mod settlements;
 mod traces;
-mod instruments;
 mod metrics;
 
 pub use metrics::Metrics;

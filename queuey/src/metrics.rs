@@ -1,34 +1,23 @@
 //! Metrics for the `metrics` facade and its exporters.
 
-mod names;
-mod queue;
-mod job;
-mod connection;
-
 use std::{
     fmt,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
-use metrics::{Gauge, counter, gauge};
-use queuey_core::observe::{Observation, Observer, Role, Scope};
+use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use queuey_core::{
+    metrics::{Instrument, Labels, MetricsObserver, Series},
+    observe::{Observation, Observer, Scope},
+};
 
-pub use names::{ALL, Kind, Metric};
+#[doc(inline)]
+pub use queuey_core::metrics::{ALL, ATTEMPTS, Kind, Metric, SECONDS};
 
-use connection::ConnectionMetrics;
-use job::JobMetrics;
-
-/// Bucket bounds for duration histograms, in seconds, from 5 ms to a day.
-///
-/// Configure them in your exporter, because its defaults don't suit jobs. From one minute to half an hour,
-/// each bound is at most 2.5 times the previous bound, because bucket width limits the accuracy of quantiles.
-pub const SECONDS: [f64; 20] = [
-    0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1_200.0,
-    1_800.0, 7_200.0, 86_400.0,
-];
-
-/// Bucket bounds for the histogram [`queuey_job_attempts`](ALL).
-pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// An observer that writes to the recorder of the `metrics` crate. Pass one to each worker, producer and
 /// backend.
@@ -57,29 +46,13 @@ pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 /// # Ok(())
 /// # }
 /// ```
-pub struct Metrics {
-    // Created lazily: a worker's observer gets no connection events, and would report the connection as down.
-    slots: OnceLock<Gauge>,
-    publish: OnceLock<ConnectionMetrics>,
-    consume: OnceLock<ConnectionMetrics>,
-}
+pub struct Metrics(MetricsObserver);
 
 impl Metrics {
     /// Creates the observer and registers the metric descriptions with the installed recorder.
     pub fn new() -> Self {
-        names::describe();
-        Metrics { slots: OnceLock::new(), publish: OnceLock::new(), consume: OnceLock::new() }
-    }
-
-    /// Returns the gauge of the total concurrency limit of the running workers.
-    fn slots(&self) -> &Gauge {
-        self.slots.get_or_init(|| gauge!(names::SLOTS))
-    }
-
-    /// Returns the metric handles for the connections of `role`, creating them on first use.
-    fn connection(&self, role: Role) -> &ConnectionMetrics {
-        let connection = if role == Role::Publish { &self.publish } else { &self.consume };
-        connection.get_or_init(|| ConnectionMetrics::new(role))
+        ALL.iter().for_each(describe);
+        Metrics(MetricsObserver::new(register))
     }
 }
 
@@ -91,33 +64,58 @@ impl Default for Metrics {
 
 impl Observer for Metrics {
     fn observe(&self, observation: &Observation<'_>) {
-        match *observation {
-            Observation::Running { slots } => self.slots().increment(slots as f64),
-            Observation::Stopped { slots } => self.slots().decrement(slots as f64),
-            Observation::Connection { role, state } => self.connection(role).observe(state),
-            Observation::HoldLease(lease) => {
-                counter!(names::LEASES, "result" => lease.as_str()).increment(1);
-            }
-            Observation::ConsumerRestarted { queue } => {
-                counter!(names::CONSUMER_RESTARTS, "queue" => queue.to_owned()).increment(1);
-            }
-            _ => {}
-        }
+        self.0.observe(observation);
     }
 
     fn within(&self, scope: Scope<'_>) -> Option<Arc<dyn Observer>> {
-        match scope {
-            // The queue's observer also receives the events of jobs without a handler.
-            Scope::Queue(queue) => Some(Arc::new(JobMetrics::for_unhandled(queue))),
-            Scope::Job { queue, job_type } => Some(Arc::new(JobMetrics::new(queue, job_type))),
-            _ => None,
-        }
+        self.0.within(scope)
     }
 }
 
 impl fmt::Debug for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Metrics")
+        self.0.fmt(f)
+    }
+}
+
+fn describe(&Metric { name, kind, help, instrument, .. }: &Metric) {
+    let is_time = matches!(instrument, Instrument::Seconds | Instrument::Durations);
+    let unit = if is_time { Unit::Seconds } else { Unit::Count };
+    match kind {
+        Kind::Counter => describe_counter!(name, unit, help),
+        Kind::Gauge => describe_gauge!(name, unit, help),
+        Kind::Histogram => describe_histogram!(name, unit, help),
+    }
+}
+
+fn register(&Metric { name, instrument, .. }: &Metric, labels: &Labels) -> Series {
+    let labels: Vec<Label> = labels.iter().map(|(name, value)| Label::new(*name, value.clone())).collect();
+    match instrument {
+        Instrument::Count(_) => {
+            let counter = counter!(name, labels);
+            Box::new(move |count| counter.increment(count as u64))
+        }
+        Instrument::Seconds => {
+            // The facade's counters are integers, so fractions carry over to the next value.
+            let (counter, total_nanos) = (counter!(name, labels), AtomicU64::new(0));
+            Box::new(move |seconds| {
+                let nanos = (seconds * NANOS_PER_SECOND as f64).round() as u64;
+                let fraction = total_nanos.fetch_add(nanos, Relaxed) % NANOS_PER_SECOND;
+                counter.increment(fraction.saturating_add(nanos) / NANOS_PER_SECOND);
+            })
+        }
+        Instrument::Level => {
+            let gauge = gauge!(name, labels);
+            Box::new(move |by| if by < 0.0 { gauge.decrement(-by) } else { gauge.increment(by) })
+        }
+        Instrument::Flag => {
+            let gauge = gauge!(name, labels);
+            Box::new(move |value| gauge.set(value))
+        }
+        Instrument::Durations | Instrument::Attempts => {
+            let histogram = histogram!(name, labels);
+            Box::new(move |value| histogram.record(value))
+        }
     }
 }
 
@@ -125,7 +123,7 @@ impl fmt::Debug for Metrics {
 mod tests {
     use std::cell::Cell;
 
-    use metrics::{Counter, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+    use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
     use super::*;
 
