@@ -6,10 +6,8 @@ mod rules;
 mod probe;
 
 pub use probe::BackendProbe;
-pub(crate) use probe::SinceTracker;
-pub(crate) use rules::{
-    ExitReason, HealthFacts, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts, evaluate,
-};
+pub(crate) use probe::{Lasted, Problem};
+pub(crate) use rules::{ExitReason, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts};
 
 /// Name of the check that reports a broker that blocks publishers.
 const ALARM_CHECK: &str = "alarm";

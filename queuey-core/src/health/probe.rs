@@ -1,6 +1,7 @@
 //! Non-blocking health probe for a backend.
 
 use std::{
+    collections::HashMap,
     fmt,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, SystemTime},
@@ -11,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{
     WorkerHealth,
-    rules::{ConnectionStatus, HealthFacts, evaluate},
+    rules::{ConnectionStatus, HealthFacts, WorkerFacts, evaluate},
 };
 use crate::{
     backend::{Backend, Health, WeakBackend},
@@ -37,36 +38,31 @@ use crate::{
 /// ```
 pub struct BackendProbe {
     backend: WeakBackend,
-    state: Mutex<ProbeState>,
+    /// Time at which each current problem was first observed.
+    first_seen: Mutex<HashMap<Problem, Instant>>,
 }
 
-/// Start times of the backend's current problems.
-#[derive(Default)]
-struct ProbeState {
-    blocked: SinceTracker,
-    reconnecting: SinceTracker,
-    /// Start of the tracked outage. Detects that one outage ended and another began between two probes.
-    outage_start: Option<SystemTime>,
-    given_up: SinceTracker,
-    closed: SinceTracker,
+/// A condition whose duration a check reports. The strings are queue names.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Problem {
+    Blocked,
+    /// An outage with its start, because another outage may begin between two checks.
+    Outage(SystemTime),
+    GivenUp,
+    Closed,
+    SlotsFull,
+    Suspended(&'static str),
+    NoConsumer(&'static str),
+    SettleBlocked(&'static str),
 }
 
-/// Time at which a condition was first observed. Empty while the condition is absent.
-#[derive(Default)]
-pub(crate) struct SinceTracker(Option<Instant>);
-
-/// Result of probing a backend once.
-pub(crate) struct BackendSnapshot {
-    pub(crate) connection: ConnectionStatus,
-    pub(crate) blocked: Option<(Duration, String)>,
-    /// The backend's full report. `None` if it wasn't available immediately.
-    pub(crate) health: Option<Health>,
-}
+/// Function that notes a problem as current, and returns the time since the problem was first observed.
+pub(crate) type Lasted<'a> = &'a mut dyn FnMut(Problem) -> Duration;
 
 impl BackendProbe {
     /// Creates a probe for `backend`.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
-        BackendProbe { backend: WeakBackend::of(backend), state: Mutex::default() }
+        BackendProbe { backend: WeakBackend::of(backend), first_seen: Mutex::default() }
     }
 
     /// Returns the backend, or `None` if it was dropped.
@@ -77,63 +73,51 @@ impl BackendProbe {
     /// Returns the current health without waiting. If the backend can't report immediately, the `connection`
     /// check is degraded.
     pub fn health(&self) -> WorkerHealth {
-        let BackendSnapshot { connection, blocked, .. } = self.snapshot(Instant::now());
-        evaluate(&HealthFacts { worker: None, connection, blocked }, clock::now())
+        self.check(|_, _| None)
     }
 
-    pub(crate) fn snapshot(&self, now: Instant) -> BackendSnapshot {
-        let health = match self.upgrade().map(|backend| backend.health().now_or_never()) {
-            Some(Some(health)) => health,
-            // The backend can't report its health without waiting.
-            Some(None) => {
-                return BackendSnapshot {
-                    connection: ConnectionStatus::Unknown,
-                    blocked: None,
-                    health: None,
-                };
-            }
+    /// Evaluates the backend together with the facts that `worker` returns. `worker` receives `None` if the
+    /// backend can't report immediately. Each problem that this check doesn't note has ended.
+    pub(crate) fn check(
+        &self,
+        worker: impl FnOnce(Option<&Health>, Lasted<'_>) -> Option<WorkerFacts>,
+    ) -> WorkerHealth {
+        let health = match self.upgrade() {
+            Some(backend) => backend.health().now_or_never(),
             // A backend that was dropped is closed.
-            None => Health::default(),
+            None => Some(Health::default()),
         };
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let blocked = state.blocked.track(health.blocked.clone(), now);
-        BackendSnapshot { connection: state.connection(&health, now), blocked, health: Some(health) }
+        let mut first_seen = self.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let (health, earlier, now) = (health.as_ref(), std::mem::take(&mut *first_seen), Instant::now());
+        let lasted: Lasted<'_> = &mut |problem| {
+            let start = earlier.get(&problem).copied().unwrap_or(now);
+            first_seen.insert(problem, start);
+            now.saturating_duration_since(start)
+        };
+        let blocked = health.and_then(|health| health.blocked.clone());
+        let facts = HealthFacts {
+            worker: worker(health, lasted),
+            connection: connection_status(health, lasted),
+            blocked: blocked.map(|why| (lasted(Problem::Blocked), why)),
+        };
+        evaluate(&facts, clock::now())
     }
 }
 
-impl ProbeState {
-    /// Updates the start times of connection problems from `health`, and returns the connection's status.
-    fn connection(&mut self, health: &Health, now: Instant) -> ConnectionStatus {
-        let outage_start = health.reconnecting.as_ref().map(|reconnecting| reconnecting.since);
-        if std::mem::replace(&mut self.outage_start, outage_start) != outage_start {
-            self.reconnecting = SinceTracker::default();
+fn connection_status(health: Option<&Health>, lasted: Lasted<'_>) -> ConnectionStatus {
+    match health {
+        None => ConnectionStatus::Unknown,
+        Some(Health { given_up: Some(why), .. }) => {
+            ConnectionStatus::GivenUp(lasted(Problem::GivenUp), why.clone())
         }
-        let given_up = self.given_up.track(health.given_up.clone(), now);
-        let reconnecting = self.reconnecting.track(health.reconnecting.clone(), now);
-        let closed = self.closed.track((!health.connected).then_some(()), now);
-        match (given_up, reconnecting, closed) {
-            (Some((since, why)), ..) => ConnectionStatus::GivenUp(since, why),
-            (None, Some((seen, reconnecting)), _) => ConnectionStatus::Reconnecting {
-                // The wall clock may have been set back meanwhile.
-                since: clock::now().duration_since(reconnecting.since).unwrap_or_default().max(seen),
-                attempts: reconnecting.attempts,
-                reason: reconnecting.reason,
-            },
-            (None, None, Some((since, ()))) => ConnectionStatus::Closed(since),
-            (None, None, None) => ConnectionStatus::Up,
+        Some(Health { reconnecting: Some(outage), .. }) => {
+            let reported = clock::now().duration_since(outage.since).unwrap_or_default();
+            // The wall clock may have been set back meanwhile.
+            let since = reported.max(lasted(Problem::Outage(outage.since)));
+            ConnectionStatus::Reconnecting { since, attempts: outage.attempts, reason: outage.reason.clone() }
         }
-    }
-}
-
-impl SinceTracker {
-    /// Returns the condition `what` with the time since it was first observed. `None` resets the tracker.
-    pub(crate) fn track<T>(&mut self, what: Option<T>, now: Instant) -> Option<(Duration, T)> {
-        let Some(what) = what else {
-            self.0 = None;
-            return None;
-        };
-        let since = self.0.get_or_insert(now);
-        Some((now.saturating_duration_since(*since), what))
+        Some(Health { connected: false, .. }) => ConnectionStatus::Closed(lasted(Problem::Closed)),
+        Some(_) => ConnectionStatus::Up,
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use self::Severity::{Degraded, NotLive, NotReady};
 use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
 use crate::duration::format_short;
 
@@ -123,170 +124,119 @@ enum Severity {
     NotLive,
 }
 
-/// Internal form of a [`Check`], with a severity and a relative time.
-struct Finding {
-    name: String,
-    severity: Severity,
-    since: Option<Duration>,
-    detail: String,
-}
+/// Result of one check: the severity, the duration of the problem if known, and the detail.
+struct Finding(Severity, Option<Duration>, String);
+
+const OK: Finding = Finding(Severity::Ok, None, String::new());
 
 /// Runs all checks. `now` is used to convert durations into the timestamps of [`Check::since`].
 pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
-    let mut findings = Vec::new();
-    if let Some(WorkerFacts { phase, panicked, .. }) = &facts.worker {
-        findings.extend([check_worker(*phase, *panicked), check_dispatcher(*phase)]);
+    let mut health = WorkerHealth { live: true, ready: true, checks: Vec::new() };
+    let mut add = |name: &str, Finding(severity, lasted, detail): Finding| {
+        health.live &= severity < NotLive;
+        health.ready &= severity < NotReady;
+        let state = match severity {
+            Severity::Ok => CheckState::Ok,
+            Degraded => CheckState::Degraded,
+            NotReady | NotLive => CheckState::Failed,
+        };
+        let since = lasted.and_then(|lasted| now.checked_sub(lasted));
+        health.checks.push(Check { name: name.to_owned(), state, since, detail });
+    };
+    if let Some(worker) = &facts.worker {
+        add("worker", check_worker(worker.phase, worker.panicked));
+        add("dispatcher", check_dispatcher(worker.phase));
     }
-    findings.extend([check_connection(&facts.connection), check_alarm(facts.blocked.as_ref())]);
-    if let Some(WorkerFacts { slots: usage, queues, .. }) = &facts.worker {
-        findings.push(check_slots(*usage));
-        findings.extend(queues.iter().map(check_queue));
+    add("connection", check_connection(&facts.connection));
+    add(ALARM_CHECK, check_alarm(facts.blocked.as_ref()));
+    if let Some(worker) = &facts.worker {
+        add("slots", check_slots(worker.slots));
+        for queue in &worker.queues {
+            add(&format!("queue {}", queue.name), check_queue(queue));
+        }
     }
-    let worst = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Ok);
-    WorkerHealth {
-        live: worst < Severity::NotLive,
-        ready: worst < Severity::NotReady,
-        checks: findings.into_iter().map(|finding| finding.into_check(now)).collect(),
-    }
+    health
 }
 
 fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
-    let finding = |severity, since, detail: &str| Finding::new("worker", severity, since, detail);
     match phase {
-        Phase::Starting(since) => finding(Severity::NotReady, since, "it does not consume yet"),
-        Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => finding(
-            Severity::NotLive,
-            since,
-            &format!("it should have shut down within {}", format_short(limit)),
-        ),
-        Phase::Draining(since, _) => finding(Severity::NotReady, since, "it is shutting down"),
-        Phase::Ended(since, ExitReason::Finished) => finding(Severity::NotLive, since, "it has ended"),
-        Phase::Ended(since, ExitReason::Panicked) => finding(Severity::NotLive, since, "it panicked"),
-        Phase::Ended(since, ExitReason::Dropped) => {
-            finding(Severity::NotLive, since, "its future was dropped")
+        Phase::Starting(since) => problem(NotReady, since, "it does not consume yet"),
+        Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => {
+            problem(NotLive, since, format!("it should have shut down within {}", format_short(limit)))
         }
-        Phase::Working { is_stopping: true, .. } => {
-            finding(Severity::NotReady, Duration::ZERO, "it is shutting down")
-        }
-        Phase::Working { .. } => match panicked.filter(|since| *since < PANIC_REPORT_WINDOW) {
-            Some(since) => finding(
-                Severity::Degraded,
-                since,
-                "a task panicked; its job was requeued, and other jobs are unaffected",
-            ),
-            None => Finding::ok("worker"),
-        },
+        Phase::Draining(since, _) => problem(NotReady, since, "it is shutting down"),
+        Phase::Ended(since, ExitReason::Finished) => problem(NotLive, since, "it has ended"),
+        Phase::Ended(since, ExitReason::Panicked) => problem(NotLive, since, "it panicked"),
+        Phase::Ended(since, ExitReason::Dropped) => problem(NotLive, since, "its future was dropped"),
+        Phase::Working { is_stopping: true, .. } => problem(NotReady, Duration::ZERO, "it is shutting down"),
+        Phase::Working { .. } => panicked.filter(|since| *since < PANIC_REPORT_WINDOW).map_or(OK, |since| {
+            problem(Degraded, since, "a task panicked; its job was requeued, and other jobs are unaffected")
+        }),
     }
 }
 
 /// Fails liveness if the worker's main loop has stalled for [`MAX_HEARTBEAT_AGE`].
 fn check_dispatcher(phase: Phase) -> Finding {
     match phase {
-        Phase::Working { heartbeat_age, .. } if heartbeat_age >= MAX_HEARTBEAT_AGE => Finding::new(
-            "dispatcher",
-            Severity::NotLive,
-            heartbeat_age,
-            "unresponsive; look for code that blocks its thread",
-        ),
-        _ => Finding::ok("dispatcher"),
+        Phase::Working { heartbeat_age, .. } if heartbeat_age >= MAX_HEARTBEAT_AGE => {
+            problem(NotLive, heartbeat_age, "unresponsive; look for code that blocks its thread")
+        }
+        _ => OK,
     }
 }
 
 fn check_connection(connection: &ConnectionStatus) -> Finding {
-    let finding = |severity, since, detail: &str| Finding::new("connection", severity, since, detail);
     match connection {
-        ConnectionStatus::Up => Finding::ok("connection"),
-        ConnectionStatus::Unknown => Finding {
-            since: None,
-            ..finding(
-                Severity::Degraded,
-                Duration::ZERO,
-                "unknown: the backend did not report its state immediately",
-            )
-        },
+        ConnectionStatus::Up => OK,
+        ConnectionStatus::Unknown => {
+            Finding(Degraded, None, "unknown: the backend did not report its state immediately".into())
+        }
+        // The connection may still be open, with an unresponsive broker.
+        ConnectionStatus::Reconnecting { since, attempts: 0, reason } => {
+            unready_after(RECONNECT_GRACE, *since, reason)
+        }
         ConnectionStatus::Reconnecting { since, attempts, reason } => {
-            let severity = if *since < RECONNECT_GRACE { Severity::Degraded } else { Severity::NotReady };
-            let detail = match attempts {
-                // The connection may still be open, with an unresponsive broker.
-                0 => reason.clone(),
-                _ => format!("reconnecting, attempt {attempts}: {reason}"),
-            };
-            finding(severity, *since, &detail)
+            unready_after(RECONNECT_GRACE, *since, format!("reconnecting, attempt {attempts}: {reason}"))
         }
-        ConnectionStatus::GivenUp(since, why) => {
-            finding(Severity::NotLive, *since, &format!("given up: {why}"))
-        }
-        ConnectionStatus::Closed(since) => finding(Severity::NotReady, *since, "the backend is closed"),
+        ConnectionStatus::GivenUp(since, why) => problem(NotLive, *since, format!("given up: {why}")),
+        ConnectionStatus::Closed(since) => problem(NotReady, *since, "the backend is closed"),
     }
 }
 
-fn check_alarm(blocked: Option<&(Duration, String)>) -> Finding {
-    match blocked {
-        Some((since, why)) => Finding::new(
-            ALARM_CHECK,
-            Severity::Degraded,
-            *since,
-            &format!("the broker blocks publishers: {why}"),
-        ),
-        None => Finding::ok(ALARM_CHECK),
-    }
+fn check_alarm(alarm: Option<&(Duration, String)>) -> Finding {
+    alarm.map_or(OK, |(since, why)| problem(Degraded, *since, format!("the broker blocks publishers: {why}")))
 }
 
 fn check_slots(SlotUsage { total, full_for }: SlotUsage) -> Finding {
-    match full_for {
-        Some(since) => Finding::new("slots", Severity::Degraded, since, &format!("all {total} are taken")),
-        None => Finding::ok("slots"),
-    }
+    full_for.map_or(OK, |since| problem(Degraded, since, format!("all {total} are taken")))
 }
 
 fn check_queue(facts: &QueueFacts) -> Finding {
-    let name = format!("queue {}", facts.name);
-    let severity_after =
-        |since: Duration| if since < NO_CONSUMER_GRACE { Severity::Degraded } else { Severity::NotReady };
-    match facts {
-        QueueFacts { paused: Some(paused), .. } => Finding { detail: paused.clone(), ..Finding::ok(&name) },
-        QueueFacts { suspended: Some((since, why)), no_consumer, .. } => {
-            // The consumer may have been lost some time before the broker refused a new subscription.
-            let since = since.max(no_consumer.as_ref().unwrap_or(since));
-            Finding::new(&name, severity_after(*since), *since, &format!("it can't be consumed: {why}"))
-        }
-        QueueFacts { no_consumer: Some(since), .. } => {
-            Finding::new(&name, severity_after(*since), *since, "it has no consumer")
-        }
-        QueueFacts { settle_blocked: Some((since, why)), .. } => Finding::new(
-            &name,
-            Severity::Degraded,
-            *since,
-            &format!("its deliveries can't be settled: {why}"),
-        ),
-        QueueFacts { recent: RunCounts { succeeded, failed }, .. }
-            if *failed >= MIN_REPORTED_FAILURES.max(*succeeded) =>
-        {
-            let detail = format!("{failed} of the last {} runs failed", succeeded + failed);
-            Finding { since: None, ..Finding::new(&name, Severity::Degraded, Duration::ZERO, &detail) }
-        }
-        _ => Finding::ok(&name),
+    let RunCounts { succeeded, failed } = facts.recent;
+    if let Some(paused) = &facts.paused {
+        Finding(Severity::Ok, None, paused.clone())
+    } else if let Some((since, why)) = &facts.suspended {
+        // The consumer may have been lost some time before the broker refused a new subscription.
+        let since = facts.no_consumer.unwrap_or_default().max(*since);
+        unready_after(NO_CONSUMER_GRACE, since, format!("it can't be consumed: {why}"))
+    } else if let Some(since) = facts.no_consumer {
+        unready_after(NO_CONSUMER_GRACE, since, "it has no consumer")
+    } else if let Some((since, why)) = &facts.settle_blocked {
+        problem(Degraded, *since, format!("its deliveries can't be settled: {why}"))
+    } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
+        Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
+    } else {
+        OK
     }
 }
 
-impl Finding {
-    fn new(name: &str, severity: Severity, since: Duration, detail: &str) -> Self {
-        Finding { name: name.to_owned(), severity, since: Some(since), detail: detail.to_owned() }
-    }
+/// Returns a problem that degrades its check at first, and fails readiness once it has lasted for `grace`.
+fn unready_after(grace: Duration, since: Duration, detail: impl Into<String>) -> Finding {
+    problem(if since < grace { Degraded } else { NotReady }, since, detail)
+}
 
-    fn ok(name: &str) -> Self {
-        Finding { name: name.to_owned(), severity: Severity::Ok, since: None, detail: String::new() }
-    }
-
-    fn into_check(self, now: SystemTime) -> Check {
-        let state = match self.severity {
-            Severity::Ok => CheckState::Ok,
-            Severity::Degraded => CheckState::Degraded,
-            Severity::NotReady | Severity::NotLive => CheckState::Failed,
-        };
-        let since = self.since.and_then(|since| now.checked_sub(since));
-        Check { name: self.name, state, since, detail: self.detail }
-    }
+fn problem(severity: Severity, since: Duration, detail: impl Into<String>) -> Finding {
+    Finding(severity, Some(since), detail.into())
 }
 
 #[cfg(test)]

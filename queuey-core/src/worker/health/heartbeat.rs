@@ -1,4 +1,8 @@
 //! Background tasks of a running worker that poll its health and touch its heartbeat file.
+//!
+//! Start times from the backend could not replace the poll. The poll also dates full slots at no cost per
+//! job, takes the snapshots for recent failures, and shows whether a handler blocked the whole runtime.
+//! Backends of other crates report their problems without start times, too.
 
 use std::{
     fs::OpenOptions,
@@ -41,8 +45,8 @@ impl RunGuard {
     pub(crate) fn begin(monitor: &Arc<HealthMonitor>) -> Self {
         let mut tasks = JoinSet::new();
         tasks.spawn(poll_health(monitor.clone()));
-        if monitor.settings.heartbeat_file.is_some() {
-            tasks.spawn(touch_while_live(monitor.clone()));
+        if let Some(file) = &monitor.settings.heartbeat_file {
+            tasks.spawn(touch_while_live(monitor.clone(), file.clone()));
         }
         RunGuard { monitor: monitor.clone(), _tasks: tasks, end: ExitReason::Dropped }
     }
@@ -81,21 +85,16 @@ async fn poll_health(monitor: Arc<HealthMonitor>) {
 }
 
 /// Touches the heartbeat file at each interval in which the worker is live. Logs only the first failure.
-async fn touch_while_live(monitor: Arc<HealthMonitor>) {
+async fn touch_while_live(monitor: Arc<HealthMonitor>, file: PathBuf) {
     let mut is_logged = false;
     loop {
-        if !monitor.check().live {
-            next_heartbeat().await;
-            continue;
-        }
-        let task_monitor = monitor.clone();
+        let path = file.clone();
         // Use a blocking thread, because the file system may hang.
-        let touched =
-            spawn_blocking(move || task_monitor.settings.heartbeat_file.as_deref().map_or(Ok(()), touch));
-        if let Ok(Err(error)) = touched.await
+        if monitor.check().live
+            && let Ok(Err(error)) = spawn_blocking(move || touch(&path)).await
             && !std::mem::replace(&mut is_logged, true)
         {
-            let file = monitor.settings.heartbeat_file.as_deref().unwrap_or(Path::new("")).display();
+            let file = file.display();
             error!(%file, %error, "the heartbeat file can't be touched: liveness probes that check it will fail");
         }
         next_heartbeat().await;

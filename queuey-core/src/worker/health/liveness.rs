@@ -13,10 +13,10 @@ use tokio::time::Instant;
 use crate::{
     cancellation::Cancellation,
     clock,
-    health::{BackendProbe, ExitReason, RunCounts, SinceTracker},
+    health::{BackendProbe, ExitReason},
 };
 
-/// Stage, heartbeats and health history of a worker.
+/// Stage and heartbeats of a worker.
 pub(crate) struct Liveness {
     pub(crate) backend: BackendProbe,
     /// Signal that fires when `run` has returned, panicked or been dropped.
@@ -31,7 +31,6 @@ pub(crate) struct Liveness {
     stage: Mutex<(RunStage, Instant)>,
     /// Time of the last panic of a runner task.
     panicked: Mutex<Option<Instant>>,
-    history: Mutex<HealthHistory>,
 }
 
 /// Stage in the lifecycle of a worker.
@@ -41,32 +40,6 @@ pub(crate) enum RunStage {
     Working,
     Draining,
     Ended(ExitReason),
-}
-
-/// Results of earlier health checks, from which durations and recent counts are computed.
-#[derive(Default)]
-pub(crate) struct HealthHistory {
-    pub(crate) slots_full: SinceTracker,
-    /// History of each queue, by queue index.
-    pub(crate) queues: Vec<QueueHealthHistory>,
-    pub(crate) outcomes: OutcomeSnapshots,
-}
-
-/// Start times of the current problems of a queue.
-#[derive(Default)]
-pub(crate) struct QueueHealthHistory {
-    pub(crate) suspended: SinceTracker,
-    pub(crate) no_consumer: SinceTracker,
-    pub(crate) settle_blocked: SinceTracker,
-}
-
-/// Two snapshots of each queue's success and failure counts, taken a minute apart. The earlier one is the
-/// baseline for recent counts.
-#[derive(Default)]
-pub(crate) struct OutcomeSnapshots {
-    earlier: Vec<RunCounts>,
-    later: Vec<RunCounts>,
-    snapshot_at: Option<Instant>,
 }
 
 impl Liveness {
@@ -80,7 +53,6 @@ impl Liveness {
             runtime_ran_at: Mutex::new(std::time::Instant::now()),
             stage: Mutex::new((RunStage::Starting, built_at)),
             panicked: Mutex::new(None),
-            history: Mutex::default(),
         }
     }
 
@@ -126,33 +98,8 @@ impl Liveness {
     pub(crate) fn last_panic(&self, now: Instant) -> Option<Duration> {
         lock(&self.panicked).map(|panicked| now.saturating_duration_since(panicked))
     }
-
-    pub(crate) fn history(&self) -> MutexGuard<'_, HealthHistory> {
-        lock(&self.history)
-    }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl OutcomeSnapshots {
-    /// Returns each queue's counts of the last one to two minutes, given its `totals`. Takes a snapshot if
-    /// one is due.
-    pub(crate) fn recent(&mut self, totals: &[RunCounts], now: Instant) -> Vec<RunCounts> {
-        const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
-        if self
-            .snapshot_at
-            .is_none_or(|snapshot_at| now.saturating_duration_since(snapshot_at) >= SNAPSHOT_INTERVAL)
-        {
-            self.earlier = std::mem::replace(&mut self.later, totals.to_vec());
-            self.snapshot_at = Some(now);
-        }
-        let before = |queue| self.earlier.get(queue).copied().unwrap_or_default();
-        let since = |(queue, totals): (usize, &RunCounts)| RunCounts {
-            succeeded: totals.succeeded - before(queue).succeeded,
-            failed: totals.failed - before(queue).failed,
-        };
-        totals.iter().enumerate().map(since).collect()
-    }
 }

@@ -1,6 +1,9 @@
 //! Collects the facts from which a worker's health is evaluated.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -9,16 +12,18 @@ use crate::{
     cancellation::Cancellation,
     clock,
     health::{
-        BackendProbe, HealthFacts, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts, WorkerHealth,
-        evaluate,
+        BackendProbe, Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts, WorkerHealth,
     },
     worker::{
-        health::liveness::{HealthHistory, Liveness, QueueHealthHistory, RunStage},
+        health::liveness::{Liveness, RunStage, lock},
         pause::state::Pauses,
         settings::{Settings, read_counters},
-        stats::{Counts, Stats},
+        stats::Stats,
     },
 };
+
+/// Interval between two snapshots of the counters.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Liveness of a worker, and the other state that a health check reads.
 pub(crate) struct HealthMonitor {
@@ -26,6 +31,15 @@ pub(crate) struct HealthMonitor {
     pub(super) settings: Arc<Settings>,
     pauses: Arc<Pauses>,
     shutdown: Arc<Cancellation>,
+    snapshots: Mutex<Snapshots>,
+}
+
+/// The last two snapshots of the counters. The earlier snapshot is the baseline for recent runs.
+#[derive(Default)]
+struct Snapshots {
+    earlier: Stats,
+    later: Stats,
+    taken_at: Option<Instant>,
 }
 
 impl HealthMonitor {
@@ -35,33 +49,30 @@ impl HealthMonitor {
         pauses: Arc<Pauses>,
         shutdown: Arc<Cancellation>,
     ) -> Self {
-        HealthMonitor { liveness: Liveness::new(probe), settings, pauses, shutdown }
+        Self { liveness: Liveness::new(probe), settings, pauses, shutdown, snapshots: Mutex::default() }
     }
 
     /// Evaluates the worker's health and updates the history. Durations count from the first check that saw a
     /// condition, so a running worker calls this regularly.
     pub(crate) fn check(&self) -> WorkerHealth {
-        let now = Instant::now();
-        let backend = self.liveness.backend.snapshot(now);
-        // Lock before reading the counters, so that the snapshots in the history are never newer than
-        // `stats`.
-        let mut history = self.liveness.history();
-        let stats = read_counters(&self.settings.queues);
-        let is_full = stats.in_flight >= self.settings.concurrency as u64;
-        let slots_full = history.slots_full.track(is_full.then_some(()), now);
-        let worker = WorkerFacts {
-            phase: self.phase(now),
-            panicked: self.liveness.last_panic(now),
-            slots: SlotUsage {
-                total: self.settings.concurrency,
-                full_for: slots_full.map(|(since, ())| since),
-            },
-            queues: self.queue_facts(&mut history, &stats, backend.health.as_ref(), now),
-        };
-        drop(history);
-        let facts =
-            HealthFacts { worker: Some(worker), connection: backend.connection, blocked: backend.blocked };
-        evaluate(&facts, clock::now())
+        self.liveness.backend.check(|health, lasted| Some(self.facts(health, lasted)))
+    }
+
+    fn facts(&self, health: Option<&Health>, lasted: Lasted<'_>) -> WorkerFacts {
+        // Lock before reading the counters, so that the snapshots are never newer than `stats`.
+        let mut snapshots = lock(&self.snapshots);
+        let (stats, now) = (read_counters(&self.settings.queues), Instant::now());
+        let baseline = snapshots.baseline(&stats, now);
+        let (phase, total) = (self.phase(now), self.settings.concurrency);
+        let full_for = (stats.in_flight >= total as u64).then(|| lasted(Problem::SlotsFull));
+        let queues = self.settings.queues.iter().zip(self.pauses.current()).map(|(queue, pause)| {
+            let needs_consumer = pause.is_none() && matches!(phase, Phase::Working { .. });
+            let recent = runs_between(baseline, &stats, queue.name);
+            let facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
+            QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
+        });
+        let panicked = self.liveness.last_panic(now);
+        WorkerFacts { phase, panicked, slots: SlotUsage { total, full_for }, queues: queues.collect() }
     }
 
     fn phase(&self, now: Instant) -> Phase {
@@ -80,56 +91,40 @@ impl HealthMonitor {
             (RunStage::Ended(end), since) => Phase::Ended(since, end),
         }
     }
+}
 
-    fn queue_facts(
-        &self,
-        history: &mut HealthHistory,
-        stats: &Stats,
-        health: Option<&Health>,
-        now: Instant,
-    ) -> Vec<QueueFacts> {
-        let runs = |counts: &Counts| RunCounts {
-            succeeded: counts.succeeded + counts.discarded,
-            failed: counts.retried + counts.dead_total(),
-        };
-        let totals: Vec<RunCounts> =
-            self.settings.queues.iter().map(|queue| runs(&stats.queues[queue.name])).collect();
-        let recent = history.outcomes.recent(&totals, now);
-        // Consumers are expected only in the `Working` stage.
-        let health = health.filter(|_| self.liveness.stage(now).0 == RunStage::Working);
-        history.queues.resize_with(self.settings.queues.len(), QueueHealthHistory::default);
-        let queues = self.settings.queues.iter().zip(recent).zip(&mut history.queues);
-        let facts = queues.zip(self.pauses.current()).map(|(((queue, recent), history), pause)| {
-            // A paused queue is expected to have no consumer.
-            let facts = history.facts(queue.name, recent, health.filter(|_| pause.is_none()), now);
-            QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
-        });
-        facts.collect()
+impl Snapshots {
+    /// Returns the counters of one to two minutes ago. Takes a snapshot of `stats` if one is due.
+    fn baseline(&mut self, stats: &Stats, now: Instant) -> &Stats {
+        if self.taken_at.is_none_or(|taken_at| now >= taken_at + SNAPSHOT_INTERVAL) {
+            self.earlier = std::mem::replace(&mut self.later, stats.clone());
+            self.taken_at = Some(now);
+        }
+        &self.earlier
     }
 }
 
-impl QueueHealthHistory {
-    /// Updates the history of a queue and returns its facts. If `health` is `None`, the tracked problems are
-    /// cleared.
-    fn facts(
-        &mut self,
-        name: &'static str,
-        recent: RunCounts,
-        health: Option<&Health>,
-        now: Instant,
-    ) -> QueueFacts {
-        let why = |all: &[(String, String)]| {
-            all.iter().find(|(queue, _)| queue == name).map(|(_, why)| why.clone())
-        };
-        let has_no_consumer = |health: &&Health| !health.consuming.iter().any(|queue| queue == name);
-        let no_consumer = self.no_consumer.track(health.filter(has_no_consumer), now);
-        QueueFacts {
-            name,
-            suspended: self.suspended.track(health.and_then(|health| why(&health.suspended)), now),
-            no_consumer: no_consumer.map(|(since, _)| since),
-            settle_blocked: self.settle_blocked.track(health.and_then(|health| why(&health.held_up)), now),
-            recent,
-            paused: None,
-        }
+fn runs_between(earlier: &Stats, later: &Stats, queue: &str) -> RunCounts {
+    let [earlier, later] = [earlier, later].map(|stats| stats.queues.get(queue).cloned().unwrap_or_default());
+    RunCounts {
+        succeeded: (later.succeeded + later.discarded) - (earlier.succeeded + earlier.discarded),
+        failed: (later.retried + later.dead_total()) - (earlier.retried + earlier.dead_total()),
     }
+}
+
+/// Returns the facts of an unpaused queue. If `health` is `None`, the facts contain only the recent runs.
+fn queue_facts(
+    name: &'static str,
+    recent: RunCounts,
+    health: Option<&Health>,
+    lasted: Lasted<'_>,
+) -> QueueFacts {
+    let mut find = |problem, reasons: &[(String, String)]| {
+        reasons.iter().find(|(queue, _)| queue == name).map(|(_, why)| (lasted(problem), why.clone()))
+    };
+    let suspended = health.and_then(|health| find(Problem::Suspended(name), &health.suspended));
+    let settle_blocked = health.and_then(|health| find(Problem::SettleBlocked(name), &health.held_up));
+    let has_no_consumer = health.is_some_and(|health| health.consuming.iter().all(|queue| queue != name));
+    let no_consumer = has_no_consumer.then(|| lasted(Problem::NoConsumer(name)));
+    QueueFacts { name, suspended, no_consumer, settle_blocked, recent, paused: None }
 }
