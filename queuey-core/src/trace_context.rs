@@ -95,21 +95,18 @@ fn truncate_tracestate(state: &str) -> Cow<'_, str> {
 /// version may continue after a dash.
 fn is_valid_traceparent(text: &str) -> bool {
     let Some((parent, rest)) = text.split_at_checked(TRACEPARENT_BYTES) else { return false };
-    let mut parts = parent.split('-');
-    let mut digits =
-        |count| parts.next().filter(|part| part.len() == count && part.bytes().all(is_lower_hex));
-    let (Some(version), Some(trace), Some(span), Some(_flags)) =
-        (digits(2), digits(32), digits(16), digits(2))
-    else {
-        return false;
-    };
-    let is_set = |id: &str| id.bytes().any(|digit| digit != b'0');
+    let parent = parent.as_bytes();
+    let (version, trace, span) = (&parent[..2], &parent[3..35], &parent[36..52]);
+    // Counting has no early exit, so the compiler checks many digits at once.
+    let digits: u8 = parent.iter().map(|byte| u8::from(is_lower_hex(*byte))).sum();
+    let has_valid_shape = digits == 2 + 32 + 16 + 2 && [parent[2], parent[35], parent[52]] == *b"---";
+    let is_set = |id: &[u8]| id.iter().any(|digit| *digit != b'0');
     let has_valid_suffix = match version {
-        "00" => rest.is_empty(),
-        "ff" => false,
+        b"00" => rest.is_empty(),
+        b"ff" => false,
         _ => rest.is_empty() || (rest.starts_with('-') && is_valid_header(text)),
     };
-    is_set(trace) && is_set(span) && has_valid_suffix
+    has_valid_shape && is_set(trace) && is_set(span) && has_valid_suffix
 }
 
 fn is_lower_hex(byte: u8) -> bool {

@@ -1,8 +1,11 @@
 //! Creates the `tracing` spans of jobs and finds their OpenTelemetry contexts.
+//!
+//! A job of an unsampled trace gets a span, too, although the span is most of the cost of tracing. Log lines
+//! take their fields from the span, and the handler's spans inherit its sampling decision.
 
 use opentelemetry::{Context, trace::TraceContextExt};
 use queuey_core::observe::Subject;
-use tracing::{Span, field::Empty, info_span};
+use tracing::{Span, field::display, info_span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 // The runtime's targets, so that a filter for `queuey_core` enables the spans along with their log lines.
@@ -10,7 +13,9 @@ const RUN_TARGET: &str = "queuey_core::worker";
 const ENQUEUE_TARGET: &str = "queuey_core::producer";
 
 /// Creates the `tracing` span of an attempt. Its OpenTelemetry span starts later, on first use.
-pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>) -> Span {
+/// `trace_id` is `None` if the attempt starts a new trace.
+pub(crate) fn run(job: Subject<'_>, trace_id: Option<&str>) -> Span {
+    let Subject { job_id, job_type, queue, attempt, .. } = job;
     info_span!(
         target: RUN_TARGET,
         "job",
@@ -18,7 +23,7 @@ pub(crate) fn run(Subject { job_id, job_type, queue, attempt, .. }: Subject<'_>)
         job_type,
         queue,
         attempt,
-        trace_id = Empty,
+        trace_id = trace_id.map(display),
         otel.name = %format_args!("process {queue}"),
         otel.kind = "consumer",
     )

@@ -4,7 +4,7 @@ use std::fmt;
 
 use opentelemetry::{
     Context, KeyValue,
-    trace::{Status, TraceContextExt, Tracer},
+    trace::{Status, TraceContextExt, TraceId, Tracer},
 };
 use queuey_core::{
     Envelope, TraceContext,
@@ -70,20 +70,28 @@ impl Traces {
         Traces { settlements: Some(settlements::recorder(tracer)), ..self }
     }
 
-    /// Makes the job's enqueue span, if any, the parent or a link of `span`.
+    /// Creates the span of an attempt, with the job's enqueue span, if any, as its parent or as a link.
     ///
     /// The span around the worker is never the parent, because all jobs would then share one trace.
-    fn set_parent_or_link(&self, span: &Span, envelope: &Envelope) {
-        let mut parent = Context::new();
+    fn run_span(&self, &Starting { job, envelope, .. }: &Starting<'_>) -> Span {
+        // `set_parent` fails, harmlessly, if no layer records the span.
         match envelope.trace.as_ref().and_then(context::to_span_context) {
             Some(enqueue) if self.relation.is_child(envelope) => {
-                parent = parent.with_remote_span_context(enqueue);
+                let span = spans::run(job, envelope.trace.as_ref().map(TraceContext::trace_id));
+                let _ = span.set_parent(Context::new().with_remote_span_context(enqueue));
+                span
             }
-            Some(enqueue) => span.add_link(enqueue),
-            None => {}
+            enqueue => {
+                let span = spans::run(job, None);
+                enqueue.into_iter().for_each(|enqueue| span.add_link(enqueue));
+                let _ = span.set_parent(Context::new());
+                let trace_id = span.context().span().span_context().trace_id();
+                if trace_id != TraceId::INVALID {
+                    span.record("trace_id", display(trace_id));
+                }
+                span
+            }
         }
-        // This fails, harmlessly, if no layer records the span.
-        let _ = span.set_parent(parent);
     }
 }
 
@@ -102,13 +110,9 @@ impl Propagator for Traces {
     }
 
     fn process(&self, starting: &Starting<'_>) -> Span {
-        let span = spans::run(starting.job);
-        self.set_parent_or_link(&span, starting.envelope);
+        let span = self.run_span(starting);
         let context = span.context();
         let run = context.span();
-        if run.span_context().is_valid() {
-            span.record("trace_id", display(run.span_context().trace_id()));
-        }
         if run.is_recording() {
             run.set_attributes(attributes::for_run(self.system, starting));
         }
