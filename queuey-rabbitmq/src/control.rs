@@ -8,10 +8,7 @@ use std::{
 use futures_util::{FutureExt, StreamExt};
 use lapin::{
     BasicProperties, Confirmation,
-    options::{
-        BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions,
-        QueueDeclareOptions,
-    },
+    options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable, ShortString},
 };
 use queuey_core::{
@@ -25,7 +22,7 @@ use crate::{
     amqp::{
         channels::Channel,
         connection::{ConnectionHandle, LiveConnection},
-        message::short_name,
+        message::{Message as Outgoing, short_name},
     },
     context::BackendContext,
     error::{Refusal, describe, failure},
@@ -173,12 +170,8 @@ impl ControlPublisher {
     async fn open(&self) -> Result<PublishChannel> {
         let ready = tokio::time::timeout(PUBLISH_TIMEOUT, self.connection.ready()).await;
         let live = ready.map_err(|_| self.connection.timeout_reason())??;
-        let opening = async {
-            let channel = live.channel().await?;
-            channel.confirm_select(ConfirmSelectOptions::default()).await?;
-            Ok(channel)
-        };
-        let channel = opening.await.map_err(|error| control_log_error(self.log.as_str(), &error))?;
+        let channel =
+            live.confirm_channel().await.map_err(|error| control_log_error(self.log.as_str(), &error))?;
         Ok(PublishChannel { live, channel })
     }
 
@@ -205,13 +198,9 @@ impl ControlPublisher {
         message: &Message,
         properties: BasicProperties,
     ) -> Result<()> {
-        let (options, body) =
-            (BasicPublishOptions { mandatory: true, ..Default::default() }, message.to_bytes());
-        let publishing = async {
-            channel.basic_publish("".into(), self.log.clone(), options, &body, properties).await?.await
-        };
+        let message = Outgoing::raw(self.log.as_str(), properties, message.to_bytes())?;
         let confirmed = tokio::select! {
-            confirmed = tokio::time::timeout(PUBLISH_TIMEOUT, publishing) => confirmed,
+            confirmed = tokio::time::timeout(PUBLISH_TIMEOUT, channel.publish(&message, true)) => confirmed,
             () = live.lost.cancelled() => return Err(Error::NotConnected),
         };
         match confirmed {
@@ -261,13 +250,9 @@ impl Line for ControlPublisher {
 
     fn answer<'a>(&'a self, reply_to: &'a str, answer: &'a [u8]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let Ok(to) = short_name(reply_to) else { return };
-            let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
-            // Ignore errors, because the requester may be gone. Await the confirm, or lapin retains it.
             let answering = async {
-                let Ok(PublishChannel { channel, .. }) = self.publish_channel().await else { return };
-                if let Ok(confirm) = channel.basic_publish("".into(), to, options, answer, properties).await {
-                    let _ = confirm.await;
+                if let Ok(PublishChannel { channel, .. }) = self.publish_channel().await {
+                    channel.reply(reply_to, answer.to_vec()).await;
                 }
             };
             let _ = tokio::time::timeout(REPLY_TIMEOUT, answering).await;

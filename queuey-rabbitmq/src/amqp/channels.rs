@@ -17,9 +17,14 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use lapin::{Connection, ErrorKind, options::BasicQosOptions};
+use lapin::{
+    BasicProperties, Confirmation, Connection, ErrorKind,
+    options::{BasicPublishOptions, BasicQosOptions},
+};
 use tokio::{runtime::Handle, sync::OnceCell};
 use tokio_util::sync::CancellationToken;
+
+use super::message::Message;
 
 /// Minimum number of channels reserved for use while a connection is being replaced. The reserve never
 /// exceeds half of the broker's limit.
@@ -156,6 +161,21 @@ impl Channel {
     /// Returns true if both handles refer to the same channel.
     pub(crate) fn ptr_eq(&self, other: &Channel) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Publishes a message and waits for its confirm. The first poll fixes the order of the publishes. With
+    /// `mandatory`, the broker returns an unroutable message.
+    pub(crate) async fn publish(&self, message: &Message, mandatory: bool) -> lapin::Result<Confirmation> {
+        let Message { exchange, key, body, properties, .. } = message;
+        let options = BasicPublishOptions { mandatory, immediate: false };
+        self.basic_publish(exchange.clone(), key.clone(), options, body, properties.clone()).await?.await
+    }
+
+    /// Publishes the reply to a request. Ignores errors, because the requester may be gone.
+    pub(crate) async fn reply(&self, reply_to: &str, body: Vec<u8>) {
+        if let Ok(reply) = Message::raw(reply_to, BasicProperties::default(), body) {
+            let _ = self.publish(&reply, false).await;
+        }
     }
 
     /// Closes the channel for all clones.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use lapin::{
-    options::{BasicConsumeOptions, BasicPublishOptions, QueueDeclareOptions},
+    options::{BasicConsumeOptions, QueueDeclareOptions},
     types::{FieldTable, ShortString},
 };
 use queuey_core::{
@@ -61,12 +61,11 @@ async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result
         .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
         .await?;
     let question = Notice::Question { reply_to: DIRECT_REPLY_TO.to_owned() };
-    let Ok(question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
+    let Ok(mut question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
     // Expire the request, because a later reply would be useless.
     let expiration = ShortString::from(LEADER_REPLY_TIMEOUT.as_millis().to_string());
-    let properties = question.properties.clone().with_expiration(expiration);
-    let options = BasicPublishOptions::default();
-    channel.basic_publish("".into(), schedules.clone(), options, &question.body, properties).await?;
+    question.properties = question.properties.with_expiration(expiration);
+    channel.publish(&question, false).await?;
     let answer =
         tokio::time::timeout(LEADER_REPLY_TIMEOUT, answers.next()).await.ok().flatten().transpose()?;
     Ok(answer.and_then(|answer| Listing::from_bytes(&answer.data)))

@@ -14,11 +14,8 @@ use std::{
 
 use futures_util::{FutureExt, StreamExt};
 use lapin::{
-    BasicProperties, Confirmation,
-    options::{
-        BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions,
-        QueueDeclareOptions,
-    },
+    Confirmation,
+    options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions, QueueDeclareOptions},
     types::{FieldTable, ShortString},
 };
 use queuey_core::{
@@ -84,7 +81,7 @@ pub(crate) async fn take_seat(
         Ok(()) => {}
     }
     let subscription = ScheduleSubscription {
-        channel: live.channel().await.map_err(failed)?,
+        channel: live.confirm_channel().await.map_err(failed)?,
         check_channel: Mutex::default(),
         program: context.options.connection_name.clone(),
         queue: short_name(&config.name)?,
@@ -114,10 +111,9 @@ pub(crate) async fn take_seat(
 }
 
 impl ScheduleSubscription {
-    /// Enables publisher confirms, sets the maximum prefetch, and subscribes to the schedule queue.
+    /// Sets the maximum prefetch and subscribes to the schedule queue.
     async fn consume(&self, config: &QueueConfig) -> lapin::Result<lapin::Consumer> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        self.channel.confirm_select(ConfirmSelectOptions::default()).await?;
         // Without an explicit prefetch, quorum queues apply their own limit.
         self.channel.basic_qos(u16::MAX, BasicQosOptions::default()).await?;
         let queue = ShortString::from(self.schedules.as_str());
@@ -134,20 +130,8 @@ impl ScheduleSubscription {
             Ok(message) => message,
             Err(error) => return Told::Refused(error),
         };
-        let properties = message.properties.clone();
-        let options = BasicPublishOptions::default();
-        let publishing = async {
-            let published = self.channel.basic_publish(
-                ShortString::default(),
-                message.key.clone(),
-                options,
-                &message.body,
-                properties,
-            );
-            published.await?.await
-        };
         tokio::select! {
-            confirmed = publishing => match confirmed {
+            confirmed = self.channel.publish(&message, false) => match confirmed {
                 Ok(Confirmation::Ack(_)) => Told::Kept,
                 Ok(Confirmation::Nack(_)) => Told::Refused(Error::Refused { queue: message.key.to_string() }),
                 Ok(Confirmation::NotRequested) | Err(_) => Told::InDoubt,
@@ -211,16 +195,7 @@ impl Seat for ScheduleSubscription {
 
     fn answer<'a>(&'a self, reply_to: &'a str, listing: &'a Listing) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let Ok(to) = short_name(reply_to) else { return };
-            let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
-            let body = listing.to_bytes();
-            // Ignore errors, because the requester may be gone. Await the confirm, or lapin retains it.
-            let answering = async {
-                self.channel
-                    .basic_publish(ShortString::default(), to, options, &body, properties)
-                    .await?
-                    .await
-            };
+            let answering = self.channel.reply(reply_to, listing.to_bytes());
             let _ = tokio::time::timeout(ANSWER_TIMEOUT, answering).await;
         })
     }

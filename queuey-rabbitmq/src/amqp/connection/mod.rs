@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
+use lapin::options::ConfirmSelectOptions;
 use queuey_core::{BoxFuture, Error, Reconnecting, Result, observe::ConnectionState};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -139,6 +140,13 @@ impl LiveConnection {
             channel = self.channels.open() => channel,
             () = self.lost.cancelled() => Err(not_connected()),
         }
+    }
+
+    /// Opens a channel with publisher confirms.
+    pub(crate) async fn confirm_channel(&self) -> lapin::Result<Channel> {
+        let channel = self.channel().await?;
+        channel.confirm_select(ConfirmSelectOptions::default()).await?;
+        Ok(channel)
     }
 
     pub(crate) fn is_connected(&self) -> bool {
