@@ -222,7 +222,7 @@ impl RabbitMqOptions {
         Self { deferred_granularity: granularity, ..self }
     }
 
-    /// Sets the number of channels for publishing. Zero means 1. Default: 2.
+    /// Sets the maximum number of channels that publish to one queue. Zero means 1. Default: 2.
     #[must_use]
     pub fn publish_channels(self, channels: u16) -> Self {
         Self { publish_channels: channels.max(1), ..self }

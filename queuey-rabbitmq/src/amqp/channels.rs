@@ -158,11 +158,6 @@ fn reserve(max: u16) -> u16 {
 }
 
 impl Channel {
-    /// Returns true if both handles refer to the same channel.
-    pub(crate) fn ptr_eq(&self, other: &Channel) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
-
     /// Publishes a message and waits for its confirm. The first poll fixes the order of the publishes. With
     /// `mandatory`, the broker returns an unroutable message.
     pub(crate) async fn publish(&self, message: &Message, mandatory: bool) -> lapin::Result<Confirmation> {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use lapin::{
     BasicProperties,
-    message::BasicReturnMessage,
     types::{AMQPValue, ShortString},
 };
 use queuey_core::{Error, Result};
@@ -33,12 +32,10 @@ impl Message {
     ///
     /// [`Error::InvalidQueue`] for a name that is too long.
     pub(crate) fn raw(queue: &str, properties: BasicProperties, body: Vec<u8>) -> Result<Self> {
-        // Jobs store their id in `message_id`. Other messages may be invalid, so they are published alone.
-        let id = properties.message_id().as_ref().and_then(|id| Uuid::parse_str(id.as_str()).ok());
         Ok(Message {
             exchange: ShortString::default(),
             key: short_name(queue)?,
-            id: id.unwrap_or_default(),
+            id: job_id(&properties),
             attempt: 0,
             properties,
             body: body.into(),
@@ -64,11 +61,6 @@ impl Message {
         if self.exchange.as_str().is_empty() { &self.key } else { &self.exchange }
     }
 
-    /// Returns true if `returned` has the message id and routing key of this message.
-    pub(crate) fn matches_return(&self, returned: &BasicReturnMessage) -> bool {
-        returned.properties.message_id() == self.properties.message_id() && returned.routing_key == self.key
-    }
-
     /// Returns true if the message has no job id, so another program may have written its properties and
     /// body.
     pub(crate) fn is_foreign(&self) -> bool {
@@ -79,6 +71,11 @@ impl Message {
     pub(crate) fn unroutable(&self) -> Error {
         Error::Unroutable { job_id: self.id, queue: self.queue().to_string() }
     }
+}
+
+/// Reads the job id from the property `message_id`. Returns nil if the property is missing or not a UUID.
+pub(crate) fn job_id(properties: &BasicProperties) -> Uuid {
+    properties.message_id().as_ref().and_then(|id| Uuid::parse_str(id.as_str()).ok()).unwrap_or_default()
 }
 
 /// Converts a queue name to an AMQP short string.

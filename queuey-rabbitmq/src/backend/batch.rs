@@ -21,15 +21,7 @@ impl Shared {
                 results.resize_with(results.len() + batch.len(), || Err(clone_reason(&reason)));
                 continue;
             }
-            let (mut messages, mut batch_results) =
-                (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
-            for envelope in batch {
-                batch_results.push(self.encode(envelope).map(|message| messages.push(message)));
-            }
-            let mut published = self.services.publisher.publish_many(messages).await.into_iter();
-            let answer =
-                |encoded: Result<()>| encoded.and_then(|()| published.next().unwrap_or(Err(Error::ShutDown)));
-            results.extend(batch_results.into_iter().map(answer));
+            results.extend(self.services.publisher.publish_many(batch, |job| self.encode(job)).await);
         }
         results
     }

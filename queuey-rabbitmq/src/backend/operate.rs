@@ -15,7 +15,7 @@ use super::RabbitMqBackend;
 use crate::{
     amqp::{
         connection::{ConnectionHandle, Dialler},
-        message::{Message as Outgoing, short_name},
+        message::short_name,
         publisher::Publisher,
     },
     browse::{level, message, operator_error},
@@ -62,17 +62,6 @@ impl RabbitMqBackend {
     fn is_durable(&self, queue: &str) -> bool {
         self.0.context.topology.declared_config(queue).is_none_or(|config| config.durable)
     }
-
-    /// Publishes the messages that were encoded successfully. Returns one result per input, in order.
-    async fn publish_encoded(&self, encoded: impl Iterator<Item = Result<Outgoing>>) -> Vec<Result<()>> {
-        let mut messages = Vec::new();
-        let encoded: Vec<Result<()>> =
-            encoded.map(|encoded| encoded.map(|message| messages.push(message))).collect();
-        let mut published = self.publisher().publish_many(messages).await.into_iter();
-        let answer =
-            |encoded: Result<()>| encoded.and_then(|()| published.next().unwrap_or(Err(Error::ShutDown)));
-        encoded.into_iter().map(answer).collect()
-    }
 }
 
 impl Operate for RabbitMqBackend {
@@ -92,13 +81,12 @@ impl Operate for RabbitMqBackend {
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
-        let message = |job| message::replayed(job, self.is_durable(&job.envelope.queue));
-        Box::pin(async move { self.publish_encoded(jobs.iter().map(message)).await })
+        let encode = |job: &Replayed| message::replayed(job, self.is_durable(&job.envelope.queue));
+        Box::pin(self.publisher().publish_many(jobs, encode))
     }
 
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {
-        let message = |message| message::put(queue, message);
-        Box::pin(async move { self.publish_encoded(messages.iter().map(message)).await })
+        Box::pin(self.publisher().publish_many(messages, move |message| message::put(queue, message)))
     }
 
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {

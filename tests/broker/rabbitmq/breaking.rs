@@ -152,3 +152,55 @@ async fn a_thousand_publishes_to_a_stalled_queue_block_no_other_queue() {
     assert_eq!(admin.take_all(&stuck).await.len(), 1_000);
     clear(&backend, &admin, &[&healthy, &stuck], &[]).await;
 }
+
+/// With this limit, the publisher has three channels for its queues.
+#[tokio::test(flavor = "multi_thread")]
+async fn many_queues_keep_their_order_on_few_channels_beside_stalled_queues() {
+    let Some(node) = Node::options().conf("channel_max = 30").start().await else { return };
+    let (backend, events) = connect(node.url(), patient()).await;
+    let admin = Admin::new(node.url());
+    let queues: Vec<_> = (0..40).map(|nr| unique("breaking", &format!("turns{nr}"))).collect();
+    for queue in &queues {
+        declare(&Admin::new(node.url()), queue, &[]).await;
+    }
+    let (stuck, healthy) = queues.split_at(3);
+    for queue in stuck {
+        queue_process(&node, "suspend", queue).await;
+    }
+    let stuck_jobs: Vec<_> = stuck.iter().map(|queue| job(queue, "late")).collect();
+    let jobs: Vec<_> = healthy.iter().cycle().take(1_200).map(|queue| job(queue, "prompt")).collect();
+    let (late, prompt) = tokio::join!(backend.publish_many(&stuck_jobs), async {
+        let results = backend.publish_many(&jobs).await;
+        for queue in stuck {
+            queue_process(&node, "resume", queue).await;
+        }
+        results
+    });
+    assert!(late.iter().chain(&prompt).all(Result::is_ok));
+    for queue in &healthy[..3] {
+        let found = admin.take_all(queue).await;
+        let found = found.iter().map(|message| Envelope::from_bytes(&message.body).unwrap().job_id);
+        assert!(found.eq(jobs.iter().filter(|job| job.queue == *queue).map(|job| job.job_id)), "{queue}");
+    }
+    assert_eq!(events.lost(), 0);
+    backend.close().await.unwrap();
+}
+
+/// The broker closes the connection if the headers of a message exceed a frame.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_that_closes_the_connection_fails_alone() {
+    use queuey::operate::{Message, Operate as _};
+
+    let Some(url) = shared_broker() else { return };
+    let (backend, _) = connect(&url, patient()).await;
+    let (admin, queue) = (Admin::new(&url), unique("breaking", "frame"));
+    let other = format!("{queue}.other");
+    backend.declare(&[QueueConfig::new(&queue), QueueConfig::new(&other)]).await.unwrap();
+    let mut messages = ["before", "oversized", "after"].map(Message::new);
+    messages[1].headers.insert("long".into(), "x".repeat(140_000).into());
+    let jobs: Vec<_> = (0..300).map(|nr| job(&other, &nr.to_string())).collect();
+    let (put, others) = tokio::join!(backend.put(&queue, &messages), backend.publish_many(&jobs));
+    assert!(matches!(put[..], [Ok(()), Err(Error::Backend(_)), Ok(())]), "{put:?}");
+    assert!(others.iter().all(Result::is_ok), "{others:?}");
+    clear(&backend, &admin, &[&queue, &other], &[]).await;
+}

@@ -2,7 +2,10 @@
 
 use queuey_core::Error;
 
-use super::{channel_scheduler::Isolation, request::PublishRequest, window::UnconfirmedPublishes};
+use super::{
+    request::{Isolation, PublishRequest},
+    window::UnconfirmedPublishes,
+};
 use crate::error::{ACCESS_REFUSED, Refusal, describe, failure};
 
 /// Reply code for a connection that was closed by an operator or a broker shutdown.
@@ -24,7 +27,8 @@ pub(super) struct Attribution {
 /// possible causes marked for isolation. `alone` is true if the whole connection had only one recent publish
 /// in flight.
 pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attribution {
-    let UnconfirmedPublishes { in_doubt: mut to_republish, error, was_alone_on_channel } = left;
+    let UnconfirmedPublishes { in_doubt: mut to_republish, error } = left;
+    let was_alone_on_channel = to_republish.len() == 1;
     let refusal = error.as_ref().and_then(Refusal::of).filter(|refusal| refusal.code != CONNECTION_FORCED);
     let (Some(error), Some(refusal)) = (error, refusal) else {
         return Attribution { to_republish, forbidden: None };
@@ -37,7 +41,7 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
     };
     let is_forbidden = refusal.code == ACCESS_REFUSED;
     if of_channel && (refusal.is_missing() || is_forbidden && to_republish.iter().any(is_named)) {
-        to_republish.iter().filter(|request| is_named(request)).for_each(|request| {
+        to_republish.iter_mut().filter(|request| is_named(request)).for_each(|request| {
             let why = if is_forbidden { refusal.access_refused() } else { request.message.unroutable() };
             request.complete(Err(why));
         });
@@ -46,7 +50,7 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
     }
     if of_channel && is_forbidden {
         // The default exchange is forbidden, so all requests fail.
-        to_republish.iter().for_each(|request| request.complete(Err(refusal.access_refused())));
+        to_republish.iter_mut().for_each(|request| request.complete(Err(refusal.access_refused())));
         return Attribution { to_republish: Vec::new(), forbidden: Some(refusal) };
     }
     for request in &mut to_republish {
@@ -83,69 +87,67 @@ fn refusal_error(request: &PublishRequest, refusal: &Refusal, error: &lapin::Err
 #[cfg(test)]
 mod tests {
     use lapin::protocol::{AMQPError, AMQPErrorKind, AMQPHardError, AMQPSoftError};
-    use queuey_core::Envelope;
 
     use super::*;
-    use crate::amqp::{
-        message::Message,
-        publisher::request::{PublishFuture, new_request},
-    };
+    use crate::amqp::publisher::request::Reply;
 
     const REFUSED: AMQPErrorKind = AMQPErrorKind::Soft(AMQPSoftError::PRECONDITIONFAILED);
     const FORBIDDEN: AMQPErrorKind = AMQPErrorKind::Soft(AMQPSoftError::ACCESSREFUSED);
     const BROKEN: AMQPErrorKind = AMQPErrorKind::Hard(AMQPHardError::FRAMEERROR);
     const CLOSED: AMQPErrorKind = AMQPErrorKind::Hard(AMQPHardError::CONNECTIONFORCED);
 
-    fn left(
-        messages: usize,
-        kind: AMQPErrorKind,
-        was_alone_on_channel: bool,
-    ) -> (UnconfirmedPublishes, Vec<PublishFuture>) {
-        let envelope = Envelope::raw("job", "q", Default::default());
-        let message = Message::job(&envelope, "q", true).expect("a message");
-        let (in_doubt, future) = (0..messages).map(|_| new_request(message.clone(), false)).unzip();
+    fn left(messages: usize, kind: AMQPErrorKind) -> (UnconfirmedPublishes, Vec<Reply>) {
+        let (in_doubt, replies) = (1..=messages).map(|id| PublishRequest::example(id, 0)).unzip();
         let error = Some(lapin::ErrorKind::ProtocolError(AMQPError::new(kind, "so it is".into())).into());
-        (UnconfirmedPublishes { in_doubt, error, was_alone_on_channel }, future)
+        (UnconfirmedPublishes { in_doubt, error }, replies)
     }
 
     #[test]
     fn a_request_fails_only_if_it_certainly_caused_the_error() {
-        for (messages, kind, was_alone_on_channel, alone, refused, isolation) in [
-            (1, REFUSED, true, true, true, Isolation::None),
-            (1, REFUSED, false, false, false, Isolation::Channel),
-            (3, REFUSED, false, true, false, Isolation::Channel),
-            (3, BROKEN, false, false, false, Isolation::Connection),
-            (1, BROKEN, true, true, false, Isolation::Connection),
-            (3, CLOSED, false, true, false, Isolation::None),
+        for (messages, kind, alone, refused, isolation) in [
+            (1, REFUSED, false, true, Isolation::None),
+            (3, REFUSED, true, false, Isolation::Channel),
+            (3, BROKEN, false, false, Isolation::Connection),
+            (1, BROKEN, true, false, Isolation::Connection),
+            (3, CLOSED, true, false, Isolation::None),
         ] {
-            let (left, future) = left(messages, kind.clone(), was_alone_on_channel);
+            let (left, mut replies) = left(messages, kind.clone());
             let verdict = attribute_failure(left, alone);
             let what = format!("{messages} {kind:?}");
             assert_eq!(verdict.to_republish.len(), if refused { 0 } else { messages }, "{what}");
             assert!(verdict.to_republish.iter().all(|request| request.isolation == isolation), "{what}");
-            assert!(future.iter().all(|future| future.take().is_some() == refused), "{what}");
+            assert!(replies.iter_mut().all(|reply| reply.try_recv().is_ok() == refused), "{what}");
             assert!(verdict.forbidden.is_none());
         }
     }
 
     #[test]
+    fn a_cancelled_request_may_have_caused_the_error() {
+        let (left, mut replies) = left(2, REFUSED);
+        replies.truncate(1);
+        assert_eq!(attribute_failure(left, false).to_republish.len(), 1);
+    }
+
+    #[test]
     fn a_connection_loss_counts_only_if_the_message_was_alone() {
         // A message on another channel may have been the cause each time.
-        let (mut left, future) = left(1, BROKEN, true);
+        let (mut left, mut replies) = left(1, BROKEN);
         for (alone, connection_losses) in [(false, 0), (true, 1), (false, 1), (true, 2)] {
             let Attribution { to_republish, .. } = attribute_failure(left, alone);
             assert_eq!(to_republish[0].connection_losses, connection_losses);
-            left = UnconfirmedPublishes { in_doubt: to_republish, ..self::left(0, BROKEN, true).0 };
+            left = UnconfirmedPublishes { in_doubt: to_republish, ..self::left(0, BROKEN).0 };
         }
         assert!(attribute_failure(left, true).to_republish.is_empty());
-        assert!(matches!(future[0].take(), Some(Err(Error::Backend(_)))));
+        assert!(matches!(replies[0].try_recv(), Ok(Err(Error::Backend(_)))));
     }
 
     #[test]
     fn a_forbidden_default_exchange_fails_all_requests() {
-        let (left, future) = left(3, FORBIDDEN, false);
+        let (left, mut replies) = left(3, FORBIDDEN);
         let verdict = attribute_failure(left, false);
         assert!(verdict.to_republish.is_empty() && verdict.forbidden.is_some());
-        assert!(future.iter().all(|future| matches!(future.take(), Some(Err(Error::AccessRefused { .. })))));
+        assert!(
+            replies.iter_mut().all(|reply| matches!(reply.try_recv(), Ok(Err(Error::AccessRefused { .. }))))
+        );
     }
 }

@@ -1,139 +1,150 @@
-//! The queue of publish requests, and [`Publisher`], its sending side.
+//! The queues of requests from the callers to the writers.
 //!
-//! The queue needs no bound, because each request has a waiting caller. The writer drops cancelled requests
-//! within 100 ms.
+//! They need no bound, because each request has a waiting caller. A writer drops cancelled requests within
+//! 100 ms, and exits when it has no requests.
 
-use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, Ordering::SeqCst},
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use futures_util::task::AtomicWaker;
-use queuey_core::{Error, Result};
+use lapin::types::ShortString;
+use tokio::sync::Notify;
 
 use super::{
-    channel_scheduler::Batch,
-    request::{PublishRequest, new_request},
+    request::{PublishRequest, Reply, WaitLimit},
+    window::capacity_for,
 };
-use crate::amqp::{connection::ConnectionHandle, message::Message};
+use crate::amqp::message::Message;
 
-/// Handle for publishing with confirms on one connection. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Publisher {
-    sender: Arc<RequestSender>,
-    connection: ConnectionHandle,
+/// The request queues of all writers, by destination queue.
+pub(super) struct Routes {
+    writers: Mutex<HashMap<ShortString, Vec<Arc<RequestQueue>>>>,
+    max_writers_per_queue: usize,
 }
 
-impl Publisher {
-    pub(super) fn new(request_queue: Arc<RequestQueue>, connection: ConnectionHandle) -> Self {
-        Publisher { sender: Arc::new(RequestSender(request_queue)), connection }
-    }
-
-    /// Publishes a message and waits for its confirm, within `publish_timeout` and `blocked_timeout`.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::NotConnected`] and [`Error::Blocked`] mean that nothing was sent. [`Error::Unconfirmed`]
-    /// means that the message may have arrived. Other errors come from the broker or a permanently closed
-    /// connection.
-    pub(crate) fn publish(&self, message: Message) -> impl Future<Output = Result<()>> + Send + use<'_> {
-        // Move the message to the heap first, to keep the future small.
-        let (request, future) = new_request(message, true);
-        async move {
-            self.sender.0.push(Batch::One(request));
-            future.await.map_err(|error| self.with_close_reason(error))
-        }
-    }
-
-    /// Publishes a message and waits for its confirm until `cancel` resolves. Then fails with the error from
-    /// `cancel` if nothing was sent, otherwise with [`Error::Unconfirmed`].
-    pub(crate) async fn publish_until(
-        &self,
-        message: Message,
-        cancel: impl Future<Output = Error>,
-    ) -> Result<()> {
-        let (job_id, (request, mut future)) = (message.id, new_request(message, false));
-        self.sender.0.push(Batch::One(request));
-        tokio::select! {
-            biased;
-            answer = &mut future => return answer.map_err(|error| self.with_close_reason(error)),
-            reason = cancel => if future.try_cancel() { return Err(reason) },
-        }
-        // Too late to cancel, but the result may have just arrived.
-        future.take().unwrap_or(Err(Error::Unconfirmed { job_id }))
-    }
-
-    /// Publishes messages in order, with the timeouts of [`Self::publish`]. Returns one result per message.
-    pub(crate) async fn publish_many(&self, messages: Vec<Message>) -> Vec<Result<()>> {
-        let (requests, futures): (_, Vec<_>) =
-            messages.into_iter().map(|message| new_request(message, true)).unzip();
-        self.sender.0.push(Batch::Many(requests));
-        let mut results = Vec::with_capacity(futures.len());
-        for future in futures {
-            results.push(future.await.map_err(|error| self.with_close_reason(error)));
-        }
-        results
-    }
-
-    /// Replaces [`Error::ShutDown`] with the reason why the connection was closed.
-    fn with_close_reason(&self, error: Error) -> Error {
-        if matches!(error, Error::ShutDown) { self.connection.close_reason() } else { error }
-    }
-}
-
-/// Queue of requests from the callers to the writer.
-#[derive(Default)]
+/// The requests that one writer has yet to take.
 pub(super) struct RequestQueue {
+    pub(super) destination: ShortString,
+    pub(super) pushed: Notify,
     /// `None` after the writer has stopped.
-    batches: Mutex<Option<Vec<Batch<PublishRequest>>>>,
-    /// True after the last [`Publisher`] was dropped.
-    is_closed: AtomicBool,
-    /// Waker of the writer task.
-    pub(super) task: Arc<AtomicWaker>,
+    requests: Mutex<Option<VecDeque<PublishRequest>>>,
+    /// Reference count of the writer's requests, both waiting and in flight.
+    load: Arc<()>,
+}
+
+impl Routes {
+    pub(super) fn new(max_writers_per_queue: usize) -> Self {
+        Routes { writers: Mutex::default(), max_writers_per_queue }
+    }
+
+    /// Returns the request queue of the first writer with room for the message. If all are full, adds a writer
+    /// with `spawn`, or at the limit chooses the writer with the fewest requests.
+    pub(super) fn choose(
+        &self,
+        message: &Message,
+        spawn: impl FnOnce(Arc<RequestQueue>),
+    ) -> Arc<RequestQueue> {
+        let mut all = lock(&self.writers);
+        let writers = all.get(message.queue()).map_or(&[][..], Vec::as_slice);
+        let with_room = writers.iter().find(|writer| writer.load() < capacity_for(message));
+        let is_at_limit = writers.len() >= self.max_writers_per_queue;
+        let least_loaded = || writers.iter().min_by_key(|writer| writer.load()).filter(|_| is_at_limit);
+        if let Some(writer) = with_room.or_else(least_loaded) {
+            return writer.clone();
+        }
+        let new = Arc::new(RequestQueue {
+            destination: message.queue().clone(),
+            pushed: Notify::new(),
+            requests: Mutex::new(Some(VecDeque::new())),
+            load: Arc::default(),
+        });
+        all.entry(message.queue().clone()).or_default().push(new.clone());
+        spawn(new.clone());
+        new
+    }
+
+    /// Removes the request queue of an idle writer. Returns false if a caller has pushed a request, or still
+    /// can.
+    pub(super) fn remove_unused(&self, queue: &Arc<RequestQueue>) -> bool {
+        let mut all = lock(&self.writers);
+        // The map and the writer have one reference each. Callers get theirs under the lock.
+        if Arc::strong_count(queue) > 2 || lock(&queue.requests).iter().any(|requests| !requests.is_empty()) {
+            return false;
+        }
+        let mut writers = all.remove(&queue.destination).unwrap_or_default();
+        writers.retain(|writer| !Arc::ptr_eq(writer, queue));
+        if !writers.is_empty() {
+            all.insert(queue.destination.clone(), writers);
+        }
+        true
+    }
 }
 
 impl RequestQueue {
-    pub(super) fn new() -> Self {
-        RequestQueue { batches: Mutex::new(Some(Vec::new())), ..Self::default() }
+    /// Queues a request. If the writer has stopped, the request fails.
+    pub(super) fn push(&self, message: Arc<Message>, limit: WaitLimit) -> Reply {
+        let (request, reply) = PublishRequest::new(message, limit, self.load.clone());
+        if let Some(requests) = &mut *lock(&self.requests) {
+            requests.push_back(request);
+        }
+        self.pushed.notify_one();
+        reply
     }
 
-    /// Queues a batch. If the writer has stopped, drops the batch, which fails its requests.
-    fn push(&self, batch: Batch<PublishRequest>) {
-        if let Some(batches) = &mut *self.lock() {
-            batches.push(batch);
-            self.task.wake();
+    /// Moves all queued requests to the back of `waiting`.
+    pub(super) fn take(&self, waiting: &mut VecDeque<PublishRequest>) {
+        if let Some(requests) = &mut *lock(&self.requests) {
+            waiting.append(requests);
         }
     }
 
-    /// Moves all queued batches into `into`, which must be empty.
-    pub(super) fn take(&self, into: &mut Vec<Batch<PublishRequest>>) {
-        if let Some(batches) = &mut *self.lock() {
-            std::mem::swap(batches, into);
-        }
-    }
-
-    /// Returns true after the last [`Publisher`] was dropped.
-    pub(super) fn is_closed(&self) -> bool {
-        self.is_closed.load(SeqCst)
-    }
-
-    /// Fails all queued and future requests. Called when the writer stops.
+    /// Fails all queued and future requests.
     pub(super) fn close(&self) {
-        let batches = self.lock().take();
-        drop(batches);
+        *lock(&self.requests) = None;
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Vec<Batch<PublishRequest>>>> {
-        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    fn load(&self) -> usize {
+        Arc::strong_count(&self.load) - 1
     }
 }
 
-/// Sending side shared by all clones of a [`Publisher`]. Dropping it lets the writer exit when idle.
-struct RequestSender(Arc<RequestQueue>);
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
-impl Drop for RequestSender {
-    fn drop(&mut self) {
-        self.0.is_closed.store(true, SeqCst);
-        self.0.task.wake();
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queue_gets_another_writer_only_if_its_writers_are_full() {
+        for (bytes, count, loads) in
+            [(0, 200, &[200][..]), (0, 201, &[200, 1]), (0, 600, &[300, 300]), (70_000, 2, &[1, 1])]
+        {
+            let (routes, mut writers) = (Routes::new(2), Vec::new());
+            let message = PublishRequest::example(1, bytes).0.message.clone();
+            for _ in 0..count {
+                drop(
+                    routes
+                        .choose(&message, |new| writers.push(new))
+                        .push(message.clone(), WaitLimit::timeouts()),
+                );
+            }
+            assert_eq!(writers.iter().map(|writer| writer.load()).collect::<Vec<_>>(), loads);
+        }
+    }
+
+    #[test]
+    fn a_writer_stays_while_it_has_a_caller_or_a_request() {
+        let (routes, mut writers) = (Routes::new(1), Vec::new());
+        let message = PublishRequest::example(1, 0).0.message.clone();
+        let caller = routes.choose(&message, |new| writers.push(new));
+        assert!(!routes.remove_unused(&writers[0]));
+        let _reply = caller.push(message, WaitLimit::timeouts());
+        drop(caller);
+        assert!(!routes.remove_unused(&writers[0]));
+        writers[0].take(&mut VecDeque::new());
+        assert!(routes.remove_unused(&writers[0]) && lock(&routes.writers).is_empty());
     }
 }

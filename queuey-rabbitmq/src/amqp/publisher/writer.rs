@@ -1,330 +1,196 @@
-//! The only task that writes to the publishing channels. It executes the steps of the
-//! [`channel_scheduler`](super::channel_scheduler).
+//! The task that publishes the requests for one queue in order, and enforces their timeouts.
 
 use std::{
-    future::{Future, poll_fn},
-    pin::Pin,
-    sync::{Arc, Weak},
-    task::{Context, Poll},
+    collections::VecDeque,
+    future::poll_fn,
+    pin::pin,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use lapin::options::ConfirmSelectOptions;
-use queuey_core::Result;
-use tokio::time::{Interval, MissedTickBehavior};
-use tracing::debug;
-
-mod recovery;
+use queuey_core::{Error, Result};
+use tokio::{
+    runtime::Handle,
+    time::{Interval, MissedTickBehavior},
+};
+use tracing::warn;
 
 use super::{
-    channel_scheduler::{Batch, ChannelScheduler, ChannelStatus, Publishable, Step},
-    request::{PublishRequest, PublishTimeout},
-    request_queue::RequestQueue,
-    window::PublishWindow,
+    channel_failure::{Attribution, attribute_failure},
+    pool::{ChannelLease, ChannelPool},
+    request::{Isolation, PublishRequest},
+    request_queue::{RequestQueue, Routes},
+    window::{Confirm, LARGE_BODY_BYTES, PublishWindow},
 };
-use crate::{
-    amqp::{
-        channels::Channel,
-        connection::{ConnectionHandle, LiveConnection},
-    },
-    error::{Refusal, clone_reason, describe},
-};
+use crate::{amqp::message::job_id, error::clone_reason};
 
 /// Interval for checking request timeouts and late confirms.
 const TIMEOUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Minimum time between two replacements of a channel after a nack. RabbitMQ 3.10 may nack forever on a
-/// channel whose first publish to a queue happened while that queue lost its leader.
-const MIN_REPLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
+/// Age at which a pending confirm is late, and its writer releases its permit. A message that closes the
+/// connection would have done so by then.
+const LATE_CONFIRM_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// Maximum number of rounds of work before the writer yields to other tasks.
-const MAX_ROUNDS_PER_POLL: usize = 32;
-
-/// A channel in confirm mode, and its connection.
-#[derive(Clone)]
-struct ConfirmChannel {
-    channel: Channel,
-    live: Arc<LiveConnection>,
-    /// True if the broker nacked a publish here. See [`MIN_REPLACEMENT_INTERVAL`].
-    needs_replacement: bool,
-}
-
-impl ConfirmChannel {
-    /// Returns true if the channel is open on the current connection and needs no replacement.
-    fn is_usable(&self) -> bool {
-        let LiveConnection { lost, replaced, .. } = &*self.live;
-        !self.needs_replacement
-            && self.channel.status().connected()
-            && !lost.is_cancelled()
-            && !replaced.is_cancelled()
-    }
-}
-
-type OpenChannelFuture = Pin<Box<dyn Future<Output = Result<ConfirmChannel>> + Send>>;
-
-/// One of the writer's channels with its in-flight publishes. The AMQP channel is opened on demand.
-struct ChannelSlot {
-    current: Option<ConfirmChannel>,
-    opening: Option<OpenChannelFuture>,
+/// State of a writer task.
+pub(super) struct Writer {
+    requests: Arc<RequestQueue>,
+    pool: Arc<ChannelPool>,
+    /// Requests to publish next, in order.
+    waiting: VecDeque<PublishRequest>,
     window: PublishWindow,
-    /// Last time that a nack caused a replacement of the channel.
-    replaced_at: Option<Instant>,
+    timer: Interval,
 }
 
-impl ChannelSlot {
-    fn new(request_queue: &RequestQueue) -> Self {
-        ChannelSlot {
-            current: None,
-            opening: None,
-            window: PublishWindow::new(&request_queue.task),
-            replaced_at: None,
+impl Writer {
+    pub(super) fn new(requests: Arc<RequestQueue>, pool: Arc<ChannelPool>, runtime: &Handle) -> Self {
+        let _entered = runtime.enter();
+        let mut timer = tokio::time::interval(TIMEOUT_POLL_INTERVAL);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Writer { requests, pool, waiting: VecDeque::new(), window: PublishWindow::default(), timer }
+    }
+
+    /// Publishes requests until the timer finds the writer idle.
+    pub(super) async fn run(mut self, routes: Arc<Routes>) {
+        let pool = self.pool.clone();
+        loop {
+            self.requests.take(&mut self.waiting);
+            if self.waiting.is_empty() {
+                tokio::select! {
+                    biased;
+                    () = self.requests.pushed.notified() => {}
+                    _ = self.timer.tick() => if routes.remove_unused(&self.requests) { return },
+                }
+                continue;
+            }
+            match self.lease(&pool).await {
+                Ok(lease) => self.publish_on(lease).await,
+                Err(error) => self.fail_waiting(|| clone_reason(&error)),
+            }
         }
     }
 
-    /// Marks the channel for replacement after a nack, at most once per [`MIN_REPLACEMENT_INTERVAL`].
-    fn request_replacement(&mut self, now: Instant) {
-        let is_time = |before: Instant| now.saturating_duration_since(before) >= MIN_REPLACEMENT_INTERVAL;
-        if let Some(current) = &mut self.current
-            && self.replaced_at.is_none_or(is_time)
-        {
-            (current.needs_replacement, self.replaced_at) = (true, Some(now));
+    /// Waits for a channel for the next request. Requests may time out meanwhile.
+    async fn lease<'a>(&mut self, pool: &'a ChannelPool) -> Result<ChannelLease<'a>> {
+        let exclusive = self.waiting.front().is_some_and(|next| next.isolation == Isolation::Connection);
+        let mut leasing = pin!(pool.lease(exclusive));
+        loop {
+            tokio::select! {
+                biased;
+                lease = &mut leasing => return lease,
+                _ = self.timer.tick() => self.expire_requests(),
+            }
         }
     }
 
-    /// Returns the status for the scheduler. `accepts_publishes` is the state of the connection.
-    fn status(&self, accepts_publishes: bool) -> ChannelStatus {
-        let is_usable = || self.current.as_ref().is_some_and(ConfirmChannel::is_usable);
-        match () {
-            () if self.opening.is_some() => ChannelStatus::Busy,
-            () if !self.window.is_broken() && is_usable() => {
-                if accepts_publishes {
-                    ChannelStatus::Open
-                } else {
-                    ChannelStatus::Closed
+    /// Publishes on one channel until no confirm is pending, or the confirms count as lost.
+    async fn publish_on(&mut self, mut lease: ChannelLease<'_>) {
+        match self.pool.recent_refusal() {
+            Some(refusal) => self.fail_waiting(|| refusal.access_refused()),
+            None => self.fill_window(&lease),
+        }
+        while self.window.has_pending() {
+            tokio::select! {
+                biased;
+                _ = self.timer.tick() => {
+                    self.expire_requests();
+                    if !self.check_confirms(&mut lease) {
+                        break;
+                    }
+                }
+                () = poll_fn(|cx| self.window.poll_confirms(cx)) => {}
+                // Other callers that are ready run first, so that their messages share a socket write.
+                () = self.requests.pushed.notified(), if self.waiting.is_empty() => {
+                    tokio::task::yield_now().await;
                 }
             }
-            // Pending confirms must resolve before the channel is replaced.
-            () if !self.window.is_idle() => ChannelStatus::Busy,
-            () => ChannelStatus::Closed,
+            self.requests.take(&mut self.waiting);
+            if !self.waiting.is_empty() && self.pool.may_extend(&lease) {
+                self.fill_window(&lease);
+            }
         }
+        self.end_lease(lease);
     }
 
-    /// Makes `new` the current channel, unless a different channel still has publishes in flight.
-    fn install(&mut self, new: ConfirmChannel) {
-        let is_same = self.current.as_ref().is_some_and(|old| old.channel.ptr_eq(&new.channel));
-        if is_same || self.window.is_idle() {
-            self.current = Some(new);
-        }
-    }
-}
-
-/// State of the task that publishes queued requests and waits for their confirms.
-pub(super) struct PublishWriter {
-    connection: ConnectionHandle,
-    request_queue: Arc<RequestQueue>,
-    scheduler: ChannelScheduler<PublishRequest>,
-    /// One slot per channel index of the scheduler.
-    slots: Vec<ChannelSlot>,
-    publish_timer: PublishTimeout,
-    tick: Interval,
-    /// Time until which new requests fail after an `ACCESS_REFUSED`, and the broker's refusal.
-    forbidden: Option<(Instant, Refusal)>,
-    /// The connection that broke last, and the cached result of `was_alone` for it.
-    broken: Option<(Weak<LiveConnection>, bool)>,
-    /// Scratch buffer, like `statuses`; kept to reuse the allocation.
-    batches: Vec<Batch<PublishRequest>>,
-    statuses: Vec<ChannelStatus>,
-}
-
-impl PublishWriter {
-    pub(super) fn new(connection: ConnectionHandle, request_queue: Arc<RequestQueue>, channels: u16) -> Self {
-        let mut tick = tokio::time::interval(TIMEOUT_POLL_INTERVAL);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    /// Publishes waiting requests while they fit into the window.
+    fn fill_window(&mut self, lease: &ChannelLease<'_>) {
+        self.requests.take(&mut self.waiting);
         let now = Instant::now();
-        let (publish_timeout, blocked_timeout) = connection.timeouts();
-        PublishWriter {
-            connection,
-            request_queue,
-            scheduler: ChannelScheduler::new(channels.into(), now),
-            slots: Vec::new(),
-            publish_timer: PublishTimeout::new(publish_timeout, blocked_timeout, now),
-            tick,
-            forbidden: None,
-            broken: None,
-            batches: Vec::new(),
-            statuses: Vec::new(),
+        let may_send =
+            |next: &PublishRequest| next.isolation != Isolation::Connection || lease.is_exclusive();
+        while self.waiting.front().is_some_and(|next| may_send(next) && self.window.fits(next)) {
+            let Some(request) = self.waiting.pop_front().filter(PublishRequest::claim) else { continue };
+            let (channel, message) = (lease.channel.clone(), request.message.clone());
+            // The liveness probe is suspended while a large body is in flight.
+            let large = (message.body.len() > LARGE_BODY_BYTES).then(|| lease.live.large_publishes.clone());
+            self.window.push(request, now, async move {
+                let confirmation = channel.publish(&message, true).await?;
+                drop(large);
+                let acked = confirmation.is_ack();
+                let returned = confirmation.take_message().map(|returned| job_id(&returned.properties));
+                Ok(Confirm { acked, returned })
+            });
         }
     }
 
-    /// Runs until all publishers are dropped and all requests are done.
-    pub(super) async fn run(mut self) {
-        poll_fn(|cx| self.poll(cx)).await;
+    /// Releases the permit if a confirm is late. Returns false if a confirm has timed out.
+    fn check_confirms(&mut self, lease: &mut ChannelLease<'_>) -> bool {
+        let now = Instant::now();
+        if !self.pool.connection.accepts_publishes() {
+            // The whole connection is blocked or down, so another channel wouldn't help.
+            self.window.restart_timers(now);
+            return true;
+        }
+        let waited = self.window.longest_wait(now);
+        if waited >= LATE_CONFIRM_THRESHOLD && lease.permit.take().is_some() {
+            let queues = [self.requests.destination.as_str()];
+            warn!(
+                ?queues,
+                "publishes were not confirmed for a second: these queues have a channel of their own now"
+            );
+        }
+        waited < self.pool.connection.timeouts().0
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.request_queue.task.register(cx.waker());
-        for _ in 0..MAX_ROUNDS_PER_POLL {
-            let now = Instant::now();
-            self.accept_requests(now);
-            let polled = self.poll_confirms(now);
-            let opened = self.poll_openings(cx);
-            let written = self.write(now);
-            if !(polled || opened || written) {
-                return self.poll_idle(cx, now);
-            }
+    /// Releases the channel if all its publishes were confirmed. Otherwise closes the channel, and fails the
+    /// unconfirmed requests or queues them again.
+    fn end_lease(&mut self, lease: ChannelLease<'_>) {
+        let nacked = self.window.has_nack();
+        let Some(unconfirmed) = self.window.finish() else { return self.pool.release(lease, nacked) };
+        let Attribution { to_republish, forbidden } = attribute_failure(unconfirmed, lease.is_exclusive());
+        to_republish.into_iter().rev().for_each(|request| self.waiting.push_front(request));
+        if let Some(refusal) = forbidden {
+            warn!(said = refusal.text, "this user may not publish; check its write permission on the broker");
+            self.fail_waiting(|| refusal.access_refused());
+            self.pool.forbid(refusal);
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
     }
 
-    /// Polls the timer while there are requests, or channels reserved for slow queues. Returns `Ready` when
-    /// the writer should exit.
-    fn poll_idle(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
-        if self.scheduler.is_idle() {
-            if self.request_queue.is_closed() {
-                return Poll::Ready(());
+    /// Fails the requests that have timed out, and drops cancelled requests.
+    fn expire_requests(&mut self) {
+        self.requests.take(&mut self.waiting);
+        let connection = &self.pool.connection;
+        let (now, is_blocked, timeouts) = (Instant::now(), connection.is_blocked(), connection.timeouts());
+        self.waiting.retain_mut(|request| {
+            if request.limit.advance(now, is_blocked, timeouts) {
+                request.fail(connection.timeout_reason());
             }
-            if !self.scheduler.has_lanes() {
-                return Poll::Pending;
-            }
-        }
-        while self.tick.poll_tick(cx).is_ready() {
-            self.on_timer(now);
-            cx.waker().wake_by_ref();
-        }
-        Poll::Pending
-    }
-
-    /// Moves new requests to the scheduler and starts their timeouts. Fails them while `forbidden` is set.
-    fn accept_requests(&mut self, now: Instant) {
-        self.request_queue.take(&mut self.batches);
-        if self.batches.is_empty() {
-            return;
-        }
-        self.publish_timer.update(now, self.connection.is_blocked());
-        self.forbidden.take_if(|(until, _)| *until <= now);
-        for mut batch in self.batches.drain(..) {
-            for request in batch.iter_mut() {
-                request.wait_start = request.has_timeout.then(|| self.publish_timer.start(now));
-                if let Some((_, refusal)) = &self.forbidden {
-                    request.complete(Err(refusal.access_refused()));
-                }
-            }
-            if self.forbidden.is_none() {
-                self.scheduler.push(batch);
+            !request.is_finished()
+        });
+        for request in self.window.requests() {
+            if request.limit.advance(now, is_blocked, timeouts) {
+                request.complete(Err(Error::Unconfirmed { job_id: request.message.id }));
             }
         }
     }
 
-    /// Polls the confirms of all channels, and handles nacks and closed channels. Returns true on progress.
-    fn poll_confirms(&mut self, now: Instant) -> bool {
-        let mut any = false;
-        for index in 0..self.slots.len() {
-            let (scheduler, slot) = (&mut self.scheduler, &mut self.slots[index]);
-            any |= slot.window.poll_confirms(|footprint| scheduler.on_confirm(index, &footprint));
-            if slot.window.take_refused() {
-                slot.request_replacement(now);
-            }
-            if slot.window.is_broken() && slot.window.is_idle() {
-                self.on_channel_closed(index, now);
-            }
-            if self.scheduler.is_unused(index) {
-                self.slots[index].current = None;
-            }
-        }
-        any
-    }
-
-    /// Polls the channels that are being opened, and returns true if any attempt finished. An error is
-    /// permanent, and fails all waiting requests.
-    fn poll_openings(&mut self, cx: &mut Context<'_>) -> bool {
-        let mut any = false;
-        for index in 0..self.slots.len() {
-            let slot = &mut self.slots[index];
-            let Some(opening) = &mut slot.opening else { continue };
-            let Poll::Ready(opened) = opening.as_mut().poll(cx) else { continue };
-            (slot.opening, any) = (None, true);
-            match opened {
-                Ok(current) => slot.install(current),
-                Err(error) => self.scheduler.remove_waiting(|request| {
-                    request.fail(clone_reason(&error));
-                    true
-                }),
-            }
-        }
-        any
-    }
-
-    /// Executes the scheduler's steps. Returns true if there was at least one step.
-    fn write(&mut self, now: Instant) -> bool {
-        if !self.scheduler.has_waiting() {
-            return false;
-        }
-        self.slots.resize_with(self.scheduler.channel_count(), || ChannelSlot::new(&self.request_queue));
-        let accepts_publishes = self.connection.accepts_publishes();
-        self.statuses.clear();
-        self.statuses.extend(self.slots.iter().map(|slot| slot.status(accepts_publishes)));
-        self.scheduler.begin_round();
-        let mut any = false;
-        while let Some(step) = self.scheduler.next(now, |index| self.statuses[index]) {
-            any = true;
-            match step {
-                Step::Write(index, request) => self.publish(index, request, now),
-                Step::Open(index) => {
-                    self.slots[index].opening = Some(Box::pin(open_channel(
-                        self.connection.clone(),
-                        self.slots[index].current.clone(),
-                    )));
-                    self.statuses[index] = ChannelStatus::Busy;
-                }
-            }
-        }
-        any
-    }
-
-    /// Publishes the request on channel `index`. Only releases the request's capacity if the request is
-    /// finished or the slot has no channel.
-    fn publish(&mut self, index: usize, request: PublishRequest, now: Instant) {
-        let ChannelSlot { current, window, .. } = &mut self.slots[index];
-        match current {
-            Some(on) if request.mark_sent() => window.publish(&on.live, &on.channel, request, now),
-            // The request is already finished, so release its capacity.
-            _ => self.scheduler.on_confirm(index, &request.footprint()),
-        }
+    fn fail_waiting(&mut self, error: impl Fn() -> Error) {
+        self.waiting.drain(..).for_each(|mut request| request.fail(error()));
     }
 }
 
-impl Drop for PublishWriter {
-    /// Fails queued and future requests, whose callers would otherwise wait forever.
+impl Drop for Writer {
+    /// Fails queued and future requests if the runtime ends. Their callers would otherwise wait forever.
     fn drop(&mut self) {
-        self.request_queue.close();
+        self.requests.close();
     }
-}
-
-/// Waits until the connection accepts publishes. Returns `existing` if it is usable, otherwise a new channel.
-/// Fails only if the connection is permanently closed.
-async fn open_channel(
-    connection: ConnectionHandle,
-    existing: Option<ConfirmChannel>,
-) -> Result<ConfirmChannel> {
-    loop {
-        let live = connection.ready().await?;
-        if let Some(current) = existing.as_ref().filter(|current| current.is_usable()) {
-            return Ok(current.clone());
-        }
-        match open_with_confirms(&live).await {
-            Ok(channel) => return Ok(ConfirmChannel { channel, live, needs_replacement: false }),
-            // The connection probably broke; wait for the next connection.
-            Err(error) => {
-                debug!(error = describe(&error), "cannot open a channel for publishing; retrying");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        }
-    }
-}
-
-async fn open_with_confirms(live: &LiveConnection) -> lapin::Result<Channel> {
-    let channel = live.channel().await?;
-    channel.confirm_select(ConfirmSelectOptions::default()).await?;
-    Ok(channel)
 }

@@ -83,7 +83,7 @@ impl RabbitMqBackend {
             if batch.is_empty() {
                 return Ok(count);
             }
-            let putting = self.publish_encoded(batch.iter().map(|read| put(queue, &read.message)));
+            let putting = self.publisher().publish_many(&batch, |read| put(queue, &read.message));
             let late =
                 |_| failure(format!("the broker did not confirm the messages within {REPUBLISH_TIMEOUT:?}"));
             let results = timeout(REPUBLISH_TIMEOUT, putting).await.map_err(late)?;
