@@ -3,7 +3,10 @@
 //! All properties and headers have a size limit. They must fit into one frame, and an oversized frame makes
 //! the broker close the connection.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    sync::Arc,
+    time::{SystemTime, UNIX_EPOCH},
+};
 
 use lapin::{
     BasicProperties,
@@ -56,38 +59,13 @@ impl Message {
 
     /// Encodes a job. Omits the nonce header if `nonce` is `None`.
     fn new(envelope: &Envelope, queue: &str, durable: bool, nonce: Option<i64>) -> Result<Self> {
-        let id = ShortString::from(envelope.job_id.to_string());
-        let mut headers = FieldTable::default();
-        headers.insert(HEADER_ATTEMPT.into(), AMQPValue::LongUInt(envelope.attempt));
-        headers.insert(HEADER_DEFERRALS.into(), AMQPValue::LongUInt(envelope.deferrals));
-        if let Some(nonce) = nonce {
-            headers.insert(HEADER_NONCE.into(), AMQPValue::LongLongInt(nonce));
-        }
-        if let Some(trace) = &envelope.trace {
-            headers.insert(HEADER_TRACEPARENT.into(), text(trace.traceparent()));
-            if let Some(state) = trace.tracestate() {
-                headers.insert(HEADER_TRACESTATE.into(), text(state));
-            }
-        }
-        let mut properties = BasicProperties::default()
-            .with_content_type("application/json".into())
-            .with_delivery_mode(if durable { PERSISTENT } else { TRANSIENT })
-            .with_message_id(id)
-            .with_type(truncate_short(&envelope.job_type))
-            .with_priority(envelope.priority)
-            .with_timestamp(envelope.enqueued_at_ms / 1_000)
-            .with_headers(headers);
-        if let Some(correlation_id) = &envelope.correlation_id {
-            properties = properties.with_correlation_id(truncate_short(correlation_id));
-        }
-        let body = envelope.to_bytes().into();
         Ok(Message {
             exchange: ShortString::default(),
             key: short_name(queue)?,
             id: envelope.job_id,
             attempt: envelope.attempt,
-            properties,
-            body,
+            build_properties: Arc::new(job_properties(envelope, durable, nonce)),
+            body: envelope.to_bytes().into(),
         })
     }
 
@@ -141,19 +119,13 @@ impl Message {
 
     /// Builds the dead letter for a message that is not a valid envelope. The body is unchanged.
     pub(crate) fn malformed(foreign: ForeignMessage, death: &Death<'_>) -> Result<Self> {
-        let (id, dead_queue) = (ShortString::from(Uuid::now_v7().to_string()), short_name(death.dead_queue)?);
+        let id = ShortString::from(Uuid::now_v7().to_string());
         let properties = kept_properties(&foreign.properties)
             .with_message_id(id)
             .with_delivery_mode(PERSISTENT)
             .with_priority(DEAD_LETTER_PRIORITY);
-        let message = Message {
-            exchange: ShortString::default(),
-            key: dead_queue,
-            id: Uuid::nil(),
-            attempt: 0,
-            properties,
-            body: foreign.body.into(),
-        };
+        let message =
+            Message { id: Uuid::nil(), ..Message::raw(death.dead_queue, properties, foreign.body)? };
         Ok(message.with_death(death))
     }
 
@@ -195,6 +167,43 @@ impl Message {
     }
 }
 
+/// Returns the function that builds the properties of a job.
+fn job_properties(
+    envelope: &Envelope,
+    durable: bool,
+    nonce: Option<i64>,
+) -> impl Fn() -> BasicProperties + use<> {
+    let Envelope { job_id, attempt, deferrals, priority, enqueued_at_ms, .. } = *envelope;
+    let (job_type, trace) = (truncate_short(&envelope.job_type), envelope.trace.clone());
+    let correlation_id = envelope.correlation_id.as_deref().map(truncate_short);
+    move || {
+        let mut headers = FieldTable::default();
+        headers.insert(HEADER_ATTEMPT.into(), AMQPValue::LongUInt(attempt));
+        headers.insert(HEADER_DEFERRALS.into(), AMQPValue::LongUInt(deferrals));
+        if let Some(nonce) = nonce {
+            headers.insert(HEADER_NONCE.into(), AMQPValue::LongLongInt(nonce));
+        }
+        if let Some(trace) = &trace {
+            headers.insert(HEADER_TRACEPARENT.into(), text(trace.traceparent()));
+            if let Some(state) = trace.tracestate() {
+                headers.insert(HEADER_TRACESTATE.into(), text(state));
+            }
+        }
+        let properties = BasicProperties::default()
+            .with_content_type("application/json".into())
+            .with_delivery_mode(if durable { PERSISTENT } else { TRANSIENT })
+            .with_message_id(job_id.to_string().into())
+            .with_type(job_type.clone())
+            .with_priority(priority)
+            .with_timestamp(enqueued_at_ms / 1_000)
+            .with_headers(headers);
+        match &correlation_id {
+            Some(id) => properties.with_correlation_id(id.clone()),
+            None => properties,
+        }
+    }
+}
+
 /// Logs a warning about a message, with id, type and attempt if it is a job. The fields are explicit because
 /// the current span may be disabled, or belong to another job whose handler enqueues this one.
 macro_rules! warn_about_message {
@@ -203,7 +212,8 @@ macro_rules! warn_about_message {
         if message.is_foreign() {
             tracing::warn!(queue, $($rest)+);
         } else {
-            let job_type = message.properties.kind().as_ref().map(|kind| kind.as_str());
+            let properties = message.properties();
+            let job_type = properties.kind().as_ref().map(|kind| kind.as_str());
             tracing::warn!(job_id = %message.id, job_type, queue, attempt = message.attempt, $($rest)+);
         }
     }};

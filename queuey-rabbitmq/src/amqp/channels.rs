@@ -161,9 +161,9 @@ impl Channel {
     /// Publishes a message and waits for its confirm. The first poll fixes the order of the publishes. With
     /// `mandatory`, the broker returns an unroutable message.
     pub(crate) async fn publish(&self, message: &Message, mandatory: bool) -> lapin::Result<Confirmation> {
-        let Message { exchange, key, body, properties, .. } = message;
+        let Message { exchange, key, body, .. } = message;
         let options = BasicPublishOptions { mandatory, immediate: false };
-        self.basic_publish(exchange.clone(), key.clone(), options, body, properties.clone()).await?.await
+        self.basic_publish(exchange.clone(), key.clone(), options, body, message.properties()).await?.await
     }
 
     /// Publishes the reply to a request. Ignores errors, because the requester may be gone.

@@ -10,7 +10,7 @@ use queuey_core::{Error, Result};
 use uuid::Uuid;
 
 /// A message to publish.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Message {
     /// The exchange of a delay level, or empty for the default exchange.
     pub(crate) exchange: ShortString,
@@ -21,7 +21,9 @@ pub(crate) struct Message {
     /// Attempt number for logs. A message that replaces a delivery has the number of that delivery. Other
     /// jobs have the number in their envelope.
     pub(crate) attempt: u32,
-    pub(crate) properties: BasicProperties,
+    /// Builds the properties for one publish. lapin consumes them, and a stored copy for republishing would
+    /// double their allocations.
+    pub(crate) build_properties: Arc<dyn Fn() -> BasicProperties + Send + Sync>,
     pub(crate) body: Arc<[u8]>,
 }
 
@@ -37,23 +39,36 @@ impl Message {
             key: short_name(queue)?,
             id: job_id(&properties),
             attempt: 0,
-            properties,
+            build_properties: Arc::new(move || properties.clone()),
             body: body.into(),
         })
     }
 
+    pub(crate) fn properties(&self) -> BasicProperties {
+        (self.build_properties)()
+    }
+
+    /// Applies `change` to the properties of each publish.
+    pub(crate) fn map_properties(
+        self,
+        change: impl Fn(BasicProperties) -> BasicProperties + Send + Sync + 'static,
+    ) -> Self {
+        let build = self.build_properties;
+        Message { build_properties: Arc::new(move || change(build())), ..self }
+    }
+
     /// Overrides the AMQP priority. The envelope is unchanged.
-    pub(crate) fn with_priority(mut self, priority: u8) -> Self {
-        self.properties = self.properties.with_priority(priority);
-        self
+    pub(crate) fn with_priority(self, priority: u8) -> Self {
+        self.map_properties(move |properties| properties.with_priority(priority))
     }
 
     /// Sets a header. The header must be short, because its size isn't checked.
-    pub(crate) fn with_header(mut self, name: &str, value: AMQPValue) -> Self {
-        let mut headers = self.properties.headers().clone().unwrap_or_default();
-        headers.insert(name.into(), value);
-        self.properties = self.properties.with_headers(headers);
-        self
+    pub(crate) fn with_header(self, name: &'static str, value: AMQPValue) -> Self {
+        self.map_properties(move |properties| {
+            let mut headers = properties.headers().clone().unwrap_or_default();
+            headers.insert(name.into(), value.clone());
+            properties.with_headers(headers)
+        })
     }
 
     /// Returns the destination queue. The exchange of a delay level routes to the queue of the same name.

@@ -202,7 +202,7 @@ mod tests {
         let seen = from_amqp(&properties, b"\xff body".to_vec());
         assert_eq!(seen.properties["type"], "mails.send");
         let again = put("q", &seen).unwrap();
-        assert_eq!((again.properties, &*again.body), (properties, &b"\xff body"[..]));
+        assert_eq!((again.properties(), &*again.body), (properties, &b"\xff body"[..]));
         assert_eq!(from_amqp(&BasicProperties::default(), Vec::new()), Message::default());
     }
 
@@ -213,7 +213,7 @@ mod tests {
             .as_object()
             .unwrap()
             .clone();
-        let headers = put("q", &message).unwrap().properties.headers().clone().unwrap();
+        let headers = put("q", &message).unwrap().properties().headers().clone().unwrap();
         assert_eq!(headers.inner().keys().map(ShortString::as_str).collect::<Vec<_>>(), ["kept"]);
     }
 

@@ -163,7 +163,7 @@ impl SettleServices {
 
 /// Message that replaces a delivery, such as a retry or a dead letter. It must be confirmed before the
 /// original is acked.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) enum Successor {
     Immediate(Message),
     Delayed(Message, DelayRequest),

@@ -16,7 +16,7 @@ fn envelope() -> Envelope {
 }
 
 fn headers(message: &Message) -> Vec<(String, AMQPValue)> {
-    let table = message.properties.headers().clone().unwrap_or_default();
+    let table = message.properties().headers().clone().unwrap_or_default();
     table.inner().iter().map(|(name, value)| (name.to_string(), value.clone())).collect()
 }
 
@@ -36,8 +36,8 @@ fn a_job_has_these_properties_and_headers() {
         .with_priority(4)
         .with_timestamp(1_700_000_000)
         .with_correlation_id("c".into())
-        .with_headers(message.properties.headers().clone().expect("headers"));
-    assert_eq!(message.properties, expected);
+        .with_headers(message.properties().headers().clone().expect("headers"));
+    assert_eq!(message.properties(), expected);
     assert_eq!(
         headers(&message),
         [
@@ -47,7 +47,7 @@ fn a_job_has_these_properties_and_headers() {
         ]
     );
     let nonces = [(); 2].map(|()| {
-        ReceivedHeaders::of(&Message::job(&envelope(), "q", true).expect("a message").properties).nonce
+        ReceivedHeaders::of(&Message::job(&envelope(), "q", true).expect("a message").properties()).nonce
     });
     assert!(nonces[0].is_some() && nonces[0] != nonces[1], "two enqueues of one envelope: {nonces:?}");
     let held = message.for_hold_queue(&"q.deferred.1000".into(), 17);
@@ -56,7 +56,7 @@ fn a_job_has_these_properties_and_headers() {
     assert_eq!(held.body, message.body);
     let transient = Message::job(&envelope(), "q", false).expect("a message").with_priority(10);
     assert_eq!(
-        (*transient.properties.delivery_mode(), *transient.properties.priority()),
+        (*transient.properties().delivery_mode(), *transient.properties().priority()),
         (Some(1), Some(10))
     );
 }
@@ -79,9 +79,9 @@ fn long_properties_are_truncated_and_long_queue_names_are_refused() {
     let mut long = envelope();
     long.job_type = "日".repeat(100);
     let message = Message::job(&long, "q", true).expect("a message");
-    assert_eq!(message.properties.kind().as_ref().map(|kind| kind.as_str().len()), Some(255));
+    assert_eq!(message.properties().kind().as_ref().map(|kind| kind.as_str().len()), Some(255));
     let message = Message::job(&long.with_correlation_id("c".repeat(256)), "q", true).expect("a message");
-    assert_eq!(message.properties.correlation_id().as_ref().map(|id| id.as_str().len()), Some(255));
+    assert_eq!(message.properties().correlation_id().as_ref().map(|id| id.as_str().len()), Some(255));
     assert!(matches!(Message::job(&envelope(), &"q".repeat(256), true), Err(Error::InvalidQueue { .. })));
 }
 
@@ -134,7 +134,7 @@ fn a_malformed_copy_keeps_the_body_and_little_else() {
     let foreign = ForeignMessage { properties, body: b"\xff".to_vec() };
     let message = Message::malformed(foreign, &death("malformed envelope", Some("why"))).expect("a message");
     assert_eq!(*message.body, *b"\xff");
-    let properties = &message.properties;
+    let properties = &message.properties();
     assert_eq!(properties.content_type().as_ref().map(ShortString::as_str), Some("text/plain"));
     assert_eq!(
         (properties.user_id(), properties.expiration(), *properties.priority()),
@@ -203,7 +203,7 @@ proptest! {
         let _ = ReceivedHeaders::of(&properties).delivery_count;
         let death = death("malformed envelope", Some("why"));
         let copy = Message::malformed(ForeignMessage { properties, body: body.clone() }, &death).expect("a message");
-        let headers = copy.properties.headers().clone().unwrap_or_default();
+        let headers = copy.properties().headers().clone().unwrap_or_default();
         let size = wire_size(&AMQPValue::FieldTable(headers), MAX_NESTING + 1).expect("it can be written");
         prop_assert!(size < 64 * 1024 && *copy.body == *body);
     }

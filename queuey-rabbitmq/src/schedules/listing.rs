@@ -61,10 +61,10 @@ async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result
         .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
         .await?;
     let question = Notice::Question { reply_to: DIRECT_REPLY_TO.to_owned() };
-    let Ok(mut question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
+    let Ok(question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
     // Expire the request, because a later reply would be useless.
     let expiration = ShortString::from(LEADER_REPLY_TIMEOUT.as_millis().to_string());
-    question.properties = question.properties.with_expiration(expiration);
+    let question = question.map_properties(move |properties| properties.with_expiration(expiration.clone()));
     channel.publish(&question, false).await?;
     let answer =
         tokio::time::timeout(LEADER_REPLY_TIMEOUT, answers.next()).await.ok().flatten().transpose()?;

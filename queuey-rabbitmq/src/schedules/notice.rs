@@ -60,9 +60,8 @@ pub(super) fn message(notice: &Notice, schedules: &str) -> Result<Message> {
             message.with_header(HEADER_DOUBT, AMQPValue::Boolean(true))
         }
         Notice::Question { reply_to } => {
-            let mut message = bare()?;
-            message.properties = message.properties.with_reply_to(short_name(reply_to)?);
-            message
+            let reply_to = short_name(reply_to)?;
+            bare()?.map_properties(move |properties| properties.with_reply_to(reply_to.clone()))
         }
         _ => bare()?,
     })
@@ -152,11 +151,11 @@ mod tests {
         ] {
             let message = message(&notice, "reports.cron").unwrap();
             assert_eq!(message.queue().as_str(), "reports.cron");
-            assert_eq!(read(&message.properties, &message.body), notice);
+            assert_eq!(read(&message.properties(), &message.body), notice);
         }
         let fired = fired(&job, &firing, "reports.cron").unwrap();
         assert_eq!(fired.queue().as_str(), "reports");
-        assert_eq!(read(&fired.properties, &fired.body), Notice::Fired(firing));
+        assert_eq!(read(&fired.properties(), &fired.body), Notice::Fired(firing));
         assert_eq!(Envelope::from_bytes(&fired.body).unwrap(), job);
     }
 }
