@@ -34,14 +34,14 @@ impl Retry {
         };
         match backoff {
             "fixed" if self.is_missing(&self.delay, "delay") => {
-                errors.push_at(span, needs("delay", "\"30s\""))
+                errors.push_at(span, needs("delay", "\"30s\""));
             }
             "fixed" => reject_long_delays("delay", self.delay.given(), jitter, errors),
             "steps" if self.is_missing(&self.delays, "delays") => {
                 errors.push_at(span, needs("delays", r#"["1s", "10s", "1m"]"#));
             }
             "steps" => {
-                reject_long_delays("delays", self.delays.value().into_iter().flatten(), jitter, errors)
+                reject_long_delays("delays", self.delays.value().into_iter().flatten(), jitter, errors);
             }
             "exponential" => self.check_exponential(errors),
             _ => {}
