@@ -18,7 +18,7 @@ use queuey::prelude::*;
 use crate::{
     measure::Tally,
     message::{Kind, Message},
-    work::PREFETCH,
+    work::{BenchQueue, PREFETCH},
 };
 
 /// Maximum number of unconfirmed publishes while filling a queue.
@@ -114,7 +114,8 @@ pub(crate) async fn receive<F>(
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {
-    channel.basic_qos(PREFETCH, BasicQosOptions::default()).await?;
+    let prefetch = BenchQueue::from_name(queue).map_or(PREFETCH, |queue| queue.config().prefetch);
+    channel.basic_qos(prefetch, BasicQosOptions::default()).await?;
     let (tag, options) = ("bench".into(), BasicConsumeOptions::default());
     let mut consumer = channel.basic_consume(queue.into(), tag, options, FieldTable::default()).await?;
     while let Some(delivery) = consumer.next().await {

@@ -9,7 +9,7 @@ use queuey::prelude::*;
 use crate::{
     bare,
     broker::Broker,
-    enqueue::{KINDS, beside_both, rate},
+    enqueue::{KINDS, beside_both, cpu, rate},
     measure::{Effort, Measured, Stopwatch, Tally, in_turn, in_turn_beside},
     message::Kind,
     ours,
@@ -29,10 +29,10 @@ pub(crate) fn plain(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
         |kind| lapin::<Noop>(url(), kind, 0, jobs),
     )?;
     let [rate, cpu, bare] = beside_both("consume, prefetch 100", &ours, &theirs, 1.6);
-    Ok(vec![rate, cpu, bare.floor(15_000.0)])
+    Ok(vec![rate, Row { bars: vec![Bar::RatioAtMost(0.7)], ..cpu }, bare.floor(15_000.0)])
 }
 
-pub(crate) fn priorities(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
+pub(crate) fn defaults(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let jobs = effort.jobs(JOBS);
     let url = || broker.url().to_owned();
     let (ours, theirs) = in_turn(
@@ -40,8 +40,8 @@ pub(crate) fn priorities(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
         || queuey::<Ranked>(url(), jobs),
         || lapin::<Ranked>(url(), Kind::Same, 10, jobs),
     )?;
-    let what = "consume, prefetch 100, 10 priorities";
-    Ok(vec![rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(1.2))])
+    let what = "consume, the defaults: prefetch 16, 10 priorities";
+    Ok(vec![rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(1.0)), cpu(what, &ours, &theirs)])
 }
 
 async fn queuey<J: Job<Queue = BenchQueue> + From<u64>>(url: String, jobs: u64) -> Result<Measured> {

@@ -25,11 +25,11 @@ pub(crate) fn from_1(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
 }
 
 pub(crate) fn from_64(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
-    from_tasks(effort, broker, 64, 30_000, 0.90)
+    from_tasks(effort, broker, 64, 30_000, 0.97)
 }
 
 pub(crate) fn from_512(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
-    from_tasks(effort, broker, 512, 40_000, 0.95)
+    from_tasks(effort, broker, 512, 40_000, 0.97)
 }
 
 fn from_tasks(effort: Effort, broker: &Broker, tasks: u64, jobs: u64, bar: f64) -> Result<Vec<Row>> {
@@ -151,5 +151,5 @@ pub(crate) fn cpu(what: &str, ours: &[Measured], theirs: &[Measured]) -> Row {
     let cpu = |rounds: &[Measured]| each(rounds, |round| round.cpu_micros);
     Row::new(format!("{what}: client CPU per job"), Unit::Microseconds, cpu(ours))
         .beside("lapin", cpu(theirs))
-        .bar(Bar::RatioAtMost(1.5))
+        .bar(Bar::RatioAtMost(1.15))
 }

@@ -8,7 +8,7 @@ use queuey::prelude::*;
 use crate::{
     bare,
     measure::{Tally, in_tasks},
-    work::{BenchQueue, PREFETCH, made_of},
+    work::{BenchQueue, made_of},
 };
 
 /// Number of tasks that fill a queue before a measurement.
@@ -92,7 +92,7 @@ where
     Worker::<BenchQueue, _>::builder(backend.clone())
         .queues(&[J::QUEUE])
         .handler(FnHandler::<J, _>::new(handle))
-        .concurrency(PREFETCH.into())
+        .concurrency(J::QUEUE.config().prefetch.into())
 }
 
 /// Waits for the last job; for [`Worker::run_until`].

@@ -26,12 +26,12 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario; 23] = [
+    scenario("consume-defaults", "a no-op handler, with the default settings", OnABroker(consume::defaults)),
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
     scenario("enqueue-512", "512 such tasks", OnABroker(enqueue::from_512)),
     scenario("enqueue-many", "a thousand jobs a call", OnABroker(enqueue::many)),
     scenario("consume", "a no-op handler, prefetch 100, a plain queue", OnABroker(consume::plain)),
-    scenario("consume-priorities", "the same on a queue with 10 priorities", OnABroker(consume::priorities)),
     scenario("round-trip", "one job at a time, enqueued and handled", OnABroker(round_trip::one_at_a_time)),
     scenario("retry", "20,000 jobs fail once, backoff 1 s", OnABroker(retry::storm)),
     scenario("in-place-consume", "consuming a quorum queue over AMQP 1.0", OnABroker(in_place::consume)),
