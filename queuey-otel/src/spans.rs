@@ -5,7 +5,7 @@
 
 use opentelemetry::{Context, trace::TraceContextExt};
 use queuey_core::observe::Subject;
-use tracing::{Span, field::display, info_span};
+use tracing::{Span, info_span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 // The runtime's targets, so that a filter for `queuey_core` enables the spans along with their log lines.
