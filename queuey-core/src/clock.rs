@@ -57,7 +57,7 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 }
 
 /// Maximum distance of a deadline: 30 years, which is safe to add to an `Instant`.
-const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 86_400);
+pub(crate) const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 /// Returns now plus `duration`, capped at [`FAR_FUTURE`] so that `Duration::MAX` causes no overflow.
 pub(crate) fn deadline_after(duration: Duration) -> tokio::time::Instant {

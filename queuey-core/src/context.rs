@@ -3,14 +3,9 @@
 //! Cancellation is lazy: [`JobContext::cancelled`] combines its causes only on demand. Most handlers never
 //! call it, so most jobs need no timer and no watch on their delivery.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    future::Future,
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, future::Future, sync::Arc, time::Duration};
 
+use futures_util::future::OptionFuture;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -95,59 +90,42 @@ pub enum Cancelled {
 pub(crate) struct CancelSignals {
     /// Time at which [`Cancelled::TimeLimit`] fires. `None` if the run has no timeout.
     pub(crate) soft_deadline: Option<Instant>,
-    /// Source of the other cancellation reasons. `None` outside a worker.
-    pub(crate) source: Option<Arc<dyn CancelSource>>,
+    /// Source of the other cancellation reasons, and its number for this run. `None` outside a worker.
+    source: Option<(Arc<dyn CancelSource>, u64)>,
     /// Reason that `cancelled()` returns immediately. Set by unit tests of handlers.
     preset_reason: Option<Cancelled>,
 }
 
 /// The worker's events that cancel one run of a job.
 pub(crate) trait CancelSource: Send + Sync {
-    /// Resolves when the worker shuts down.
-    fn stopped(&self) -> BoxFuture<'static, ()>;
-
-    /// Resolves when the delivery is lost, which means that the broker will redeliver the job.
-    fn lost(&self) -> BoxFuture<'static, ()>;
-
-    /// Resolves when the run has ended.
-    fn ended(self: Arc<Self>) -> BoxFuture<'static, ()>;
+    /// Resolves when the run with this number ends, its delivery is lost, or the worker shuts down.
+    fn cancelled(&self, run: u64) -> BoxFuture<'_, Cancelled>;
 }
 
 impl CancelSignals {
-    pub(crate) fn new(source: Arc<dyn CancelSource>) -> Self {
-        CancelSignals { source: Some(source), ..Self::default() }
+    pub(crate) fn new(source: Arc<dyn CancelSource>, run: u64) -> Self {
+        CancelSignals { source: Some((source, run)), ..Self::default() }
     }
 
     async fn cancelled(self) -> Cancelled {
-        let CancelSignals { soft_deadline, source, preset_reason } = self;
-        if let Some(why) = preset_reason {
+        if let Some(why) = self.preset_reason {
             return why;
         }
-        let soft_deadline = async {
-            match soft_deadline {
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => std::future::pending().await,
-            }
-        };
-        let (stopped, lost, ended) = match source {
-            Some(source) => (source.stopped(), source.lost(), source.ended()),
-            None => (never(), never(), never()),
-        };
+        let source = OptionFuture::from(self.source.as_ref().map(|(source, run)| source.cancelled(*run)));
+        let time_limit = async { OptionFuture::from(self.soft_deadline.map(tokio::time::sleep_until)).await };
         tokio::select! {
             biased;
-            () = ended => Cancelled::Ended,
-            () = stopped => Cancelled::Shutdown,
-            () = lost => Cancelled::Lost,
-            () = soft_deadline => Cancelled::TimeLimit,
+            Some(why) = source => why,
+            Some(()) = time_limit => Cancelled::TimeLimit,
+            else => std::future::pending().await,
         }
     }
 }
 
-fn never() -> BoxFuture<'static, ()> {
-    Box::pin(std::future::pending())
+thread_local! {
+    /// Metadata of the jobs that have none. Each thread has its own, because a shared reference count is slow.
+    static NO_METADATA: Arc<BTreeMap<String, String>> = Arc::default();
 }
-
-static NO_METADATA: LazyLock<Arc<BTreeMap<String, String>>> = LazyLock::new(Arc::default);
 
 impl JobContext {
     /// Creates a context for a unit test, with a new job id. Age, priority and all other counters are zero.
@@ -164,7 +142,7 @@ impl JobContext {
             priority: 0,
             age: Duration::ZERO,
             correlation_id: None,
-            metadata: NO_METADATA.clone(),
+            metadata: Arc::default(),
             signals: CancelSignals::default(),
         }
     }
@@ -177,7 +155,7 @@ impl JobContext {
         signals: CancelSignals,
     ) -> Self {
         let metadata = match envelope.metadata.is_empty() {
-            true => NO_METADATA.clone(),
+            true => NO_METADATA.with(Arc::clone),
             false => Arc::new(envelope.metadata.clone()),
         };
         JobContext {

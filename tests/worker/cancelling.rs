@@ -185,3 +185,21 @@ async fn a_spawned_task_outlives_the_timeout_and_overlaps_the_retry() {
     assert_eq!(noted(&log), [(1, "begun"), (2, "begun"), (1, "ended")]);
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_context_stays_ended_while_later_jobs_run() {
+    let kept = Log::<JobContext>::default();
+    let handler = FnHandler::<Task, _>::with(kept.clone(), async |kept, _, ctx: JobContext| {
+        note(&kept, ctx.clone());
+        if noted(&kept).len() == 2 {
+            assert_eq!(ctx.cancelled().await, Cancelled::Shutdown);
+        }
+        Ok(())
+    });
+    let builder = Worker::<Set>::builder(enqueued(2).await).handler(handler).concurrency(1);
+    let worker = Running::start(builder).await;
+    until("the second job runs", || noted(&kept).len() == 2).await;
+    let reason = tokio::time::timeout(Duration::from_secs(1), noted(&kept)[0].cancelled()).await;
+    assert_eq!((reason, worker.stats().in_flight), (Ok(Cancelled::Ended), 1));
+    worker.stop().await;
+}

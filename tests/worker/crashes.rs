@@ -53,6 +53,38 @@ async fn a_job_that_aborts_is_dead_lettered_at_its_limit_and_its_slow_neighbours
     assert_eq!(noted(&finished).len(), 7);
 }
 
+#[tokio::test(start_paused = true)]
+async fn jobs_between_and_behind_poison_jobs_survive_on_a_quorum_queue() {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).redelivery_limit(2) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Task {
+        aborts: bool,
+    }
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    for number in 0..10 {
+        producer.enqueue(&Task { aborts: number == 2 || number == 6 }).await.unwrap();
+    }
+    let ended = || (backend.succeeded(Set::Work).len(), backend.dead_letters(Set::Work).len());
+    let is_over = || ended().0 + ended().1 >= 10;
+    while !is_over() {
+        let crash = Log::<()>::default();
+        let handler = FnHandler::<Task, _>::with(crash.clone(), async |crash, job: Task, _| {
+            if job.aborts {
+                note(&crash, ());
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            Ok(())
+        });
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
+        until("it crashes, or all is over", || !noted(&crash).is_empty() || is_over()).await;
+        worker.cut_off().await;
+    }
+    assert_eq!(ended(), (8, 2));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_requeues_a_job_that_blocks_its_thread() {
     // A blocked thread can't be aborted, but its job can be requeued.

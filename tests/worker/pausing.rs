@@ -236,3 +236,19 @@ async fn a_pause_holds_for_the_old_queue_as_well() {
     worker.until_ended(2).await;
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_prefetch_counts_the_jobs_from_before_a_pause() {
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    for number in 0..20 {
+        producer.enqueue(&Task(number)).await.unwrap();
+    }
+    let endless = FnHandler::<Task, _>::new(async |_, _| std::future::pending().await);
+    let worker = Running::start(Worker::<Set>::builder(backend).handler(endless).concurrency(20)).await;
+    until("the prefetch is full", || worker.stats().in_flight == 4).await;
+    worker.handle.pause_for(Set::Work, SECOND).unwrap();
+    tokio::time::sleep(SECOND * 5).await;
+    assert_eq!(worker.stats().in_flight, 4);
+    worker.cut_off().await;
+}

@@ -23,9 +23,8 @@ use crate::{
             heartbeat::{RunGuard, next_heartbeat},
             liveness::RunStage,
         },
-        pause::reconciler::PauseReconciler,
         receive::Consumers,
-        run::executor::Executor,
+        run::{executor::Executor, reconciler::PauseReconciler},
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
         shutdown::{StopSignals, close_backend, drain, next_stop_request, run_until_stopped},
@@ -39,7 +38,7 @@ mod stats;
 mod handlers;
 mod settings;
 mod backlog;
-mod slot_guard;
+mod prefetch;
 mod delivery;
 mod receive;
 mod pause;
@@ -272,6 +271,7 @@ async fn main_loop(
     while !shared.shutdown.is_cancelled() {
         reconciler.reconcile(backend, consumers, executor)?;
         executor.start_ready();
+        reconciler.protect_suspects(backend, consumers, executor)?;
         // Yield to other tasks now and then, even if a branch below is always ready.
         tokio::task::coop::consume_budget().await;
         tokio::select! {

@@ -5,6 +5,7 @@ use std::{path::PathBuf, time::Duration};
 
 use crate::{
     backend::Delivery,
+    clock::FAR_FUTURE,
     dead_letter::ErasedHook,
     layer::Layers,
     observe::{Observation, Observers, Operation, Scope},
@@ -76,7 +77,7 @@ impl ConsumedQueue {
 
     /// Returns the maximum time that a delivery may wait in the backlog: half of the ack timeout.
     pub(crate) fn max_pending_time(&self) -> Duration {
-        self.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT) / 2
+        self.config.ack_timeout.map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout.min(FAR_FUTURE)) / 2
     }
 
     /// Maps a job's priority to the level that the broker uses: 0 or 1 on a quorum queue, otherwise at most

@@ -115,6 +115,7 @@ pub(crate) struct Counters {
 
 impl Counters {
     /// Counts an observation. Counters change only here, so they always agree with the observers.
+    #[inline]
     pub(crate) fn observe(&self, observation: &Observation<'_>) {
         match observation {
             Observation::Started { waited, .. } => {

@@ -7,8 +7,5 @@
 //! [`redelivery`] describes *copies* of redelivered jobs and *suspects* (suspected poison jobs).
 
 pub(crate) mod redelivery;
-pub(crate) mod slots;
-pub(crate) mod isolation;
-pub(crate) mod republish;
 pub(crate) mod queues;
 pub(crate) mod scheduler;

@@ -9,375 +9,360 @@
 //! A *suspect* is a suspected poison job, and a *copy* is a redelivery that was republished with a higher
 //! count: see [`redelivery`](super::redelivery). Paused and throttled queues are always skipped.
 //!
-//! 1. A copy with a reserved slot starts in that slot. Nothing else starts during the reservation.
-//! 2. Nothing starts if all slots are taken or a job runs in isolation.
-//! 3. If no suspect is ready, the next ordinary job starts. Queues are served round-robin. Within a queue,
-//!    copies go first, then higher priorities, then earlier arrivals. Jobs whose handler is at its limit are
-//!    skipped.
-//! 4. Otherwise ordinary jobs and suspects take turns. Ordinary jobs get one start per slot, and at least as
-//!    much time as the last suspect blocked them. Redelivered ordinary jobs have a quota of their own. Then
-//!    one suspect waits for the running jobs and the expected copies, and starts in isolation.
-//!
-//! A suspect that has waited for a minute starts without isolation. So do the suspects of the next five
-//! minutes, unless the worker becomes idle. An isolation ends after five minutes, because the job may hang.
+//! Ordinary jobs start in the order of [`queues`](super::queues), within the limits of the worker and of
+//! their handlers. For a suspect, the scheduler stops starting jobs, waits until the worker is idle, and runs
+//! the suspect in isolation: see [`Phase`]. Ordinary jobs run between two suspects, because one crash loop
+//! can turn a whole prefetch into suspects.
 //!
 //! # Waiting for copies
 //!
 //! A crash raises the redelivery count of every copy in the backlog, which can turn healthy jobs into dead
-//! letters. A suspect therefore lets expected copies run first, and its slot is reserved for its own copy.
+//! letters. A suspect therefore lets expected copies run first, and its isolation lasts from its republish
+//! to the end of its copy.
 //!
-//! On a queue without priorities the copy goes to the back, so no slot is reserved. Only the other suspects
-//! of that queue wait for the copy, for at most two seconds, and only if they leave room in the prefetch.
-//!
-//! # Overdue deliveries
-//!
-//! If a delivery has waited for half of the ack timeout, the whole backlog of its queue is requeued in order.
+//! On a queue without priorities the copy goes to the back, so the isolation ends with the republish. Only
+//! the other suspects of that queue wait for the copy.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::worker::backlog::{
-    isolation::{IsolationTurns, IsolationWait, StartQuota},
-    queues::{Arrival, Backlog, Entry, Lane},
+    queues::{Arrival, Backlog, Entry},
     redelivery::PoisonRisk,
-    republish::{REPUBLISH_TIMEOUT, RepublishTracker},
-    slots::{Slot, Slots},
 };
+
+/// Maximum time that a suspected poison job waits for the running jobs to finish.
+const ISOLATION_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Maximum time that a suspected poison job runs in isolation. A poison job usually crashes its worker at
+/// once, but a job that was redelivered because it hangs would block the worker forever.
+const MAX_ISOLATION: Duration = Duration::from_secs(5 * 60);
+
+/// Maximum time after an [`ISOLATION_WAIT_TIMEOUT`] in which suspected poison jobs start without isolation.
+/// Another wait would probably time out too, because the same long jobs still run.
+const WAIT_COOLDOWN: Duration = Duration::from_secs(5 * 60);
+
+/// Interval of the check for lost deliveries among the waiting suspected poison jobs.
+const LOST_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Maximum time to wait for the delivery of a copy, which another worker may receive instead.
+const COPY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum number of copies that the scheduler waits for. Beyond it, only isolated jobs are tracked.
+const MAX_EXPECTED_COPIES: usize = 1024;
 
 /// State machine that assigns slots to waiting deliveries. `T` is the delivery.
 pub(crate) struct Scheduler<T> {
+    pub(crate) backlog: Backlog<T>,
     queues: Vec<QueueProperties>,
-    backlog: Backlog<T>,
-    slots: Slots,
-    turns: IsolationTurns,
-    republishes: RepublishTracker,
-    /// Republished jobs that arrived before their originals were acked. They wait here, because a crash at
-    /// that point would leave both messages on the queue, and each further crash would add a duplicate.
-    early_copies: Vec<(Arrival, T)>,
-    reserved: Option<ReservedSlot>,
+    concurrency: usize,
+    running: usize,
+    /// Free slots of each handler that has a concurrency limit.
+    handler_slots: Vec<usize>,
+    phase: Phase,
+    /// Time until which ordinary jobs go before suspects, to make up for the last isolation.
+    ordinary_until: Option<Instant>,
+    /// End of the [`WAIT_COOLDOWN`] after a timed-out wait.
+    cooldown_until: Option<Instant>,
+    /// Jobs that are being republished. Their copies wait until the originals are acked, because each crash
+    /// before the ack would add a duplicate.
+    republishing: BTreeSet<Uuid>,
+    /// Copies that have yet to arrive, by job id.
+    expected: BTreeMap<Uuid, ExpectedCopy>,
 }
 
 /// Settings of a queue that affect scheduling.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QueueProperties {
     pub(crate) prefetch: usize,
-    /// True if a redelivered job goes to the front of the queue when the worker republishes the job. Only
-    /// queues with priorities support this.
+    /// True if a copy goes to the front of the queue. Only queues with priorities support this.
     pub(crate) copies_come_first: bool,
 }
 
-/// Permission to start one delivery.
+/// Permit to run one job. It must be returned to the scheduler however the job ends.
 #[derive(Debug)]
-pub(crate) struct SlotGrant {
-    pub(crate) slot: Slot,
-    /// True if a suspected poison job starts without isolation because its wait for the running jobs has just
-    /// timed out.
-    pub(crate) wait_timed_out: bool,
+#[must_use = "a slot must be released, or the worker loses it"]
+pub(crate) struct Slot {
+    pub(crate) job_id: Uuid,
+    pub(crate) mode: StartMode,
+    limit_index: Option<usize>,
 }
 
-/// Slot that is kept for an isolated job between its republish and its next delivery. Other jobs that started
-/// in between could crash with the isolated job.
-struct ReservedSlot {
-    slot: Slot,
-    until: Instant,
+/// Isolation with which a delivery starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StartMode {
+    /// The job runs beside others.
+    Concurrent,
+    /// The job is a suspect, and the worker's only job.
+    Isolated,
+    /// The job is a suspect that runs beside others, because its wait for isolation has just timed out.
+    WaitTimedOut,
+}
+
+/// Step in the cycle that isolates one suspect.
+#[derive(Debug, Clone, Copy)]
+enum Phase {
+    /// Ordinary jobs start. `starts` of them have overtaken the next suspect.
+    Open { starts: usize },
+    /// A suspect waits for the running jobs and the expected copies. Only those copies start.
+    Draining { since: Instant, next_poll: Instant },
+    /// A suspect runs, or is replaced by its copy. Ordinary jobs have been blocked from `since` on.
+    Isolated { job_id: Uuid, awaits_copy: bool, since: Instant, until: Instant },
+}
+
+/// A copy that this worker publishes and expects to receive.
+struct ExpectedCopy {
+    queue: usize,
+    is_suspect: bool,
+    /// End of the wait for the copy. `None` while the copy is being published.
+    deadline: Option<Instant>,
 }
 
 impl<T> Scheduler<T> {
     /// Creates a scheduler with `concurrency` slots. `limits` has the concurrency of each handler that sets
     /// one.
     pub(crate) fn new(concurrency: usize, limits: &[usize], queues: Vec<QueueProperties>) -> Self {
-        // The quota for redelivered jobs covers all deliveries that the worker can hold at once.
-        let redelivered = queues.iter().map(|queue| queue.prefetch).fold(0, usize::saturating_add);
         Scheduler {
             backlog: Backlog::new(queues.len()),
-            slots: Slots::new(concurrency, limits),
-            turns: IsolationTurns::new(StartQuota { fresh: concurrency, redelivered }),
-            republishes: RepublishTracker::default(),
-            early_copies: Vec::new(),
-            reserved: None,
             queues,
+            concurrency,
+            running: 0,
+            handler_slots: limits.to_vec(),
+            phase: Phase::Open { starts: 0 },
+            ordinary_until: None,
+            cooldown_until: None,
+            republishing: BTreeSet::new(),
+            expected: BTreeMap::new(),
         }
     }
 
-    /// Adds a received delivery. A republished job enters the backlog only after its original is settled.
-    pub(crate) fn push(&mut self, arrival: Arrival, item: T) {
-        if self.republishes.is_publishing(arrival.job_id) {
-            self.early_copies.push((arrival, item));
-        } else {
-            let first = self.republishes.on_arrival(arrival.job_id);
-            self.backlog.push(arrival, first, item);
-        }
+    /// Adds a received delivery.
+    pub(crate) fn push(&mut self, mut arrival: Arrival, item: T) {
+        let is_copy = self.expected.remove(&arrival.job_id).is_some();
+        arrival.goes_first = is_copy && self.queues[arrival.queue].copies_come_first;
+        self.backlog.push(arrival, item);
     }
 
-    /// Moves a republished job into the backlog if it arrived before its original was settled.
-    fn accept_early_copies(&mut self, job_id: Uuid) {
-        while let Some(at) = self.early_copies.iter().position(|(arrival, _)| arrival.job_id == job_id) {
-            let (arrival, item) = self.early_copies.swap_remove(at);
-            let first = self.republishes.on_arrival(job_id);
-            self.backlog.push(arrival, first, item);
+    /// Records that a copy has replaced a redelivery.
+    pub(crate) fn on_republished(&mut self, job_id: Uuid, now: Instant) {
+        self.republishing.remove(&job_id);
+        self.expected.entry(job_id).and_modify(|copy| copy.deadline = Some(now + COPY_TIMEOUT));
+    }
+
+    /// Stops waiting for a job's copy, unless the copy was published.
+    pub(crate) fn on_not_republished(&mut self, job_id: Uuid) {
+        if self.republishing.remove(&job_id) {
+            self.expected.remove(&job_id);
         }
     }
 
     /// Frees the slot of a job that has ended or never ran.
-    pub(crate) fn on_released(&mut self, slot: Slot, now: Instant) {
-        self.accept_early_copies(slot.job_id);
-        self.republishes.cancel_unpublished(slot.job_id);
-        self.release_slot(slot, now);
-    }
-
-    /// Stops waiting for a copy whose publish failed.
-    pub(crate) fn on_not_republished(&mut self, job_id: Uuid) {
-        self.republishes.cancel_unpublished(job_id);
-    }
-
-    /// Records that a copy replaced a redelivery. Reserves the slot if the job is isolated and its copy goes
-    /// to the front of the queue; otherwise frees the slot.
-    pub(crate) fn on_republished(&mut self, slot: Slot, now: Instant) {
-        self.accept_early_copies(slot.job_id);
-        self.republishes.on_published(slot.job_id, now);
-        if self.slots.is_still_isolated(&slot) && self.queues[slot.queue].copies_come_first {
-            self.reserved = Some(ReservedSlot { slot, until: now + REPUBLISH_TIMEOUT });
-        } else {
-            self.release_slot(slot, now);
+    #[expect(clippy::needless_pass_by_value, reason = "a released slot must not be used again")]
+    pub(crate) fn on_released(&mut self, slot: Slot) {
+        self.on_not_republished(slot.job_id);
+        self.running -= 1;
+        if let Some(index) = slot.limit_index {
+            self.handler_slots[index] += 1;
         }
     }
 
-    fn release_slot(&mut self, slot: Slot, now: Instant) {
-        if slot.is_isolated() {
-            self.turns.isolation_ended(now);
+    /// Ends the expired waits for copies, and drops the suspects whose delivery is lost. If an isolation has
+    /// reached its time limit, ends the isolation and returns the id of its job.
+    pub(crate) fn on_timer(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<Uuid> {
+        self.expected.retain(|_, copy| copy.deadline.is_none_or(|deadline| deadline > now));
+        match self.phase {
+            Phase::Draining { since, next_poll } if next_poll <= now => {
+                self.phase = Phase::Draining { since, next_poll: now + LOST_POLL_INTERVAL };
+                drop(self.backlog.take_suspects(is_lost));
+                None
+            }
+            Phase::Isolated { job_id, since, until, .. } if until <= now => {
+                self.end_isolation(since, now);
+                Some(job_id)
+            }
+            _ => None,
         }
-        self.slots.release(slot);
     }
 
-    /// Ends the expired waits for republished jobs, and drops suspected poison jobs whose delivery is lost.
-    ///
-    /// Returns the deliveries to requeue: the whole backlog of each queue with an overdue delivery, in order
-    /// of arrival.
-    #[must_use]
-    pub(crate) fn on_timer(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Vec<Vec<T>> {
-        self.republishes.expire(now);
-        if self.reserved.as_ref().is_some_and(|reserved| reserved.until <= now) {
-            self.release_reserved(now);
-        }
-        if self.turns.take_due_poll(now) {
-            self.backlog.drop_suspects(is_lost);
-        }
-        into_items(self.backlog.take_overdue(now))
-    }
-
-    /// Ends an isolation that has reached its time limit, and returns the id of the job. Returns `None` if no
-    /// running job has been isolated for that long.
-    pub(crate) fn end_long_isolation(&mut self, now: Instant) -> Option<Uuid> {
-        if !self.turns.is_isolation_expired(now) {
-            return None;
-        }
-        self.release_reserved(now);
-        self.turns.isolation_ended(now);
-        self.slots.end_isolation()
+    /// Returns the id of the job that is isolated, if any.
+    pub(crate) fn isolated_job(&self) -> Option<Uuid> {
+        let Phase::Isolated { job_id, .. } = self.phase else { return None };
+        Some(job_id)
     }
 
     /// Returns the time at which the executor must call the scheduler again. `None` if no timer is needed.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let reserved = self.reserved.as_ref().map(|reserved| reserved.until);
-        let republishes = self.backlog.has_suspect(|_| true).then(|| self.republishes.deadline()).flatten();
-        let backlog = [self.backlog.next_overdue(), self.backlog.next_throttle_end()];
-        backlog.into_iter().chain([reserved, republishes, self.turns.deadline()]).flatten().min()
-    }
-
-    /// Pauses or resumes a queue. Its deliveries stay in the backlog.
-    pub(crate) fn set_paused(&mut self, queue: usize, is_paused: bool) {
-        self.backlog.set_paused(queue, is_paused);
-    }
-
-    pub(crate) fn is_paused(&self, queue: usize) -> bool {
-        self.backlog.is_paused(queue)
-    }
-
-    /// Keeps the jobs of a queue from starting before `until`.
-    pub(crate) fn throttle(&mut self, queue: usize, until: Instant) {
-        self.backlog.throttle(queue, until);
-    }
-
-    /// Removes the waiting deliveries of a queue: held-back copies first, then the rest in order of arrival.
-    pub(crate) fn take(&mut self, queue: usize) -> Vec<T> {
-        let (early_copies, others) =
-            self.early_copies.drain(..).partition(|(arrival, _)| arrival.queue == queue);
-        self.early_copies = others;
-        let early_copies: Vec<(Arrival, T)> = early_copies;
-        let waiting = self.backlog.take(queue).into_iter().map(|entry| entry.item);
-        early_copies.into_iter().map(|(_, item)| item).chain(waiting).collect()
-    }
-
-    /// Removes all waiting deliveries. Each returned group is non-empty, from one queue, and in order of
-    /// arrival.
-    pub(crate) fn clear(&mut self) -> Vec<Vec<T>> {
-        let early_copies = self.early_copies.drain(..).map(|(_, item)| vec![item]);
-        let mut all: Vec<Vec<T>> = early_copies.collect();
-        all.extend(into_items(self.backlog.clear()));
-        all
+        let phase = match self.phase {
+            Phase::Open { .. } if !self.backlog.has_suspects() => return self.backlog.deadline(),
+            Phase::Open { .. } => None,
+            Phase::Draining { next_poll: at, .. } | Phase::Isolated { until: at, .. } => Some(at),
+        };
+        let copies = self.expected.values().filter_map(|copy| copy.deadline);
+        copies.chain(phase).chain(self.backlog.deadline()).min()
     }
 
     /// Returns the next delivery to start with its slot, or `None` if nothing may start now. Drops the lost
     /// deliveries that it comes across, because the broker redelivers them.
-    pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
+    pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, Slot)> {
         self.backlog.expire_throttles(now);
-        if let Some(start) = self.next_reserved(now, &is_lost) {
-            return Some(start);
-        }
-        while self.slots.has_free() {
+        while self.running < self.concurrency {
             let (entry, mode) = self.choose(now)?;
             if !is_lost(&entry.item) {
-                return Some(self.start(entry, mode, now));
+                return Some((entry.item, self.acquire(&entry.arrival, mode)));
             }
         }
         None
     }
 
-    /// Grants the reserved slot to the republished job that it was kept for. Returns `None` unless that job
-    /// can start. Frees the slot if the job's delivery is lost.
-    fn next_reserved(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, SlotGrant)> {
-        let job_id = self.reserved.as_ref()?.slot.job_id;
-        let entry = self.backlog.pop_suspect(|arrival| arrival.job_id == job_id)?;
-        if is_lost(&entry.item) {
-            self.release_reserved(now);
-            return None;
-        }
-        let ReservedSlot { slot, .. } = self.reserved.take()?;
-        Some((entry.item, SlotGrant { slot, wait_timed_out: false }))
-    }
-
-    fn release_reserved(&mut self, now: Instant) {
-        if let Some(ReservedSlot { slot, .. }) = self.reserved.take() {
-            self.release_slot(slot, now);
-        }
-    }
-
-    /// Removes the next job to start from the backlog, alternating between ordinary and suspected poison
-    /// jobs. Returns `None` if no job may start.
+    /// Advances the phase, and removes the next job from the backlog. Returns `None` if no job may start.
     fn choose(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
-        let awaiting_copy = self.queues_awaiting_copy();
-        if !self.backlog.has_suspect(|arrival| !awaiting_copy.contains(&arrival.queue)) {
-            // Keep the remaining quota while suspects are throttled; a refill would starve them.
-            if !(self.turns.is_ordinary_turn() && self.backlog.has_throttled_suspects()) {
-                self.turns.begin_ordinary_turn();
+        if let Phase::Isolated { job_id, awaits_copy, since, until } = self.phase {
+            if !self.is_idle() {
+                return None;
             }
-            return self.next_ordinary(|_| true);
+            let is_copy = |job: &Arrival| awaits_copy && job.job_id == job_id && !job.needs_republish;
+            if let Some(copy) = self.backlog.pop_suspect(is_copy) {
+                self.phase = Phase::Isolated { job_id, awaits_copy: false, since, until };
+                return Some((copy, StartMode::Isolated));
+            }
+            self.end_isolation(since, now);
         }
-        self.next_ordinary_in_turn(now).or_else(|| self.next_suspect(now, &awaiting_copy))
+        if self.backlog.has_suspects() {
+            return self.choose_beside_suspects(now);
+        }
+        self.reopen()
     }
 
-    /// Returns the queues whose suspected poison jobs must wait until a republished one has arrived.
+    /// Removes an ordinary job that may overtake the waiting suspects, or otherwise a suspect.
+    fn choose_beside_suspects(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
+        let blocked = self.queues_awaiting_copy();
+        let is_ready = self.backlog.has_ready_suspect(|job| !blocked.contains(&job.queue));
+        match self.phase {
+            // Keep counting while suspects are throttled, because a reset would starve them.
+            Phase::Open { .. } if !is_ready => self.pop_ordinary(|_| true),
+            Phase::Open { starts } => self.pop_overtaking(starts, now).or_else(|| {
+                self.phase = Phase::Draining { since: now, next_poll: now + LOST_POLL_INTERVAL };
+                self.pop_draining(now, now, &blocked)
+            }),
+            Phase::Draining { since, .. } if is_ready => self.pop_draining(since, now, &blocked),
+            _ => self.reopen(),
+        }
+    }
+
+    /// Returns the queues whose suspects wait for another suspect's copy at the back of the queue.
     ///
     /// If all were republished at once, one crash would raise all their redelivery counts. A queue is left
-    /// out if such jobs fill its prefetch, because the republished job could never arrive.
-    fn queues_awaiting_copy(&self) -> Vec<usize> {
-        let has_free_prefetch =
-            |queue: &usize| self.backlog.suspect_count(*queue) < self.queues[*queue].prefetch;
-        self.republishes.queues_with_suspect_copy_at_back().filter(has_free_prefetch).collect()
-    }
-
-    /// Removes the next ordinary job that may start ahead of the waiting suspected poison jobs, if any.
-    fn next_ordinary_in_turn(&mut self, now: Instant) -> Option<(Entry<T>, StartMode)> {
-        if !self.turns.is_ordinary_turn() {
-            // Copies that were published during the ordinary turn still belong to that turn.
-            return self.next_ordinary(Lane::is_awaited_copy);
-        }
-        let redelivered = self.turns.ordinary_may_start(true, now);
-        let fresh = self.turns.ordinary_may_start(false, now);
-        self.next_ordinary(|lane| if lane.redelivered { redelivered } else { fresh })
-    }
-
-    /// Removes the next job that `in_turn` accepts and whose handler is below its concurrency limit, if any.
-    /// Skips suspected poison jobs.
-    fn next_ordinary(&mut self, in_turn: impl Fn(&Lane) -> bool) -> Option<(Entry<T>, StartMode)> {
-        let slots = &self.slots;
-        let entry = self.backlog.pop(|lane| slots.handler_has_free(lane.limit_index) && in_turn(lane))?;
-        Some((entry, StartMode::Ordinary))
-    }
-
-    /// Stops starting ordinary jobs, and removes the next suspected poison job. Returns `None` while that job
-    /// has to wait. Falls back to an ordinary job if handler limits block all suspected poison jobs.
-    fn next_suspect(&mut self, now: Instant, awaiting_copy: &[usize]) -> Option<(Entry<T>, StartMode)> {
-        if self.turns.is_ordinary_turn() {
-            self.turns.begin_suspect_turn(now);
-        }
-        let mode = self.suspect_start_mode(now)?;
-        let slots = &self.slots;
-        let may_start = |arrival: &Arrival| {
-            slots.handler_has_free(arrival.limit_index) && !awaiting_copy.contains(&arrival.queue)
+    /// out if suspects fill its prefetch, because the copy could never arrive.
+    fn queues_awaiting_copy(&self) -> BTreeSet<usize> {
+        let waits = |queue: &usize| {
+            let QueueProperties { prefetch, copies_come_first } = self.queues[*queue];
+            !copies_come_first && self.backlog.suspect_count(*queue) < prefetch
         };
-        if let Some(entry) = self.backlog.pop_suspect(may_start) {
-            return Some((entry, mode));
-        }
-        // The handlers of all ready suspects are at their limits.
-        self.turns.begin_ordinary_turn();
-        self.next_ordinary_in_turn(now)
+        self.expected.values().filter(|copy| copy.is_suspect).map(|copy| copy.queue).filter(waits).collect()
     }
 
-    /// Decides whether the next suspected poison job starts in isolation. Returns `None` if the job has to
-    /// wait.
-    fn suspect_start_mode(&mut self, now: Instant) -> Option<StartMode> {
-        if self.slots.is_idle() {
-            self.turns.end_cooldown();
-            // A crash would raise the count of a copy that arrives while the suspect runs.
-            return (!self.republishes.expects_copy_at_front()).then_some(StartMode::Isolated);
+    /// Removes an ordinary job that goes before the next suspect: one job per slot, and more until
+    /// `ordinary_until`. A further prefetch of redelivered jobs follows, because a crash would raise their count.
+    fn pop_overtaking(&mut self, starts: usize, now: Instant) -> Option<(Entry<T>, StartMode)> {
+        if starts < self.concurrency || self.ordinary_until.is_some_and(|until| now < until) {
+            return self.pop_ordinary(|_| true);
         }
-        match self.turns.check_wait(now) {
-            IsolationWait::Pending => None,
-            IsolationWait::Skipped => Some(StartMode::SuspectWithoutIsolation { wait_timed_out: false }),
-            IsolationWait::TimedOut => Some(StartMode::SuspectWithoutIsolation { wait_timed_out: true }),
-        }
+        let has_quota = starts - self.concurrency < self.queues.iter().map(|queue| queue.prefetch).sum();
+        self.pop_ordinary(|job| has_quota && job.poison_risk == PoisonRisk::Redelivered)
     }
 
-    /// Acquires a slot for an entry, updates the turn, and tracks the copy if one will be published.
-    fn start(
+    /// Removes an expected copy, or a suspect whose wait is over. Skips the suspects of `blocked` queues.
+    fn pop_draining(
         &mut self,
-        Entry { arrival, item, .. }: Entry<T>,
-        mode: StartMode,
+        since: Instant,
         now: Instant,
-    ) -> (T, SlotGrant) {
-        match mode {
-            StartMode::Ordinary => {
-                self.turns.ordinary_started(arrival.poison_risk == PoisonRisk::Redelivered);
+        blocked: &BTreeSet<usize>,
+    ) -> Option<(Entry<T>, StartMode)> {
+        if let Some(copy) = self.pop_ordinary(|job| job.goes_first) {
+            return Some(copy);
+        }
+        let mode = self.suspect_start_mode(since, now)?;
+        let may_start = |job: &Arrival| {
+            can_start(job, &self.handler_slots, &self.republishing) && !blocked.contains(&job.queue)
+        };
+        let Some(suspect) = self.backlog.pop_suspect(may_start) else { return self.reopen() };
+        let Arrival { job_id, needs_republish: awaits_copy, .. } = suspect.arrival;
+        self.phase = match mode {
+            StartMode::Isolated => Phase::Isolated { job_id, awaits_copy, since, until: now + MAX_ISOLATION },
+            _ => Phase::Open { starts: 0 },
+        };
+        Some((suspect, mode))
+    }
+
+    /// Decides how a suspect starts that has waited from `since` on. Returns `None` if it keeps waiting.
+    fn suspect_start_mode(&mut self, since: Instant, now: Instant) -> Option<StartMode> {
+        if self.running == 0 {
+            self.cooldown_until = None;
+            self.is_idle().then_some(StartMode::Isolated)
+        } else if self.cooldown_until.is_some_and(|until| now < until) {
+            Some(StartMode::Concurrent)
+        } else if now >= since + ISOLATION_WAIT_TIMEOUT {
+            self.cooldown_until = Some(now + WAIT_COOLDOWN);
+            Some(StartMode::WaitTimedOut)
+        } else {
+            None
+        }
+    }
+
+    /// Returns `true` if all slots are free and all expected copies are at the back of their queues.
+    fn is_idle(&self) -> bool {
+        self.running == 0 && !self.expected.values().any(|copy| self.queues[copy.queue].copies_come_first)
+    }
+
+    /// Lets ordinary jobs go first for as long as they were blocked.
+    fn end_isolation(&mut self, blocked_since: Instant, now: Instant) {
+        self.ordinary_until = Some(now + (now - blocked_since));
+        self.phase = Phase::Open { starts: 0 };
+    }
+
+    /// Restarts the cycle because no suspect can start, and removes the next ordinary job, if any.
+    fn reopen(&mut self) -> Option<(Entry<T>, StartMode)> {
+        self.phase = Phase::Open { starts: 0 };
+        self.pop_ordinary(|_| true)
+    }
+
+    /// Removes the next ordinary job that can start and that `accepts` accepts, if any.
+    fn pop_ordinary(&mut self, accepts: impl Fn(&Arrival) -> bool) -> Option<(Entry<T>, StartMode)> {
+        let entry = self
+            .backlog
+            .pop(|job| can_start(job, &self.handler_slots, &self.republishing) && accepts(job))?;
+        if let Phase::Open { starts } = &mut self.phase {
+            *starts = starts.saturating_add(1);
+        }
+        Some((entry, StartMode::Concurrent))
+    }
+
+    /// Takes a slot for a job. Expects its copy from now on, because a copy may arrive before its confirm.
+    fn acquire(&mut self, job: &Arrival, mode: StartMode) -> Slot {
+        self.running += 1;
+        if let Some(index) = job.limit_index {
+            self.handler_slots[index] -= 1;
+        }
+        if job.needs_republish {
+            self.republishing.insert(job.job_id);
+            if self.expected.len() < MAX_EXPECTED_COPIES || mode == StartMode::Isolated {
+                let is_suspect = job.poison_risk == PoisonRisk::Suspect;
+                self.expected
+                    .insert(job.job_id, ExpectedCopy { queue: job.queue, is_suspect, deadline: None });
             }
-            StartMode::Isolated => self.turns.isolation_started(now),
-            StartMode::SuspectWithoutIsolation { .. } => self.turns.begin_ordinary_turn(),
         }
-        if arrival.needs_republish {
-            let comes_first = self.queues[arrival.queue].copies_come_first;
-            let suspect = arrival.poison_risk == PoisonRisk::Suspect;
-            self.republishes.on_publish_started(arrival.job_id, arrival.queue, comes_first, suspect);
-        }
-        let slot = self.slots.acquire(
-            arrival.job_id,
-            arrival.queue,
-            arrival.limit_index,
-            mode == StartMode::Isolated,
-        );
-        (
-            item,
-            SlotGrant {
-                slot,
-                wait_timed_out: mode == StartMode::SuspectWithoutIsolation { wait_timed_out: true },
-            },
-        )
+        Slot { job_id: job.job_id, mode, limit_index: job.limit_index }
     }
 }
 
-/// Isolation with which a delivery starts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum StartMode {
-    /// An ordinary job, which runs concurrently with others.
-    Ordinary,
-    /// A suspected poison job that runs as the worker's only job.
-    Isolated,
-    /// A suspected poison job that runs concurrently with others, because a wait for isolation timed out.
-    /// `wait_timed_out` is true for the job's own wait, and false for an earlier job's.
-    SuspectWithoutIsolation { wait_timed_out: bool },
-}
-
-fn into_items<T>(groups: Vec<Vec<Entry<T>>>) -> Vec<Vec<T>> {
-    groups.into_iter().map(|group| group.into_iter().map(|entry| entry.item).collect()).collect()
+/// Returns `false` if the job's handler is at its limit, or if the job is a copy whose original is unsettled.
+fn can_start(job: &Arrival, handler_slots: &[usize], republishing: &BTreeSet<Uuid>) -> bool {
+    job.limit_index.is_none_or(|index| handler_slots[index] > 0) && !republishing.contains(&job.job_id)
 }
 
 #[cfg(test)]

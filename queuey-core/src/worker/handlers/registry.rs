@@ -1,6 +1,6 @@
 //! Maps job names to their handlers and settings.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde_json::value::RawValue;
 
@@ -20,8 +20,8 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct Registry {
     handlers: Vec<RegisteredHandler>,
-    /// Index into `handlers`, by job name.
-    by_job: HashMap<&'static str, usize>,
+    /// Index into `handlers`, by job name. Comparing a few names is faster than hashing one.
+    by_job: BTreeMap<&'static str, usize>,
     /// Concurrency limits of the handlers that have one.
     limits: Vec<usize>,
 }
@@ -145,7 +145,6 @@ impl<H: JobHandler> DecodedJob for TypedJob<H> {
     }
 
     fn run(self: Box<Self>, ctx: JobContext) -> BoxFuture<'static, JobResult> {
-        let TypedJob { handler, job } = *self;
-        Box::pin(async move { handler.handle(job, ctx).await })
+        Box::pin(async move { self.handler.handle(self.job, ctx).await })
     }
 }

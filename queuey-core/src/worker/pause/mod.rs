@@ -1,4 +1,4 @@
-//! Paused queues: the requested pauses, and the reconciler that applies them.
+//! Requested pauses of queues. `run::reconciler` applies them.
 //!
 //! A pause is requested by a `WorkerHandle`, a rate-limited job, or a control message. The longest active
 //! request applies. The reconciler cancels the queue's consumer and makes the scheduler skip the queue.
@@ -9,4 +9,3 @@
 //! deliveries that were in transit when the consumer was cancelled, and the worker republishes them.
 
 pub(crate) mod state;
-pub(crate) mod reconciler;

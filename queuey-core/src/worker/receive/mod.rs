@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
-    backend::{Backend, Delivery, DeliveryStream},
+    backend::{Backend, Delivery, DeliveryStream, RetryPause},
     error::{Error, Result, format_error_chain},
     worker::{
-        delivery::{Execution, Prefetch, PrefetchPermit},
+        prefetch::{Prefetch, PrefetchPermit},
         receive::old_queue::consume_old_queue,
         settings::Settings,
     },
@@ -40,9 +40,8 @@ const MAX_BATCH_PER_QUEUE: usize = 16;
 /// subscribe.
 const FIRST_SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// First delay before a failed subscribe is retried. It doubles up to [`MAX_RETRY_DELAY`].
-const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Pauses before a failed subscribe is retried.
+const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// Consumers of all queues of a worker; cancelled on drop.
 pub(crate) struct Consumers {
@@ -54,15 +53,15 @@ pub(crate) struct Consumers {
 }
 
 /// Item of a consumer's stream.
-pub(crate) type ReceiveResult = Result<Execution, ReceiveError>;
-
-/// A malformed message, a failure of a consumer, or the end of a consumer.
-pub(crate) struct ReceiveError {
+pub(crate) struct Received {
     pub(crate) queue: usize,
+    pub(crate) message: Message,
     pub(crate) permit: PrefetchPermit,
-    /// `None` if the consumer's stream has ended.
-    pub(crate) error: Option<Error>,
 }
+
+/// A delivery, or the error of a malformed message or a failed consumer. `None` if the consumer's stream has
+/// ended. The error is boxed, because every delivery is moved in this type.
+type Message = Option<Result<Box<dyn Delivery>, Box<Error>>>;
 
 impl Consumers {
     /// Subscribes to all queues except the `paused` ones. A queue that is temporarily unavailable starts
@@ -72,7 +71,8 @@ impl Consumers {
         settings: &Arc<Settings>,
         paused: impl Fn(usize) -> bool,
     ) -> Result<Self> {
-        let prefetches: Vec<Arc<Prefetch>> = settings.queues.iter().map(Prefetch::new).collect();
+        let limits = || settings.queues.iter().map(|queue| Prefetch::new(queue.config.prefetch)).collect();
+        let (prefetches, old_prefetches): (Vec<_>, _) = (limits(), limits());
         let queues: Vec<usize> = (0..settings.queues.len()).filter(|queue| !paused(*queue)).collect();
         let opened = queues
             .iter()
@@ -81,7 +81,6 @@ impl Consumers {
         let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(MAX_CONCURRENT_SUBSCRIBES);
         let opened: Vec<Consumer> = opened.try_collect().await?;
         let streams = opened.into_iter().map(|consumer| consumer.ready_chunks(MAX_BATCH_PER_QUEUE)).collect();
-        let old_prefetches = settings.queues.iter().map(Prefetch::new).collect();
         let mut consumers = Consumers { streams, prefetches, old_prefetches };
         queues.into_iter().for_each(|queue| consumers.open_old_queue(backend, settings, queue));
         Ok(consumers)
@@ -99,7 +98,7 @@ impl Consumers {
 
     /// Cancels the consumers of a queue. Returns their buffered messages, and streams of the messages still
     /// in transit.
-    pub(crate) fn close(&mut self, queue: usize) -> (Vec<ReceiveResult>, Vec<DeliveryStream>) {
+    pub(crate) fn close(&mut self, queue: usize) -> (Vec<Received>, Vec<DeliveryStream>) {
         let streams = std::mem::take(&mut self.streams).into_iter();
         let (closed, others): (Vec<_>, Vec<_>) =
             streams.partition(|consumer: &ReadyChunks<Consumer>| consumer.get_ref().queue == queue);
@@ -131,7 +130,7 @@ impl Consumers {
     }
 
     /// Waits until `batch` has at least one message, and fills it with the messages that are ready.
-    pub(crate) async fn next_batch(&mut self, batch: &mut Vec<ReceiveResult>) {
+    pub(crate) async fn next_batch(&mut self, batch: &mut Vec<Received>) {
         poll_fn(|cx| {
             while batch.len() < BATCH_SIZE {
                 match self.streams.poll_next_unpin(cx) {
@@ -165,7 +164,7 @@ async fn subscribe(
     reason: SubscribeReason,
 ) -> Result<DeliveryStream> {
     let queue = &settings.queues[queue];
-    let mut delay = MIN_RETRY_DELAY;
+    let mut pause = RETRY_PAUSE;
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
         {
@@ -182,7 +181,7 @@ async fn subscribe(
             }
             result => return result,
         };
-        tokio::time::sleep(delay).await;
+        tokio::time::sleep(pause.next_pause()).await;
         let health = backend.health().await;
         if !health.connected && health.reconnecting.is_none() {
             return Err(error);
@@ -192,7 +191,6 @@ async fn subscribe(
             error = format_error_chain(&error),
             "cannot subscribe to the queue; retrying"
         );
-        delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }
 
@@ -203,7 +201,7 @@ struct Consumer {
     prefetch: Arc<Prefetch>,
     /// Message that arrived while the prefetch was full. The stream is polled even then, so that its end is
     /// noticed at once.
-    overflow: Option<Result<Box<dyn Delivery>>>,
+    overflow: Message,
     ended: bool,
     /// Token that cancels the subscription.
     stop: CancellationToken,
@@ -235,53 +233,44 @@ impl Consumer {
     /// Cancels the subscription. Returns the buffered messages and the rest of the stream, because the broker
     /// would count dropped deliveries as redelivered. Consumer errors are ignored, because a resume
     /// subscribes again.
-    fn stop(mut self) -> (Vec<ReceiveResult>, DeliveryStream) {
+    fn stop(mut self) -> (Vec<Received>, DeliveryStream) {
+        let is_message = |item: &Result<Box<dyn Delivery>, Box<Error>>| {
+            item.as_ref().err().is_none_or(|error| matches!(**error, Error::Malformed { .. }))
+        };
         let mut received = Vec::new();
         while received.len() < self.prefetch.limit
             && let Some(Some(item)) = self.next().now_or_never()
-            && matches!(item, Ok(_) | Err(ReceiveError { error: Some(Error::Malformed { .. }), .. }))
+            && item.message.as_ref().is_some_and(is_message)
         {
             received.push(item);
         }
-        let overflow =
-            self.overflow.take().filter(|overflow| matches!(overflow, Ok(_) | Err(Error::Malformed { .. })));
+        let overflow = self.overflow.take().filter(is_message);
         received.extend(overflow.map(|overflow| self.with_permit(Some(overflow))));
         self.stop.cancel();
         (received, self.stream)
     }
 
     /// Attaches a prefetch permit to an item of the backend's stream.
-    fn with_permit(&self, item: Option<Result<Box<dyn Delivery>>>) -> ReceiveResult {
-        let (queue, permit) = (self.queue, self.prefetch.acquire());
-        match item {
-            Some(Ok(delivery)) => Ok(Execution::new(delivery, queue, permit)),
-            Some(Err(error)) => Err(ReceiveError { queue, permit, error: Some(error) }),
-            None => Err(ReceiveError { queue, permit, error: None }),
-        }
+    fn with_permit(&self, message: Message) -> Received {
+        Received { queue: self.queue, message, permit: self.prefetch.acquire() }
     }
 }
 
 impl Stream for Consumer {
-    type Item = ReceiveResult;
+    type Item = Received;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<ReceiveResult>> {
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Received>> {
         if self.ended {
             return Poll::Ready(None);
         }
-        let is_free = self.prefetch.poll_free(cx).is_ready();
-        let item = match self.overflow.take() {
-            Some(overflow) if is_free => Some(overflow),
-            Some(overflow) => {
-                self.overflow = Some(overflow);
-                return Poll::Pending;
-            }
-            None => ready!(self.stream.as_mut().poll_next(cx)),
-        };
-        if !is_free && item.is_some() {
-            self.overflow = item;
-            return Poll::Pending;
+        if self.overflow.is_none() {
+            self.overflow = ready!(self.stream.as_mut().poll_next(cx)).map(|item| item.map_err(Box::new));
+            self.ended = self.overflow.is_none();
         }
-        self.ended = item.is_none();
-        Poll::Ready(Some(self.with_permit(item)))
+        if !self.ended {
+            ready!(self.prefetch.poll_free(cx));
+        }
+        let message = self.overflow.take();
+        Poll::Ready(Some(self.with_permit(message)))
     }
 }

@@ -7,15 +7,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::{
-    backend::{Backend, DeliveryStream},
+    backend::{Backend, DeliveryStream, RetryPause},
     error::{Error, Result, format_error_chain},
     worker::settings::Settings,
 };
 
-/// First delay before subscribing to the old queue again. It doubles after each failure, up to
-/// [`MAX_RETRY_DELAY`]. Retries never stop, because an outdated program may recreate the queue at any time.
-const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
+/// Pauses before subscribing to the old queue again. Retries never stop, because an outdated program may
+/// recreate the queue at any time.
+const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// Returns the deliveries of the old queue that `queue` [drains](crate::QueueConfig::drains), or `None` if it
 /// drains no queue. The stream lasts until `stop` fires, even if the old queue is deleted.
@@ -26,23 +25,23 @@ pub(super) fn consume_old_queue(
     stop: CancellationToken,
 ) -> Option<DeliveryStream> {
     let old: Arc<str> = settings.queues[queue].config.drains.as_deref()?.into();
-    let subscriptions = stream::unfold(None, move |delay: Option<Duration>| {
+    let subscriptions = stream::unfold((Duration::ZERO, RETRY_PAUSE), move |(delay, mut pause)| {
         let (backend, settings, old, stop) = (backend.clone(), settings.clone(), old.clone(), stop.clone());
         async move {
-            stop.run_until_cancelled(tokio::time::sleep(delay.unwrap_or_default())).await?;
+            stop.run_until_cancelled(tokio::time::sleep(delay)).await?;
             let config = &settings.queues[queue].config;
             Some(match backend.consume_old(config, &old, Box::pin(stop.cancelled_owned())).await {
                 Ok(deliveries) => {
                     info!(queue = config.name, %old, "draining the old queue");
-                    (deliveries, Some(MIN_RETRY_DELAY))
+                    pause = RETRY_PAUSE;
+                    (deliveries, (pause.next_pause(), pause))
                 }
                 Err(error) => {
                     if !matches!(error, Error::NoQueue(_)) {
                         let error = format_error_chain(&error);
                         warn!(queue = config.name, %old, error, "cannot subscribe to the old queue; retrying");
                     }
-                    let next = delay.map_or(MIN_RETRY_DELAY, |delay| (delay * 2).min(MAX_RETRY_DELAY));
-                    (stream::empty().boxed() as DeliveryStream, Some(next))
+                    (stream::empty().boxed() as DeliveryStream, (pause.next_pause(), pause))
                 }
             })
         }

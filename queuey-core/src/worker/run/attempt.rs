@@ -1,7 +1,13 @@
 //! One attempt of a job: decodes the payload, runs the layers and the handler, and turns the result into an
 //! outcome.
 
-use std::{future::poll_fn, ops::Deref, panic::AssertUnwindSafe, pin::pin, sync::Arc, time::Duration};
+use std::{
+    future::poll_fn,
+    panic::AssertUnwindSafe,
+    pin::{Pin, pin},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::FutureExt;
 use tokio::time::Instant;
@@ -11,14 +17,14 @@ use crate::{
     BoxFuture,
     backend::Delivery,
     clock,
-    context::{CancelSignals, JobContext},
+    context::JobContext,
     job_error::{JobError, JobErrorKind, JobResult},
-    layer::{Layers, Next},
+    layer::Next,
     observe::{Failure, Observation},
     retry::RetryPolicy,
     worker::{
         backlog::redelivery::redelivery_count,
-        delivery::InFlight,
+        delivery::{InFlight, RunningAttempt},
         handlers::registry::{DecodedJob, RegisteredHandler},
         log::log,
         panic::{catch_panic, panic_message},
@@ -33,107 +39,68 @@ const TIMEOUT_OVERRUN_TOLERANCE: Duration = Duration::from_millis(100);
 /// Duration of a single poll from which a job counts as blocking.
 const MAX_POLL_TIME: Duration = Duration::from_secs(1);
 
-/// Outcome of an attempt, with the retry policy that applies to it.
-pub(crate) struct Attempt<'a> {
-    pub(crate) outcome: Outcome,
-    pub(crate) policy: AttemptPolicy<'a>,
+/// An attempt that has ended, with the delivery to settle.
+pub(super) struct Attempt {
+    pub(super) delivery: Box<dyn Delivery>,
+    pub(super) outcome: Outcome,
+    /// Retry policy that the handler chose for this job. `None` if the policy of the job type applies.
+    pub(super) own_policy: Option<Box<RetryPolicy>>,
 }
 
-/// Retry policy that applies to an attempt.
-pub(crate) enum AttemptPolicy<'a> {
-    /// Policy of the job type.
-    JobType(&'a RetryPolicy),
-    /// Policy that the handler chose for this job. It is rare, and boxed to keep the enum small.
-    PerJob(Box<RetryPolicy>),
-}
-
-impl Deref for AttemptPolicy<'_> {
-    type Target = RetryPolicy;
-
-    fn deref(&self) -> &RetryPolicy {
-        match self {
-            AttemptPolicy::JobType(policy) => policy,
-            AttemptPolicy::PerJob(policy) => policy,
-        }
-    }
-}
-
-/// A decoded job: the future of its layers and handler, and its retry policy.
-struct PreparedJob<'a> {
-    run: BoxFuture<'static, JobResult>,
-    policy: AttemptPolicy<'a>,
-}
-
-/// Result of decoding a payload.
-enum Prepared<'a> {
-    /// The job is ready to run.
-    Ready(PreparedJob<'a>),
-    /// Decoding failed or panicked, or the handler's `retry_policy` panicked.
-    Failed(Attempt<'a>),
-}
-
-/// Decodes and runs a job, and returns the attempt with the delivery to settle. Returns `None` if a shutdown
-/// took the delivery in the meantime.
-pub(super) async fn run_attempt<'a>(
-    context: DeliveryContext<'a>,
-    registered: &'a RegisteredHandler,
+/// Decodes and runs a job, and records its attempt limit and run time in `context`. Returns `None` if a
+/// shutdown took the delivery in the meantime.
+pub(super) async fn run_attempt(
+    context: &mut DeliveryContext<'_>,
+    registered: &RegisteredHandler,
     in_flight: &Arc<InFlight>,
     delivery: Box<dyn Delivery>,
-) -> Option<(Attempt<'a>, Box<dyn Delivery>)> {
-    let signals = CancelSignals::new(in_flight.clone());
-    match prepare(registered, context.queue.name, &*delivery, signals, &context.shared.settings.layers) {
-        Prepared::Failed(attempt) => Some((attempt, delivery)),
-        Prepared::Ready(ready) => {
-            let _observer = AttemptObserver::begin(context, in_flight, start_latency(context, &*delivery));
-            in_flight.hold(delivery);
-            let attempt = warn_of_blocking(context, ready.run()).await;
-            Some((attempt, in_flight.take()?))
-        }
+) -> Option<Attempt> {
+    let (job, own_policy) = match decode(registered, &*delivery) {
+        Ok(decoded) => decoded,
+        Err(outcome) => return Some(Attempt { delivery, outcome, own_policy: None }),
+    };
+    if let Some(policy) = &own_policy {
+        context.max_attempts = policy.max_attempts.max(1);
     }
+    let run = prepare(context, registered, in_flight, &*delivery, job);
+    let observer = AttemptObserver::begin(context, in_flight, delivery);
+    // A panic in the handler, a layer, an error's `Display` or a destructor becomes a failed attempt.
+    let run = pin!(AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind());
+    let outcome = warn_of_blocking(observer.context, run).await;
+    let outcome = outcome.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
+    let RunningAttempt { delivery, .. } = in_flight.attempt().take()?;
+    Some(Attempt { delivery, outcome, own_policy })
 }
 
-/// Decodes the payload, and builds the job's context and future. `queue` is the queue that delivered the job.
-fn prepare<'a>(
-    registered: &'a RegisteredHandler,
-    queue: &'static str,
-    delivery: &dyn Delivery,
-    signals: CancelSignals,
-    layers: &Layers,
-) -> Prepared<'a> {
-    let envelope = delivery.envelope();
-    let policy = AttemptPolicy::JobType(&registered.policy);
-    let read = catch_panic(|| {
-        let job = registered.handler.decode(&envelope.payload).map_err(|error| undecodable(&error))?;
-        let own_policy = job.retry_policy();
+/// A job, and the retry policy that its handler chose for it, if any.
+type Decoded = (Box<dyn DecodedJob>, Option<Box<RetryPolicy>>);
+
+/// Decodes the payload. Returns the outcome of the attempt as the error if that fails or user code panics.
+fn decode(registered: &RegisteredHandler, delivery: &dyn Delivery) -> Result<Decoded, Outcome> {
+    let payload = &delivery.envelope().payload;
+    let decoded = catch_panic(|| {
+        let job = registered.handler.decode(payload).map_err(|error| undecodable(&error))?;
+        let own_policy = job.retry_policy().map(Box::new);
         Ok((job, own_policy))
     });
-    let (job, own_policy) = match read {
-        Ok(Ok(read)) => read,
-        Ok(Err(outcome)) => return Prepared::Failed(Attempt { outcome, policy }),
-        Err(panic) => {
-            return Prepared::Failed(Attempt { outcome: outcome_of(Err(JobError::panicked(panic))), policy });
-        }
-    };
-    let policy = own_policy.map_or(policy, |policy| AttemptPolicy::PerJob(Box::new(policy)));
-    let mut ctx =
-        JobContext::from_envelope(envelope, registered.job, queue, policy.max_attempts.max(1), signals);
-    ctx.redeliveries = redelivery_count(delivery);
-    let run = match registered.timeout {
-        None if layers.is_empty() => job.run(ctx),
-        timeout => Next::new(layers.clone(), Box::new(move |ctx| run_handler(job, ctx, timeout))).run(ctx),
-    };
-    Prepared::Ready(PreparedJob { run, policy })
+    decoded.unwrap_or_else(|panic| Err(outcome_of(Err(JobError::panicked(panic)))))
 }
 
-impl<'a> PreparedJob<'a> {
-    /// Runs the job. A panic in the handler, a layer, an error's `Display` or a destructor becomes a failed
-    /// attempt.
-    async fn run(self) -> Attempt<'a> {
-        let PreparedJob { run, policy } = self;
-        let run = AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind();
-        let outcome =
-            run.await.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
-        Attempt { outcome, policy }
+/// Builds the job's context, and the future of its layers and handler.
+fn prepare(
+    context: &DeliveryContext<'_>,
+    registered: &RegisteredHandler,
+    in_flight: &Arc<InFlight>,
+    delivery: &dyn Delivery,
+    job: Box<dyn DecodedJob>,
+) -> BoxFuture<'static, JobResult> {
+    let (envelope, queue, signals) = (delivery.envelope(), context.queue.name, in_flight.signals());
+    let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
+    ctx.redeliveries = redelivery_count(delivery);
+    let layers = &context.shared.settings.layers;
+    match registered.timeout {
+        None if layers.is_empty() => job.run(ctx),
+        timeout => Next::new(layers.clone(), Box::new(move |ctx| run_handler(job, ctx, timeout))).run(ctx),
     }
 }
 
@@ -221,12 +188,8 @@ fn outcome_of(result: JobResult) -> Outcome {
 
 /// Returns the time that a job has waited since its delay ended, or since its first attempt was due.
 ///
-/// Returns `None` if that time is unknown, or if the worker has neither observers nor control messages. Also
-/// returns `None` for a redelivery, whose wait includes time in another worker.
-fn start_latency(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> Option<Duration> {
-    if context.observers.is_empty() && context.shared.control.is_none() {
-        return None;
-    }
+/// Returns `None` if that time is unknown, and for a redelivery, whose wait includes time in another worker.
+fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
     let envelope = delivery.envelope();
     let is_fresh = !delivery.redelivered() && envelope.redeliveries == 0;
     let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
@@ -234,27 +197,35 @@ fn start_latency(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> Optio
 }
 
 /// Guard that reports the start of an attempt, and its end on drop, to the observers and to [`InFlight`].
-struct AttemptObserver<'a>(DeliveryContext<'a>, &'a InFlight);
+struct AttemptObserver<'a, 'b> {
+    context: &'a mut DeliveryContext<'b>,
+    in_flight: &'a InFlight,
+    started_at: Option<Instant>,
+}
 
-impl<'a> AttemptObserver<'a> {
-    fn begin(context: DeliveryContext<'a>, in_flight: &'a InFlight, waited: Option<Duration>) -> Self {
+impl<'a, 'b> AttemptObserver<'a, 'b> {
+    /// Stores the delivery in `in_flight`. Reads the clock only for observers and control messages.
+    fn begin(
+        context: &'a mut DeliveryContext<'b>,
+        in_flight: &'a InFlight,
+        delivery: Box<dyn Delivery>,
+    ) -> Self {
         info!("job started");
-        let since =
-            context.observers.now().or_else(|| context.shared.control.as_ref().map(|_| Instant::now()));
-        in_flight.mark_started(since);
+        let started_at =
+            (!context.observers.is_empty() || context.shared.control.is_some()).then(Instant::now);
+        let waited = started_at.and_then(|_| start_latency(&*delivery));
         context.notify(&Observation::Started { job: context.job, waited });
-        AttemptObserver(context, in_flight)
+        *in_flight.attempt() = Some(RunningAttempt { delivery, started_at });
+        AttemptObserver { context, in_flight, started_at }
     }
 }
 
-impl Drop for AttemptObserver<'_> {
+impl Drop for AttemptObserver<'_, '_> {
     fn drop(&mut self) {
-        let AttemptObserver(context, in_flight) = self;
-        context.notify(&Observation::Finished {
-            job: context.job,
-            took: in_flight.run_time().unwrap_or_default(),
-        });
-        in_flight.mark_ended();
+        let context = &mut *self.context;
+        context.ran = self.started_at.map(|started_at| started_at.elapsed());
+        context.notify(&Observation::Finished { job: context.job, took: context.ran.unwrap_or_default() });
+        self.in_flight.mark_ended();
     }
 }
 
@@ -263,8 +234,7 @@ impl Drop for AttemptObserver<'_> {
 ///
 /// A blocked runtime stops all other jobs, and the broker closes connections because their heartbeats are
 /// missing.
-async fn warn_of_blocking<T>(context: DeliveryContext<'_>, run: impl Future<Output = T>) -> T {
-    let mut run = pin!(run);
+async fn warn_of_blocking<T>(context: &DeliveryContext<'_>, mut run: Pin<&mut impl Future<Output = T>>) -> T {
     poll_fn(|cx| {
         let began = std::time::Instant::now();
         let polled = run.as_mut().poll(cx);

@@ -1,18 +1,17 @@
-//! Starts the jobs that the scheduler chooses, and processes their completions.
+//! Starts the jobs that the scheduler chooses, and processes their progress.
 //!
-//! Only the executor calls the scheduler, so scheduling needs no lock. Jobs return their slots through a
-//! [`CompletionQueue`].
+//! Only the executor calls the scheduler, so scheduling needs no lock. Runners report their [`Progress`]
+//! through a [`Mailbox`], and the executor releases their slots and prefetch permits.
 
 use std::{sync::Arc, time::Duration};
 
 use slab::Slab;
-use tokio::{task::JoinSet, time::Instant};
+use tokio::{sync::oneshot, task::JoinSet, time::Instant};
 use tracing::{Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
-    backend::DeliveryStream,
-    clock,
+    backend::Delivery,
     dead_letter::Malformed,
     error::{Error, Result, format_error_chain},
     job_span::job_span,
@@ -23,31 +22,37 @@ use crate::{
         backlog::{
             queues::Arrival,
             redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision, redelivery_count},
-            scheduler::{QueueProperties, Scheduler, SlotGrant},
+            scheduler::{QueueProperties, Scheduler, Slot, StartMode},
         },
-        delivery::Execution,
+        delivery::{Execution, Pending},
         log::log,
-        pause::reconciler::Pausable,
-        receive::{ReceiveError, ReceiveResult},
+        prefetch::PrefetchPermit,
+        receive::Received,
         report::RunReport,
-        run::{pipeline::Runner, requeue::RequeueTasks, timer::Timer},
+        run::{
+            mailbox::Mailbox,
+            pipeline::{Disposition, Progress},
+            requeue::RequeueTasks,
+            runner::{AssignedJob, Runner},
+            timer::Timer,
+        },
         settings::Settings,
         settle::{context::DeliveryContext, operations::report_malformed},
         shared::WorkerShared,
-        slot_guard::{Completion, CompletionQueue, SlotGuard},
     },
 };
 
 /// Owner of a worker's backlog and of the tasks that run its jobs.
 pub(crate) struct Executor {
     pub(super) shared: Arc<WorkerShared>,
-    pub(super) scheduler: Scheduler<Execution>,
+    pub(super) scheduler: Scheduler<Pending>,
     /// Limiter of job starts by queue index. `None` for a queue without a `rate`.
     rate_limiters: Vec<Option<RateLimiter>>,
     own_requeues: OwnRequeues,
-    pub(super) completions: Arc<CompletionQueue>,
-    /// Buffer of `process_completions`, kept to reuse its allocation.
-    completion_buffer: Vec<Completion>,
+    /// Reports of the runners, each with its key in `runners`.
+    pub(super) progress: Arc<Mailbox<(usize, Progress)>>,
+    /// Buffer of `process_progress`, kept to reuse its allocation.
+    progress_buffer: Vec<(usize, Progress)>,
     timer: Timer,
     pub(super) runners: Slab<Runner>,
     /// Stack of the indexes of idle runners. The most recent one is reused first, because its memory is still
@@ -56,37 +61,32 @@ pub(crate) struct Executor {
     /// Tasks without a slot: reports of malformed messages, and requeues of aborted jobs.
     pub(super) side_tasks: JoinSet<()>,
     pub(super) requeue_tasks: RequeueTasks,
+    /// Queue of an isolated job that has yet to run, and the sender whose drop lets the job run.
+    pub(super) isolation_gate: Option<(usize, oneshot::Sender<()>)>,
     /// Report of the shutdown, filled in during the drain.
     pub(super) report: RunReport,
 }
 
 impl Executor {
     pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
-        let properties = shared.settings.queues.iter().map(|queue| QueueProperties {
+        let Settings { queues, registry, concurrency, .. } = &*shared.settings;
+        let properties = queues.iter().map(|queue| QueueProperties {
             prefetch: queue.config.prefetch.into(),
             copies_come_first: queue.config.max_priority.is_some(),
         });
         let limiter = |rate| RateLimiter::with_burst(rate, Instant::now());
         Executor {
-            rate_limiters: shared
-                .settings
-                .queues
-                .iter()
-                .map(|queue| queue.config.rate.map(limiter))
-                .collect(),
-            scheduler: Scheduler::new(
-                shared.settings.concurrency,
-                shared.settings.registry.limits(),
-                properties.collect(),
-            ),
+            rate_limiters: queues.iter().map(|queue| queue.config.rate.map(limiter)).collect(),
+            scheduler: Scheduler::new(*concurrency, registry.limits(), properties.collect()),
             own_requeues: OwnRequeues::default(),
-            completions: Arc::default(),
-            completion_buffer: Vec::new(),
+            progress: Arc::new(Mailbox::new()),
+            progress_buffer: Vec::new(),
             timer: Timer::default(),
             runners: Slab::new(),
             idle_runners: Vec::new(),
             side_tasks: JoinSet::new(),
-            requeue_tasks: RequeueTasks::default(),
+            requeue_tasks: RequeueTasks::new(shared.clone()),
+            isolation_gate: None,
             report: RunReport::default(),
             shared,
         }
@@ -94,76 +94,71 @@ impl Executor {
 
     /// Accepts all messages of a batch, also those after a consumer's failure. Returns the first such
     /// failure.
-    pub(crate) fn accept_all(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()> {
-        let mut result = Ok(());
-        for received in batch.drain(..) {
-            match received {
-                Ok(execution) => self.accept(execution),
-                Err(error) => result = result.and(self.on_receive_error(error)),
+    pub(crate) fn accept_all(&mut self, batch: &mut Vec<Received>) -> Result<()> {
+        let (now, mut result) = (Instant::now(), Ok(()));
+        for Received { queue, message, permit } in batch.drain(..) {
+            let name = self.shared.settings.queues[queue].name;
+            match message {
+                Some(Ok(delivery)) => self.accept(queue, delivery, permit, now),
+                Some(Err(error)) => result = result.and(self.on_receive_error(queue, *error, permit)),
+                None => result = result.and(Err(Error::ConsumerStopped(name.to_owned()))),
             }
         }
         result
     }
 
     /// Adds a delivery to the backlog, with its handler and the decision to run, republish or dead-letter it.
-    fn accept(&mut self, mut execution: Execution) {
+    fn accept(&mut self, queue: usize, delivery: Box<dyn Delivery>, permit: PrefetchPermit, now: Instant) {
         let Settings { queues, registry, .. } = &*self.shared.settings;
-        let (queue, delivery) = (&queues[execution.queue], &*execution.delivery);
-        let is_own_requeue = self.own_requeues.take(delivery);
+        let (consumed, envelope) = (&queues[queue], delivery.envelope());
+        let is_own_requeue = self.own_requeues.take(&*delivery);
         let RedeliveryDecision { admission, poison_risk } =
-            RedeliveryDecision::new(delivery, queue.config.redelivery_limit, is_own_requeue);
-        let envelope = delivery.envelope();
-        queue.notify_delivered(delivery);
-        execution.admission = admission;
-        execution.handler = registry.index_of(&envelope.job_type);
-        let registered = execution.handler.map(|handler| registry.get(handler));
+            RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
+        consumed.notify_delivered(&*delivery);
+        let handler = registry.index_of(&envelope.job_type);
         let arrival = Arrival {
             job_id: envelope.job_id,
-            queue: execution.queue,
-            limit_index: registered.and_then(|registered| registered.limit_index),
-            priority: queue.effective_priority(envelope.priority),
+            queue,
+            limit_index: handler.and_then(|handler| registry.get(handler).limit_index),
+            priority: consumed.effective_priority(envelope.priority),
             // A job without a handler never runs, so it can't crash this worker.
-            poison_risk: registered.map_or(PoisonRisk::None, |_| poison_risk),
-            needs_republish: registered.is_some() && admission == Admission::Republish,
-            overdue_at: clock::deadline_after(queue.max_pending_time()),
+            poison_risk: handler.map_or(PoisonRisk::None, |_| poison_risk),
+            needs_republish: handler.is_some() && admission == Admission::Republish,
+            goes_first: false,
+            overdue_at: now + consumed.max_pending_time(),
         };
-        self.scheduler.push(arrival, execution);
+        self.scheduler.push(arrival, (Execution { delivery, queue, handler, admission }, permit));
     }
 
-    /// Reports a malformed message. Returns an error if the consumer has failed or ended.
-    fn on_receive_error(&mut self, ReceiveError { queue, mut permit, error }: ReceiveError) -> Result<()> {
-        let name = self.shared.settings.queues[queue].name;
-        match error {
-            Some(Error::Malformed { queue: name, reason, body }) => {
-                let (malformed, shared) = (Malformed::new(name, reason, body.0), self.shared.clone());
-                permit.begin_settling();
-                // The report has its own task, because the hook may be slow.
-                self.side_tasks.spawn(async move {
-                    let _permit = permit;
-                    report_malformed(&shared, &shared.settings.queues[queue], malformed).await;
-                });
-                Ok(())
-            }
-            Some(error) => {
-                error!(queue = name, error = format_error_chain(&error), "consumer failed");
-                Err(error)
-            }
-            None => Err(Error::ConsumerStopped(name.to_owned())),
-        }
+    /// Reports a malformed message. Returns any other error, which means that the consumer has failed.
+    fn on_receive_error(&mut self, queue: usize, error: Error, mut permit: PrefetchPermit) -> Result<()> {
+        let shared = self.shared.clone();
+        let Error::Malformed { queue: name, reason, body } = error else {
+            let queue = shared.settings.queues[queue].name;
+            error!(queue, error = format_error_chain(&error), "consumer failed");
+            return Err(error);
+        };
+        permit.begin_settling();
+        // The report has its own task, because the hook may be slow.
+        self.side_tasks.spawn(async move {
+            report_malformed(&shared, queue, Malformed::new(name, reason, body.0)).await;
+            drop(permit);
+        });
+        Ok(())
     }
 
-    /// Records a heartbeat, processes completions, and starts every job that the scheduler allows.
+    /// Records a heartbeat, processes progress, and starts every job that the scheduler allows.
     pub(crate) fn start_ready(&mut self) {
         let now = Instant::now();
         self.shared.health.liveness.record_heartbeat(now);
-        self.process_completions(now);
-        while let Some((execution, grant)) =
+        self.process_progress(now);
+        while let Some(((execution, permit), slot)) =
             self.scheduler.next(now, |pending| notify_if_lost(&self.shared, pending))
         {
             if execution.admission == Admission::Run {
                 self.apply_rate_limit(execution.queue, now);
             }
-            self.start(execution, grant);
+            self.start(execution, permit, slot);
         }
     }
 
@@ -172,44 +167,52 @@ impl Executor {
         let Some(limiter) = &mut self.rate_limiters[queue] else { return };
         limiter.record(1, now);
         if limiter.next_allowed() > now {
-            self.scheduler.throttle(queue, limiter.next_allowed());
+            self.scheduler.backlog.throttle(queue, limiter.next_allowed());
         }
     }
 
-    /// Passes returned slots to the scheduler, marks finished runners as idle, and removes dead runners.
-    pub(super) fn process_completions(&mut self, now: Instant) {
-        let mut buffer = std::mem::take(&mut self.completion_buffer);
-        self.completions.take(&mut buffer);
-        for completion in buffer.drain(..) {
-            match completion {
-                Completion::RunnerDone(runner, Some(result)) => {
-                    self.runners[runner].mark_idle();
-                    self.idle_runners.push(runner);
-                    result.add_to(&mut self.report);
+    /// Applies all reports that the runners have sent.
+    pub(super) fn process_progress(&mut self, now: Instant) {
+        let mut reports = self.progress.take(std::mem::take(&mut self.progress_buffer));
+        reports.drain(..).for_each(|(runner, progress)| self.on_progress(runner, progress, now));
+        self.progress_buffer = reports;
+    }
+
+    fn on_progress(&mut self, runner: usize, progress: Progress, now: Instant) {
+        let Some(job) = &mut self.runners[runner].job else { return };
+        let (job_id, queue) = (job.job_id, job.queue);
+        let frees_slot = matches!(progress, Progress::Settling | Progress::Done(_) | Progress::Died);
+        if frees_slot && let Some(slot) = job.slot.take() {
+            self.scheduler.on_released(slot);
+        }
+        match progress {
+            Progress::Republished => self.scheduler.on_republished(job_id, now),
+            Progress::NotRepublished => {
+                self.scheduler.on_not_republished(job_id);
+                self.apply_rate_limit(queue, now);
+            }
+            Progress::Settling => job.permit.begin_settling(),
+            Progress::Done(disposition) => {
+                self.runners[runner].job = None;
+                self.idle_runners.push(runner);
+                self.report.finished += u64::from(disposition == Some(Disposition::Finished));
+                self.report.returned += u64::from(disposition == Some(Disposition::Returned));
+            }
+            Progress::Died => {
+                drop(self.runners.remove(runner));
+                // Runners are aborted only in a shutdown, so at any other time the task has panicked.
+                if !self.shared.shutdown.is_cancelled() {
+                    self.shared.health.liveness.record_panic();
                 }
-                Completion::RunnerDone(runner, None) => {
-                    drop(self.runners.remove(runner));
-                    // Runners are aborted only in a shutdown, so at any other time the task has panicked.
-                    if !self.shared.shutdown.is_cancelled() {
-                        self.shared.health.liveness.record_panic();
-                    }
-                }
-                Completion::NotRepublished(job_id, queue) => {
-                    self.scheduler.on_not_republished(job_id);
-                    self.apply_rate_limit(queue, now);
-                }
-                Completion::Released(slot) => self.scheduler.on_released(slot, now),
-                Completion::Republished(slot) => self.scheduler.on_republished(slot, now),
             }
         }
-        self.completion_buffer = buffer;
     }
 
     /// Opens the span of a job, and passes the job to an idle or a new runner.
-    fn start(&mut self, execution: Execution, SlotGrant { slot, wait_timed_out }: SlotGrant) {
+    fn start(&mut self, execution: Execution, permit: PrefetchPermit, slot: Slot) {
         let envelope = execution.delivery.envelope();
         let queue_name = self.shared.settings.queues[execution.queue].name;
-        if wait_timed_out {
+        if slot.mode == StartMode::WaitTimedOut {
             let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
             warn!(
                 %job_id, job_type, queue = queue_name, attempt,
@@ -219,12 +222,18 @@ impl Executor {
         let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
         let span = traced.unwrap_or_else(|| job_span(envelope, queue_name));
-        let slot = SlotGuard::new(slot, &self.completions);
-        let execution = execution.start(slot, self.shared.shutdown.clone());
-        let runner =
-            self.idle_runners.pop().unwrap_or_else(|| self.runners.insert(Runner::new(self.shared.clone())));
-        self.runners[runner].trace_span = trace_span;
-        self.runners[runner].run(runner, execution, span, &self.completions);
+        let runner = self.idle_runners.pop().unwrap_or_else(|| {
+            let key = self.runners.vacant_key();
+            self.runners.insert(Runner::spawn(self.shared.clone(), key, self.progress.clone()))
+        });
+        let (job_id, queue) = (slot.job_id, execution.queue);
+        let gate = (slot.mode == StartMode::Isolated).then(|| {
+            let (sender, gate) = oneshot::channel();
+            self.isolation_gate = Some((queue, sender));
+            gate
+        });
+        self.runners[runner].job = Some(AssignedJob { job_id, queue, slot: Some(slot), permit, trace_span });
+        self.runners[runner].mailbox.send((execution, gate, span));
     }
 
     /// Describes a starting job, so that the propagator can open its span.
@@ -241,14 +250,14 @@ impl Executor {
         }
     }
 
-    /// Waits for a completion, a finished background task or the scheduler's deadline, and handles the
+    /// Waits for a runner's report, a finished background task or the scheduler's deadline, and handles the
     /// deadline.
     pub(crate) async fn wait_for_progress(&mut self) {
         tokio::select! {
             biased;
-            () = self.completions.notified() => {}
+            () = self.progress.readable() => {}
             Some(_) = self.side_tasks.join_next() => {}
-            () = self.requeue_tasks.join_next() => {}
+            Some(()) = self.requeue_tasks.join_next() => {}
             () = self.timer.sleep_until(self.scheduler.deadline()) => self.on_timer(),
         }
     }
@@ -257,79 +266,59 @@ impl Executor {
     /// republished.
     fn on_timer(&mut self) {
         let now = Instant::now();
-        if let Some(job_id) = self.scheduler.end_long_isolation(now) {
+        if let Some(job_id) = self.scheduler.on_timer(now, |pending| notify_if_lost(&self.shared, pending)) {
             self.warn_of_long_isolation(job_id);
         }
-        for group in self.scheduler.on_timer(now, |pending| notify_if_lost(&self.shared, pending)) {
-            if self.scheduler.is_paused(group[0].queue) {
-                self.requeue_tasks.republish_all(&self.shared, group[0].queue, group);
+        for group in self.scheduler.backlog.take_overdue(now) {
+            let queue = group[0].0.queue;
+            if self.scheduler.backlog.is_paused(queue) {
+                self.requeue_tasks.republish_all(group);
                 continue;
             }
-            let queue = self.shared.settings.queues[group[0].queue].name;
+            let queue = self.shared.settings.queues[queue].name;
             warn!(
                 queue,
                 deliveries = group.len(),
                 "deliveries waited too long for a slot and are requeued; lower the prefetch or raise the concurrency"
             );
-            for pending in group.iter().filter(|pending| pending.admission == Admission::Run) {
+            for (pending, _) in group.iter().filter(|(pending, _)| pending.admission == Admission::Run) {
                 self.own_requeues.remember(pending.delivery.envelope().job_id);
             }
-            self.requeue_tasks.requeue_all(&self.shared, group[0].queue, group);
+            self.requeue_tasks.requeue_all(group);
         }
     }
 
     fn warn_of_long_isolation(&self, job_id: Uuid) {
-        let mut all = self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref());
-        let Some(in_flight) = all.find(|in_flight| in_flight.job_id == job_id) else { return };
-        in_flight.inspect(|delivery| {
-            let envelope = delivery.envelope();
-            let job = Subject::new(envelope, &envelope.job_type, self.shared.settings.queues[in_flight.queue].name);
-            log!(
-                warn,
-                job,
-                "a suspected poison job has run in isolation for five minutes, so other jobs start again; give it a timeout if it hangs"
-            );
-        });
-    }
-}
-
-impl Pausable for Executor {
-    fn pause(&mut self, queue: usize) {
-        self.scheduler.set_paused(queue, true);
+        let Some((runner, job)) = self.assigned().find(|(_, job)| job.job_id == job_id) else { return };
+        let Some(attempt) = &*runner.in_flight.attempt() else { return };
+        let envelope = attempt.delivery.envelope();
+        log!(
+            warn,
+            Subject::new(envelope, &envelope.job_type, self.shared.settings.queues[job.queue].name),
+            "a suspected poison job has run in isolation for five minutes, so other jobs start again; give it a timeout if it hangs"
+        );
     }
 
-    fn resume(&mut self, queue: usize) {
-        self.scheduler.set_paused(queue, false);
+    /// Returns the run time of the oldest running job. Returns `None` if no job runs, or if runs are untimed.
+    pub(super) fn longest_run_time(&self) -> Option<Duration> {
+        let starts =
+            self.assigned().filter_map(|(runner, _)| runner.in_flight.attempt().as_ref()?.started_at);
+        starts.min().map(|started_at| started_at.elapsed())
     }
 
-    fn accept_buffered(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()> {
-        self.accept_all(batch)
-    }
-
-    fn republish_pending(&mut self, queue: usize) {
-        let pending = self.scheduler.take(queue);
-        if !pending.is_empty() {
-            self.requeue_tasks.republish_all(&self.shared, queue, pending);
-        }
-    }
-
-    fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream) {
-        self.requeue_tasks.republish_remaining(&self.shared, queue, rest);
-    }
-
-    fn longest_run_time(&self) -> Option<Duration> {
-        self.runners.iter().filter_map(|(_, runner)| runner.in_flight.as_ref()?.active_run_time()).max()
+    /// Returns the busy runners with their jobs.
+    pub(super) fn assigned(&self) -> impl Iterator<Item = (&Runner, &AssignedJob)> {
+        self.runners.iter().filter_map(|(_, runner)| Some((runner, runner.job.as_ref()?)))
     }
 }
 
 /// Returns true if a waiting delivery is lost, for example with its channel. The scheduler then drops the
 /// delivery, so the observers are notified here.
-fn notify_if_lost(shared: &WorkerShared, execution: &Execution) -> bool {
+fn notify_if_lost(shared: &WorkerShared, (execution, _): &Pending) -> bool {
     let delivery = &*execution.delivery;
     let is_lost = delivery.is_lost();
     if is_lost {
-        let queue = &shared.settings.queues[execution.queue];
-        DeliveryContext::for_job_type(shared, queue, &delivery.envelope().job_type, delivery)
+        DeliveryContext::for_job_type(shared, execution.queue, &delivery.envelope().job_type, delivery)
             .notify_dropped(delivery, JobOutcome::Lost);
     }
     is_lost

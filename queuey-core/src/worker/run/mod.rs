@@ -1,9 +1,12 @@
 //! Runs jobs. The executor starts deliveries, and the pipeline takes each delivery to its settlement.
 
 pub(crate) mod attempt;
-mod admission;
+mod unhandled;
+mod mailbox;
 mod pipeline;
+mod runner;
 mod requeue;
 mod timer;
 pub(crate) mod executor;
+pub(crate) mod reconciler;
 mod drain;

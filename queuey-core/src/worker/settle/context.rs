@@ -14,12 +14,10 @@ use tokio::time::Instant;
 use crate::{
     backend::{Delivery, SettleError, Settlement},
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
-    retry::RetryPolicy,
     worker::{handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared},
 };
 
 /// Job, queue, retry limit and observers of one delivery, for reporting its outcome.
-#[derive(Clone, Copy)]
 pub(crate) struct DeliveryContext<'a> {
     pub(crate) shared: &'a WorkerShared,
     pub(crate) queue: &'a ConsumedQueue,
@@ -29,9 +27,9 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) max_attempts: u32,
     pub(crate) observers: &'a Observers,
     /// Duration of the attempt. `None` if the job has not run or was untimed.
-    ran: Option<Duration>,
+    pub(crate) ran: Option<Duration>,
     /// Kind of failure, if the attempt failed.
-    failure: Option<Failure>,
+    pub(crate) failure: Option<Failure>,
 }
 
 /// Guard that reports the result of a settlement. If it is dropped before `finish`, it reports the job as
@@ -50,63 +48,47 @@ pub(crate) struct SettlementObserver<'a> {
 }
 
 impl<'a> DeliveryContext<'a> {
-    /// Creates the context of a job that has a handler.
+    /// Creates the context of a job from the queue with index `queue`. `registered` is `None` if the job has
+    /// no handler. `job_type` is separate so that it can outlive the delivery.
     pub(crate) fn new(
         shared: &'a WorkerShared,
-        queue: &'a ConsumedQueue,
-        registered: &'a RegisteredHandler,
-        delivery: &dyn Delivery,
-    ) -> Self {
-        DeliveryContext {
-            shared,
-            queue,
-            job: Subject::new(delivery.envelope(), registered.job, queue.name),
-            max_attempts: registered.policy.max_attempts.max(1),
-            // A job that arrives on another queue than its own is reported like an unknown job of that queue.
-            observers: if registered.queue == queue.name { &registered.observers } else { &queue.observers },
-            ran: None,
-            failure: None,
-        }
-    }
-
-    /// Creates the context of a job with or without a handler. `job_type` is separate so that it can outlive
-    /// the delivery.
-    pub(crate) fn for_job_type(
-        shared: &'a WorkerShared,
-        queue: &'a ConsumedQueue,
+        queue: usize,
+        registered: Option<&'a RegisteredHandler>,
         job_type: &'a str,
         delivery: &dyn Delivery,
     ) -> Self {
-        if let Some(registered) = shared.settings.registry.find(job_type) {
-            return Self::new(shared, queue, registered, delivery);
-        }
-        let job = Subject::new(delivery.envelope(), job_type, queue.name);
-        let max_attempts = queue.config.retry.max_attempts;
+        let queue = &shared.settings.queues[queue];
+        // A job that arrives on another queue than its own is reported like an unknown job of that queue.
+        let own = registered.filter(|registered| registered.queue == queue.name);
         DeliveryContext {
             shared,
             queue,
-            job,
-            max_attempts,
-            observers: &queue.observers,
+            job: Subject::new(delivery.envelope(), job_type, queue.name),
+            max_attempts: registered
+                .map_or(queue.config.retry.max_attempts, |job| job.policy.max_attempts.max(1)),
+            observers: own.map_or(&queue.observers, |registered| &registered.observers),
             ran: None,
             failure: None,
         }
     }
 
-    /// Returns the context with the attempt limit of `policy`.
-    pub(crate) fn with_policy(self, policy: &RetryPolicy) -> Self {
-        DeliveryContext { max_attempts: policy.max_attempts.max(1), ..self }
-    }
-
-    /// Returns the context with the duration and the failure of an attempt.
-    pub(crate) fn after_run(self, ran: Option<Duration>, failure: Option<Failure>) -> Self {
-        DeliveryContext { ran, failure, ..self }
+    /// Creates the context like [`new`](Self::new), and finds the handler by `job_type`.
+    pub(crate) fn for_job_type(
+        shared: &'a WorkerShared,
+        queue: usize,
+        job_type: &'a str,
+        delivery: &dyn Delivery,
+    ) -> Self {
+        Self::new(shared, queue, shared.settings.registry.find(job_type), job_type, delivery)
     }
 
     /// Reports an event to the queue's counters, then to the observers.
+    #[inline]
     pub(crate) fn notify(&self, observation: &Observation<'_>) {
         self.queue.counters.observe(observation);
-        self.observers.tell(observation);
+        if !self.observers.is_empty() {
+            self.observers.tell(observation);
+        }
     }
 
     /// Starts timing a settlement, and returns the guard that reports its result.

@@ -15,7 +15,6 @@ use crate::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         log::log,
         panic::panic_message,
-        settings::ConsumedQueue,
         settle::{context::DeliveryContext, judge::Verdict},
         shared::WorkerShared,
     },
@@ -32,7 +31,7 @@ const DEFERRALS_PER_WARNING: u32 = 100;
 
 /// Acks the delivery of a successful job. This common case is separate from [`apply_verdict`] to keep its
 /// future small.
-pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
+pub(crate) async fn acknowledge(context: &DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
     if !check_not_lost(context, &*delivery) {
         return;
     }
@@ -40,7 +39,9 @@ pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn 
     let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
     let acknowledged = delivery.settle(Settlement::Ack).await;
     settling.finish(&acknowledged);
-    if let Some((error, delivery)) = into_retriable(context, acknowledged) {
+    if acknowledged.is_err()
+        && let Some((error, delivery)) = into_retriable(context, acknowledged)
+    {
         Box::pin(dead_letter_undeliverable(context, delivery, error)).await;
     }
 }
@@ -48,7 +49,7 @@ pub(crate) async fn acknowledge(context: DeliveryContext<'_>, delivery: Box<dyn 
 /// Settles a delivery by its verdict. If that fails permanently, a republish falls back to a plain requeue,
 /// and any other settlement to a dead letter.
 pub(crate) async fn apply_verdict(
-    context: DeliveryContext<'_>,
+    context: &DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
     verdict: Verdict,
 ) {
@@ -62,7 +63,11 @@ pub(crate) async fn apply_verdict(
 }
 
 /// Dead-letters a job whose settlement failed permanently. If that fails too, requeues the job after a delay.
-async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, error: String) {
+async fn dead_letter_undeliverable(
+    context: &DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    error: String,
+) {
     let reason = format!("what was to follow can never be published: {error}");
     let undeliverable = Verdict::dead(DeadLetterCause::Undeliverable, reason);
     let Some((error, delivery)) = try_settle(context, delivery, undeliverable).await else { return };
@@ -80,18 +85,10 @@ async fn dead_letter_undeliverable(context: DeliveryContext<'_>, delivery: Box<d
 }
 
 /// Requeues a delivery whose job has not started.
-pub(crate) async fn requeue_unstarted(
-    shared: &WorkerShared,
-    queue: &ConsumedQueue,
-    delivery: Box<dyn Delivery>,
-) {
+pub(crate) async fn requeue_unstarted(shared: &WorkerShared, queue: usize, delivery: Box<dyn Delivery>) {
     let job_type = delivery.envelope().job_type.clone();
-    requeue(
-        DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery),
-        delivery,
-        JobOutcome::Requeued,
-    )
-    .await;
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    requeue(&context, delivery, JobOutcome::Requeued).await;
 }
 
 /// Replaces an unstarted delivery of a paused queue by a copy, because the broker may count a requeue as a
@@ -99,7 +96,7 @@ pub(crate) async fn requeue_unstarted(
 /// instead.
 pub(crate) async fn republish_unstarted(
     shared: &WorkerShared,
-    queue: &ConsumedQueue,
+    queue: usize,
     delivery: Box<dyn Delivery>,
     admission: Admission,
 ) {
@@ -115,21 +112,21 @@ pub(crate) async fn republish_unstarted(
     let job_type = next.job_type.clone();
     let verdict =
         Verdict { settlement: Settlement::Redeliver { next }, reason: "its queue is paused".to_owned() };
-    apply_verdict(DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery), delivery, verdict)
-        .await;
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    apply_verdict(&context, delivery, verdict).await;
 }
 
 /// Republishes a delivery that arrived after its queue was paused, or reports a malformed message.
 pub(crate) async fn republish_received(
     shared: &WorkerShared,
-    queue: &ConsumedQueue,
+    queue: usize,
     received: Result<Box<dyn Delivery>, Error>,
 ) {
     match received {
         Ok(delivery) => {
-            queue.notify_delivered(&*delivery);
-            let admission =
-                RedeliveryDecision::new(&*delivery, queue.config.redelivery_limit, false).admission;
+            shared.settings.queues[queue].notify_delivered(&*delivery);
+            let limit = shared.settings.queues[queue].config.redelivery_limit;
+            let admission = RedeliveryDecision::new(&*delivery, limit, false).admission;
             republish_unstarted(shared, queue, delivery, admission).await;
         }
         Err(Error::Malformed { queue: name, reason, body }) => {
@@ -141,7 +138,7 @@ pub(crate) async fn republish_received(
 }
 
 /// Requeues a delivery unchanged, and reports `outcome`. If the requeue fails, reports the delivery as lost.
-pub(crate) async fn requeue(context: DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
+pub(crate) async fn requeue(context: &DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
     let settling = context.begin_settling(&*delivery, outcome, None);
     let requeued = delivery.settle(Settlement::Requeue).await;
     settling.finish(&requeued);
@@ -158,7 +155,7 @@ type Retriable = Option<(String, Box<dyn Delivery>)>;
 
 /// Logs the verdict, calls the hook for a dead letter, and tries the settlement once.
 async fn try_settle(
-    context: DeliveryContext<'_>,
+    context: &DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
     verdict: Verdict,
 ) -> Retriable {
@@ -184,7 +181,7 @@ async fn try_settle(
 }
 
 /// Returns `true` if the delivery can still be settled. Otherwise logs and reports it as lost.
-fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
+fn check_not_lost(context: &DeliveryContext<'_>, delivery: &dyn Delivery) -> bool {
     let is_lost = delivery.is_lost();
     if is_lost {
         warn_of_lost(context, "its channel is gone");
@@ -195,7 +192,7 @@ fn check_not_lost(context: DeliveryContext<'_>, delivery: &dyn Delivery) -> bool
 
 /// Returns the error and the delivery if another settlement can be tried. Returns `None` if the delivery was
 /// settled or lost, and logs a warning for a loss.
-fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
+fn into_retriable(context: &DeliveryContext<'_>, settled: Result<(), SettleError>) -> Retriable {
     let SettleError { error, delivery } = settled.err()?;
     let error = format_error_chain(&error);
     if delivery.is_none() {
@@ -205,7 +202,7 @@ fn into_retriable(context: DeliveryContext<'_>, settled: Result<(), SettleError>
 }
 
 /// Logs a warning for one lost delivery. The backend logs the loss of the connection itself.
-fn warn_of_lost(context: DeliveryContext<'_>, error: &str) {
+fn warn_of_lost(context: &DeliveryContext<'_>, error: &str) {
     log!(warn, context.job, error, "delivery lost before it was settled: the broker will redeliver the job");
 }
 
@@ -249,7 +246,7 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
     }
 }
 
-async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
+async fn call_dead_letter_hook(context: &DeliveryContext<'_>, dead: DeadLetter) {
     if let Some(hook) = &context.shared.settings.dead_letter_hook
         && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
     {
@@ -259,7 +256,8 @@ async fn call_dead_letter_hook(context: DeliveryContext<'_>, dead: DeadLetter) {
 }
 
 /// Counts and logs a malformed message, and passes it to the dead-letter hook.
-pub(crate) async fn report_malformed(shared: &WorkerShared, queue: &ConsumedQueue, malformed: Malformed) {
+pub(crate) async fn report_malformed(shared: &WorkerShared, queue: usize, malformed: Malformed) {
+    let queue = &shared.settings.queues[queue];
     queue.notify(&Observation::Malformed { queue: queue.name });
     // The reason may quote the message body, so only the hook and the dead letter get it.
     let bytes = malformed.body.len();

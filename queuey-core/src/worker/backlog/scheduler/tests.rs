@@ -6,7 +6,6 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::worker::backlog::isolation;
 
 const LIMITS: [usize; 2] = [1, 2];
 
@@ -118,6 +117,7 @@ impl Model {
                         priority,
                         poison_risk,
                         needs_republish,
+                        goes_first: false,
                         overdue_at,
                     },
                     false,
@@ -157,12 +157,13 @@ impl Model {
         }
         let (slot, job) = self.running.remove(index % self.running.len());
         if !job.arrival.needs_republish {
-            return self.scheduler.on_released(slot, self.now);
+            return self.scheduler.on_released(slot);
         }
         if self.is_isolated(&slot) && job.arrival.queue < 2 {
             self.reserved = Some(job.arrival.job_id);
         }
-        self.scheduler.on_republished(slot, self.now);
+        self.scheduler.on_republished(slot.job_id, self.now);
+        self.scheduler.on_released(slot);
         self.published.push(job);
     }
 
@@ -172,17 +173,18 @@ impl Model {
         }
         let job = self.published.remove(index % self.published.len());
         let overdue_at = self.now + Duration::from_secs(900);
-        let first = self.scheduler.republishes.is_expected(job.arrival.job_id);
+        let first = job.arrival.queue < 2 && self.scheduler.expected.contains_key(&job.arrival.job_id);
         self.arrive(Arrival { needs_republish: false, overdue_at, ..job.arrival }, first);
     }
 
     fn advance(&mut self, time: Duration) {
         self.now += time;
-        if let Some(job_id) = self.scheduler.end_long_isolation(self.now) {
-            assert!(self.running.iter().any(|(slot, _)| slot.is_isolated() && slot.job_id == job_id));
+        if let Some(job_id) = self.scheduler.on_timer(self.now, |job| job.lost.get()) {
+            let runs = self.running.iter().any(|(slot, _)| slot.is_isolated() && slot.job_id == job_id);
+            assert!(runs || self.reserved.take() == Some(job_id));
             self.isolation_expired = Some(job_id);
         }
-        let groups = self.scheduler.on_timer(self.now, |job| job.lost.get());
+        let groups = self.scheduler.backlog.take_overdue(self.now);
         for group in &groups {
             assert!(group.windows(2).all(|pair| pair[0].number < pair[1].number), "out of order: {group:?}");
             assert!(group.iter().any(|job| job.arrival.overdue_at <= self.now));
@@ -192,22 +194,19 @@ impl Model {
             let left = self.waiting.iter().filter(|job| job.arrival.queue == queue);
             assert!(left.clone().all(|job| job.lost.get()), "not all of the queue went back");
         }
-        if self.scheduler.reserved.is_none() {
+        if self.reserved.is_some_and(|job_id| !self.scheduler.expected.contains_key(&job_id)) {
             self.reserved = None;
         }
     }
 
     fn start_all(&mut self) {
-        while let Some((item, SlotGrant { slot, .. })) = self.scheduler.next(self.now, |job| job.lost.get()) {
+        while let Some((item, slot)) = self.scheduler.next(self.now, |job| job.lost.get()) {
             self.check(&item, &slot);
             self.waiting.retain(|job| job.number != item.number);
             self.running.push((slot, item));
             self.started += 1;
         }
         self.check_that_nothing_else_may_start();
-        if self.scheduler.reserved.is_none() {
-            self.reserved = None;
-        }
     }
 
     fn is_isolated(&self, slot: &Slot) -> bool {
@@ -235,7 +234,7 @@ impl Model {
         let is_suspect = job.arrival.poison_risk == PoisonRisk::Suspect;
         assert_eq!(slot.is_isolated(), is_suspect && self.running.is_empty());
         assert!(
-            !is_suspect || slot.is_isolated() || self.now - self.start >= isolation::ISOLATION_WAIT_TIMEOUT,
+            !is_suspect || slot.is_isolated() || self.now - self.start >= ISOLATION_WAIT_TIMEOUT,
             "not alone"
         );
         let key = |job: &Job| {
@@ -287,9 +286,15 @@ impl Model {
     }
 
     fn count_dropped(&mut self) {
-        let left: usize = self.scheduler.clear().iter().map(Vec::len).sum();
+        let left: usize = self.scheduler.backlog.clear().iter().map(Vec::len).sum();
         let lost_and_seen = self.waiting.len() - left;
         self.dropped += lost_and_seen;
+    }
+}
+
+impl Slot {
+    fn is_isolated(&self) -> bool {
+        self.mode == StartMode::Isolated
     }
 }
 
@@ -310,7 +315,7 @@ proptest! {
         let left = model.waiting.len();
         model.count_dropped();
         prop_assert_eq!(model.started + model.returned + left, model.arrived, "lost or doubled");
-        prop_assert!(model.scheduler.slots.is_idle());
+        prop_assert!(model.scheduler.is_idle());
         prop_assert_eq!(model.scheduler.deadline(), None);
     }
 
@@ -331,7 +336,7 @@ proptest! {
         random.shuffle(&mut kinds);
         for (poison_risk, queue) in kinds.into_iter().zip(&queues) {
             let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
-            let arrival = Arrival { job_id, queue: *queue, limit_index: None, priority: 0, poison_risk, needs_republish: false, overdue_at };
+            let arrival = Arrival { job_id, queue: *queue, limit_index: None, priority: 0, poison_risk, needs_republish: false, goes_first: false, overdue_at };
             model.arrive(arrival, false);
         }
         let mut order = VecDeque::new();
@@ -357,12 +362,12 @@ proptest! {
         for (queue, limit_index) in &arrivals {
             let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
             let poison_risk = PoisonRisk::None;
-            model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, overdue_at }, false);
+            model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, goes_first: false, overdue_at }, false);
         }
         let mut order = Vec::new();
-        while let Some((item, SlotGrant { slot, .. })) = model.scheduler.next(model.now, |_| false) {
+        while let Some((item, slot)) = model.scheduler.next(model.now, |_| false) {
             order.push(item.arrival.queue);
-            model.scheduler.on_released(slot, model.now);
+            model.scheduler.on_released(slot);
         }
         prop_assert_eq!(order.len(), arrivals.len());
         for queue in 0..3 {
@@ -387,6 +392,7 @@ fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arri
         priority: 0,
         poison_risk,
         needs_republish,
+        goes_first: false,
         overdue_at,
     }
 }
@@ -419,7 +425,8 @@ fn a_copy_that_arrives_before_its_confirm_gets_the_reserved_slot() {
     assert_eq!(model.running.len(), 1, "the slot is taken until the redelivery is settled");
     let (slot, job) = model.running.remove(0);
     model.reserved = Some(job.arrival.job_id);
-    model.scheduler.on_republished(slot, model.now);
+    model.scheduler.on_republished(slot.job_id, model.now);
+    model.scheduler.on_released(slot);
     model.start_all();
     assert!(model.running.len() == 1 && model.running[0].0.is_isolated());
 }
@@ -480,17 +487,63 @@ fn a_suspect_gets_its_turn_on_a_throttled_queue() {
             priority: 0,
             poison_risk,
             needs_republish: false,
+            goes_first: false,
             overdue_at,
         };
         scheduler.push(arrival, poison_risk);
     }
     let starts = (0..50).map(|round| {
         let now = start + pause * round;
-        let (item, SlotGrant { slot, .. }) = scheduler.next(now, |_| false).expect("nothing runs");
-        scheduler.throttle(0, now + pause);
+        let (item, slot) = scheduler.next(now, |_| false).expect("nothing runs");
+        scheduler.backlog.throttle(0, now + pause);
         assert!(scheduler.next(now, |_| false).is_none());
-        scheduler.on_released(slot, now);
+        scheduler.on_released(slot);
         item
     });
     assert!(starts.take(20).any(|poison_risk| poison_risk == PoisonRisk::Suspect));
+}
+
+#[test]
+fn a_copy_starts_only_after_its_original_is_settled() {
+    for queue in [0, 2] {
+        let mut model = Model::new(4, 10);
+        let original = arrival(queue, PoisonRisk::Redelivered, true);
+        model.arrive(original, false);
+        model.start_all();
+        model.arrive(Arrival { needs_republish: false, ..original }, queue == 0);
+        assert!(model.scheduler.next(model.now, |_| false).is_none());
+        model.apply(&Event::Ends { index: 0 });
+        assert_eq!(model.started, 2);
+    }
+}
+
+#[test]
+fn after_a_timed_out_wait_suspects_skip_the_wait_for_five_minutes() {
+    let mut model = Model::new(8, 10);
+    model.arrive(arrival(0, PoisonRisk::None, false), false);
+    model.start_all();
+    for (arrives, seconds, started) in
+        [(true, 59, 1), (false, 1, 2), (true, 299, 3), (true, 1, 4), (true, 59, 4)]
+    {
+        if arrives {
+            model.arrive(arrival(0, PoisonRisk::Suspect, false), false);
+            model.start_all();
+        }
+        model.apply(&Event::Passes { seconds });
+        assert_eq!(model.started, started);
+    }
+}
+
+#[test]
+fn ordinary_jobs_get_as_much_time_as_a_suspect_took() {
+    let mut model = Model::new(1, 10);
+    (0..2).for_each(|_| model.arrive(arrival(0, PoisonRisk::Suspect, false), false));
+    model.start_all();
+    (0..9).for_each(|_| model.arrive(arrival(0, PoisonRisk::None, false), false));
+    let isolated = [3, 1, 1, 1].map(|seconds| {
+        model.apply(&Event::Passes { seconds });
+        model.apply(&Event::Ends { index: 0 });
+        model.running[0].0.is_isolated()
+    });
+    assert_eq!(isolated, [false, false, false, true]);
 }

@@ -1,44 +1,25 @@
-//! Applies requested pauses to the consumers and the executor.
+//! Applies requested pauses to the consumers and the executor, and suspends quorum queues for an isolation.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 use tracing::info;
+use uuid::Uuid;
 
 use crate::{
-    backend::{Backend, DeliveryStream},
+    backend::Backend,
     clock,
     error::Result,
     observe::Observation,
     pause::Pause,
+    queue::QueueKind,
     worker::{
         pause::state::Pauses,
-        receive::{Consumers, ReceiveResult},
+        receive::Consumers,
+        run::executor::Executor,
         settings::{ConsumedQueue, Settings},
     },
 };
-
-/// Operations of the executor that a pause needs. It is a trait because the executor depends on this module:
-/// a job that hits a rate limit pauses its queue.
-pub(crate) trait Pausable {
-    /// Stops starting jobs of a queue. Its pending deliveries stay in the backlog.
-    fn pause(&mut self, queue: usize);
-
-    /// Lets jobs of a queue start again.
-    fn resume(&mut self, queue: usize);
-
-    /// Accepts the messages that a consumer had buffered when it was cancelled.
-    fn accept_buffered(&mut self, batch: &mut Vec<ReceiveResult>) -> Result<()>;
-
-    /// Republishes all deliveries of a queue that wait in the backlog.
-    fn republish_pending(&mut self, queue: usize);
-
-    /// Republishes the deliveries that a cancelled consumer still receives.
-    fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream);
-
-    /// Returns the run time of the oldest running job. Returns `None` if no job runs, or if runs are untimed.
-    fn longest_run_time(&self) -> Option<Duration>;
-}
 
 /// Tracker of the applied pauses, which brings them in line with the requested ones. On drop, it reports all
 /// paused queues as resumed to the observers.
@@ -51,18 +32,24 @@ pub(crate) struct PauseReconciler {
     applied: Vec<Option<Pause>>,
     /// Time at which the first timed pause ends.
     next_expiry: Option<Instant>,
+    /// Queues whose consumers are cancelled while the job `isolated` runs.
+    suspended: BTreeSet<usize>,
+    isolated: Option<Uuid>,
 }
 
 impl PauseReconciler {
     /// Creates the reconciler, and applies the pauses that were requested before the worker started.
-    pub(crate) fn begin(
-        settings: Arc<Settings>,
-        requested: Arc<Pauses>,
-        executor: &mut impl Pausable,
-    ) -> Self {
+    pub(crate) fn begin(settings: Arc<Settings>, requested: Arc<Pauses>, executor: &mut Executor) -> Self {
         let applied = vec![None; settings.queues.len()];
-        let mut reconciler =
-            PauseReconciler { settings, requested, applied_revision: u64::MAX, applied, next_expiry: None };
+        let mut reconciler = PauseReconciler {
+            settings,
+            requested,
+            applied_revision: u64::MAX,
+            applied,
+            next_expiry: None,
+            suspended: BTreeSet::new(),
+            isolated: None,
+        };
         for queue in reconciler.refresh() {
             reconciler.pause(queue, executor);
         }
@@ -93,7 +80,7 @@ impl PauseReconciler {
         &mut self,
         backend: &Arc<dyn Backend>,
         consumers: &mut Consumers,
-        executor: &mut impl Pausable,
+        executor: &mut Executor,
     ) -> Result<()> {
         let has_expired = self.next_expiry.is_some_and(|next_expiry| next_expiry <= Instant::now());
         if self.applied_revision == self.requested.revision() && !has_expired {
@@ -104,20 +91,54 @@ impl PauseReconciler {
         }
         for queue in self.refresh() {
             if self.is_paused(queue) {
-                let (mut received, rest) = consumers.close(queue);
-                // Pause first, so that the buffered deliveries can't start.
-                executor.pause(queue);
-                executor.accept_buffered(&mut received)?;
-                rest.into_iter().for_each(|rest| executor.republish_remaining(queue, rest));
+                cancel_consumers(queue, consumers, executor)?;
                 self.pause(queue, executor);
             } else {
                 let consumed = &self.settings.queues[queue];
                 info!(queue = consumed.name, "queue resumed");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
-                executor.resume(queue);
+                executor.scheduler.backlog.set_paused(queue, false);
+                if !self.suspended.contains(&queue) {
+                    consumers.reopen(backend, &self.settings, queue);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the other suspects of quorum queues on the broker during an isolation, and then lets the
+    /// isolated job run.
+    ///
+    /// After a crash, a quorum queue raises the count of every unacknowledged job. Suspects that waited in
+    /// this worker would therefore reach their limit together with the poison job.
+    pub(crate) fn protect_suspects(
+        &mut self,
+        backend: &Arc<dyn Backend>,
+        consumers: &mut Consumers,
+        executor: &mut Executor,
+    ) -> Result<()> {
+        if self.isolated != executor.scheduler.isolated_job() {
+            self.isolated = executor.scheduler.isolated_job();
+            for queue in
+                std::mem::take(&mut self.suspended).into_iter().filter(|queue| !self.is_paused(*queue))
+            {
                 consumers.reopen(backend, &self.settings, queue);
             }
         }
+        if self.isolated.is_none() {
+            return Ok(());
+        }
+        for (queue, consumed) in self.settings.queues.iter().enumerate() {
+            // The isolated job's own queue may have suspects in transit.
+            let is_own = executor.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
+            let is_at_risk = is_own || executor.scheduler.backlog.suspect_count(queue) > 0;
+            if is_at_risk && consumed.config.kind == QueueKind::Quorum && self.suspended.insert(queue) {
+                cancel_consumers(queue, consumers, executor)?;
+                let suspects = executor.scheduler.backlog.take_suspects(|(job, _)| job.queue == queue);
+                executor.requeue_tasks.republish_all(suspects);
+            }
+        }
+        executor.isolation_gate.take_if(|_| executor.requeue_tasks.is_empty());
         Ok(())
     }
 
@@ -134,14 +155,14 @@ impl PauseReconciler {
 
     /// Reports a pause and applies it to the executor. Republishes the queue's backlog unless the pause is
     /// short.
-    fn pause(&self, queue: usize, executor: &mut impl Pausable) {
+    fn pause(&self, queue: usize, executor: &mut Executor) {
         let Some(pause) = &self.applied[queue] else { return };
         let (consumed, now) = (&self.settings.queues[queue], clock::now_ms());
         info!(queue = consumed.name, "queue {}", pause.told(now));
         consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: true });
-        executor.pause(queue);
+        executor.scheduler.backlog.set_paused(queue, true);
         if !can_wait_in_backlog(pause, consumed, now) {
-            executor.republish_pending(queue);
+            executor.requeue_tasks.republish_all(executor.scheduler.backlog.take(queue));
         }
     }
 }
@@ -153,6 +174,13 @@ impl Drop for PauseReconciler {
             queue.notify(&Observation::Paused { queue: queue.name, is_paused: false });
         }
     }
+}
+
+/// Cancels the consumers of a queue. Accepts their buffered messages, and republishes those in transit.
+fn cancel_consumers(queue: usize, consumers: &mut Consumers, executor: &mut Executor) -> Result<()> {
+    let (mut received, rest) = consumers.close(queue);
+    rest.into_iter().for_each(|rest| executor.requeue_tasks.republish_remaining(queue, rest));
+    executor.accept_all(&mut received)
 }
 
 /// Returns `true` if the pause ends within a quarter of the ack timeout, so that deliveries can stay in the

@@ -1,0 +1,86 @@
+//! The worker's bound on the deliveries of one queue.
+//!
+//! The broker's prefetch can't replace this bound, because it applies to one consumer. Each resume and each
+//! reconnect creates a consumer with a full prefetch, while the earlier deliveries still wait, run or settle.
+//!
+//! The permits of running jobs stay with the executor, so that threads don't compete for the counters.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+    task::{Context, Poll},
+};
+
+use futures_util::task::AtomicWaker;
+
+/// Maximum number of unsettled deliveries of a queue, as a multiple of its prefetch.
+const MAX_UNSETTLED_FACTOR: usize = 4;
+
+/// Counts of the unsettled deliveries of one queue.
+#[derive(Default)]
+pub(crate) struct Prefetch {
+    pub(crate) limit: usize,
+    /// Number of deliveries that wait or run.
+    active: AtomicUsize,
+    /// Number of deliveries that wait, run or settle.
+    unsettled: AtomicUsize,
+    waker: AtomicWaker,
+}
+
+/// Permit for one unsettled delivery of a queue; released on drop.
+pub(crate) struct PrefetchPermit {
+    prefetch: Arc<Prefetch>,
+    is_active: bool,
+}
+
+impl Prefetch {
+    pub(crate) fn new(limit: u16) -> Arc<Self> {
+        Arc::new(Prefetch { limit: limit.into(), ..Prefetch::default() })
+    }
+
+    /// Returns `Ready` if the worker may accept another delivery.
+    pub(crate) fn poll_free(&self, cx: &Context<'_>) -> Poll<()> {
+        if self.is_full() {
+            self.waker.register(cx.waker());
+            // A permit may have been released before the waker was registered.
+            if self.is_full() {
+                return Poll::Pending;
+            }
+        }
+        Poll::Ready(())
+    }
+
+    /// Counts one more delivery, even if the limit is reached.
+    pub(crate) fn acquire(self: &Arc<Self>) -> PrefetchPermit {
+        self.active.fetch_add(1, SeqCst);
+        self.unsettled.fetch_add(1, SeqCst);
+        PrefetchPermit { prefetch: self.clone(), is_active: true }
+    }
+
+    fn is_full(&self) -> bool {
+        self.active.load(SeqCst) >= self.limit
+            || self.unsettled.load(SeqCst) >= self.limit * MAX_UNSETTLED_FACTOR
+    }
+}
+
+impl PrefetchPermit {
+    /// Makes room for another delivery, so that a slow settlement doesn't block the queue.
+    pub(crate) fn begin_settling(&mut self) {
+        if std::mem::take(&mut self.is_active)
+            && self.prefetch.active.fetch_sub(1, SeqCst) == self.prefetch.limit
+        {
+            self.prefetch.waker.wake();
+        }
+    }
+}
+
+impl Drop for PrefetchPermit {
+    fn drop(&mut self) {
+        self.begin_settling();
+        if self.prefetch.unsettled.fetch_sub(1, SeqCst) == self.prefetch.limit * MAX_UNSETTLED_FACTOR {
+            self.prefetch.waker.wake();
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The task that runs the pipeline, and the executor's record of its job.
+//!
+//! Each running job has its own task, so it can be aborted individually, and an uncaught panic affects only
+//! that job. Tasks are reused, because a spawn takes longer than a short job.
+//!
+//! A runner gets each job from the executor, at the cost of one wake-up. If runners took jobs from the backlog
+//! without yielding, a handler that blocks its thread would also block the task that the previous job woke.
+
+use std::sync::Arc;
+
+use tokio::task::JoinHandle;
+use tracing::{Instrument, Span, error};
+use uuid::Uuid;
+
+use crate::worker::{
+    backlog::scheduler::Slot,
+    delivery::{Execution, InFlight},
+    prefetch::PrefetchPermit,
+    run::{
+        mailbox::Mailbox,
+        pipeline::{Disposition, IsolationGate, Pipeline, Progress},
+    },
+    shared::WorkerShared,
+};
+
+/// Task that runs one job after the other; aborted on drop.
+pub(super) struct Runner {
+    /// Holds at most one job, because only an idle runner gets a job.
+    pub(super) mailbox: Arc<Mailbox<(Execution, Option<IsolationGate>, Span)>>,
+    pub(super) task: JoinHandle<()>,
+    pub(super) in_flight: Arc<InFlight>,
+    /// `None` while the runner is idle.
+    pub(super) job: Option<AssignedJob>,
+}
+
+/// Resources of a job that the executor holds until the runner reports its [`Progress`].
+pub(super) struct AssignedJob {
+    pub(super) job_id: Uuid,
+    pub(super) queue: usize,
+    /// `None` once the job settles.
+    pub(super) slot: Option<Slot>,
+    pub(super) permit: PrefetchPermit,
+    /// Span that the settlement of an aborted job is recorded in; `Span::none()` without a propagator.
+    pub(super) trace_span: Span,
+}
+
+/// Guard that reports the end of a job on drop, also after an abort or a panic.
+struct EndGuard<'a>(&'a Pipeline, Progress);
+
+impl Runner {
+    /// Spawns an idle runner that reports to `progress` under the key `runner`.
+    pub(super) fn spawn(
+        shared: Arc<WorkerShared>,
+        runner: usize,
+        progress: Arc<Mailbox<(usize, Progress)>>,
+    ) -> Self {
+        let in_flight = Arc::new(InFlight::new(shared.shutdown.clone()));
+        let pipeline = Pipeline { shared, in_flight: in_flight.clone(), runner, progress };
+        let mailbox = Arc::new(Mailbox::new());
+        Runner { task: tokio::spawn(run_jobs(pipeline, mailbox.clone())), mailbox, in_flight, job: None }
+    }
+
+    /// Aborts the task at its next await. Returns `true` if that drops a job which the task has yet to
+    /// receive, and whose end the task therefore never reports.
+    pub(super) fn abort(&self) -> bool {
+        self.task.abort();
+        !self.mailbox.take(Vec::new()).is_empty()
+    }
+}
+
+async fn run_jobs(pipeline: Pipeline, mailbox: Arc<Mailbox<(Execution, Option<IsolationGate>, Span)>>) {
+    loop {
+        let (execution, gate, span) = mailbox.wait_for(Vec::pop).await;
+        // The executor must learn of a job's end only after the delivery and the span were dropped.
+        let mut end = EndGuard(&pipeline, Progress::Died);
+        // Instrumenting copies the whole future.
+        let disposition = match span.is_disabled() {
+            true => pipeline.execute(execution, gate).await,
+            false => pipeline.execute(execution, gate).instrument(span).await,
+        };
+        end.finish(disposition);
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.abort();
+    }
+}
+
+impl EndGuard<'_> {
+    fn finish(&mut self, disposition: Disposition) {
+        self.1 = Progress::Done(self.0.shared.shutdown.is_cancelled().then_some(disposition));
+    }
+}
+
+impl Drop for EndGuard<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            error!("the worker itself panicked; the job is requeued");
+        }
+        self.0.report(self.1);
+    }
+}

@@ -1,0 +1,80 @@
+//! Settles the jobs that this worker has no handler for.
+
+use std::time::Duration;
+
+use crate::{
+    backend::{Delivery, Settlement},
+    clock,
+    dead_letter::DeadLetterCause,
+    duration::format_short,
+    worker::{
+        log::log,
+        settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
+        shared::WorkerShared,
+    },
+};
+
+/// First and longest delay before a job without a handler is delivered again.
+const UNHANDLED_DELAY_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(320));
+
+/// Defers a job without a handler, because a deploy may be running. After the time limit the job becomes a
+/// dead letter.
+pub(super) async fn defer_unhandled(shared: &WorkerShared, queue: usize, delivery: Box<dyn Delivery>) {
+    let envelope = delivery.envelope();
+    let job_type = envelope.job_type.clone();
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    let queue = context.queue;
+    let reason = format!("no handler for job `{job_type}` in this worker");
+    let now = clock::now_ms();
+    // Time spent behind other jobs in the queue does not count as waiting for a handler.
+    let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
+    let since = envelope.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
+    let waited = Duration::from_millis(now.saturating_sub(since));
+    // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any
+    // worker.
+    let may_wait =
+        !job_type.is_empty() && shared.settings.registry.iter().any(|handler| handler.queue == queue.name);
+    let delay = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
+    let verdict = match delay {
+        Some(delay) => {
+            if shared.unhandled_warnings.should_warn(&job_type) {
+                log!(
+                    warn,
+                    context.job,
+                    "this worker has no handler for the job: it waits up to {} for a worker with a handler, and then becomes a dead letter",
+                    format_short(shared.settings.handler_wait)
+                );
+            }
+            let next = envelope.unhandled(since, queue.config.deferral_priority());
+            Verdict { settlement: Settlement::Defer { next, delay }, reason }
+        }
+        None => Verdict::dead(DeadLetterCause::NoHandler, reason),
+    };
+    apply_verdict(&context, delivery, verdict).await;
+}
+
+/// Returns the next delay of a job without a handler. The delay doubles as `waited` grows, within
+/// [`UNHANDLED_DELAY_RANGE`]. Returns `None` once `waited` reaches `limit`.
+fn unhandled_delay(waited: Duration, limit: Duration) -> Option<Duration> {
+    let mut delay = UNHANDLED_DELAY_RANGE.0;
+    while delay * 2 <= waited && delay < UNHANDLED_DELAY_RANGE.1 {
+        delay *= 2;
+    }
+    (waited < limit).then_some(delay)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_without_a_handler_gets_growing_delays_until_the_limit() {
+        let (mut waited, mut delays) = (Duration::ZERO, Vec::new());
+        while let Some(delay) = unhandled_delay(waited, Duration::from_secs(900)) {
+            delays.push(delay.as_secs());
+            waited += delay;
+        }
+        assert_eq!(delays, [5, 5, 10, 20, 40, 80, 160, 320, 320]);
+        assert_eq!(unhandled_delay(Duration::ZERO, Duration::ZERO), None);
+    }
+}
