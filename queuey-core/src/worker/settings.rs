@@ -1,7 +1,7 @@
 //! Settings of a worker: everything that `build()` has resolved, and that stays the same while the worker
 //! runs.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::atomic::AtomicBool, time::Duration};
 
 use crate::{
     backend::Delivery,
@@ -49,6 +49,8 @@ pub(crate) struct ConsumedQueue {
     pub(crate) name: &'static str,
     pub(crate) config: QueueConfig,
     pub(crate) counters: Counters,
+    /// True while the consumers are cancelled for the isolation of a suspected poison job.
+    pub(crate) is_suspended: AtomicBool,
     /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
 }
@@ -56,7 +58,7 @@ pub(crate) struct ConsumedQueue {
 impl ConsumedQueue {
     pub(crate) fn new(name: &'static str, config: QueueConfig, observers: &Observers) -> Self {
         let observers = observers.within(Scope::Queue(name));
-        ConsumedQueue { name, config, counters: Counters::default(), observers }
+        ConsumedQueue { name, config, counters: Counters::default(), is_suspended: false.into(), observers }
     }
 
     /// Reports an event to the queue's counters and observers. Events of a job go through `DeliveryContext`.

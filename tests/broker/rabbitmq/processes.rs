@@ -245,9 +245,7 @@ async fn a_poison_job_is_a_dead_letter_with_retry_in_place() {
 }
 
 async fn run_a_poison_job(scene: Scene) {
-    // A quorum queue counts each crash for all prefetched jobs, so the jobs behind the poison job would become
-    // dead letters, too.
-    let aborting = if scene.in_place_limit.is_some() { 9 } else { 4 };
+    let aborting = 4;
     let how = |number| if number == aborting { "Aborts".into() } else { serde_json::json!({"IsSlow": 700}) };
     scene.enqueue(10, how).await;
     let admin = Admin::new(&scene.url);

@@ -1,6 +1,9 @@
 //! Applies requested pauses to the consumers and the executor, and suspends quorum queues for an isolation.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 use tracing::info;
@@ -32,8 +35,7 @@ pub(crate) struct PauseReconciler {
     applied: Vec<Option<Pause>>,
     /// Time at which the first timed pause ends.
     next_expiry: Option<Instant>,
-    /// Queues whose consumers are cancelled while the job `isolated` runs.
-    suspended: BTreeSet<usize>,
+    /// Job for whose isolation queues are suspended. `None` if no job is isolated.
     isolated: Option<Uuid>,
 }
 
@@ -47,7 +49,7 @@ impl PauseReconciler {
             applied_revision: u64::MAX,
             applied,
             next_expiry: None,
-            suspended: BTreeSet::new(),
+
             isolated: None,
         };
         for queue in reconciler.refresh() {
@@ -98,7 +100,7 @@ impl PauseReconciler {
                 info!(queue = consumed.name, "queue resumed");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
                 executor.scheduler.backlog.set_paused(queue, false);
-                if !self.suspended.contains(&queue) {
+                if !consumed.is_suspended.load(Relaxed) {
                     consumers.reopen(backend, &self.settings, queue);
                 }
             }
@@ -119,10 +121,10 @@ impl PauseReconciler {
     ) -> Result<()> {
         if self.isolated != executor.scheduler.isolated_job() {
             self.isolated = executor.scheduler.isolated_job();
-            for queue in
-                std::mem::take(&mut self.suspended).into_iter().filter(|queue| !self.is_paused(*queue))
-            {
-                consumers.reopen(backend, &self.settings, queue);
+            for (queue, consumed) in self.settings.queues.iter().enumerate() {
+                if consumed.is_suspended.swap(false, Relaxed) && !self.is_paused(queue) {
+                    consumers.reopen(backend, &self.settings, queue);
+                }
             }
         }
         if self.isolated.is_none() {
@@ -132,7 +134,10 @@ impl PauseReconciler {
             // The isolated job's own queue may have suspects in transit.
             let is_own = executor.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
             let is_at_risk = is_own || executor.scheduler.backlog.suspect_count(queue) > 0;
-            if is_at_risk && consumed.config.kind == QueueKind::Quorum && self.suspended.insert(queue) {
+            if is_at_risk
+                && consumed.config.kind == QueueKind::Quorum
+                && !consumed.is_suspended.swap(true, Relaxed)
+            {
                 cancel_consumers(queue, consumers, executor)?;
                 let suspects = executor.scheduler.backlog.take_suspects(|(job, _)| job.queue == queue);
                 executor.requeue_tasks.republish_all(suspects);
