@@ -8,7 +8,7 @@ use lapin::{
     types::{FieldTable, ShortString},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::{
     amqp::{
@@ -47,6 +47,7 @@ impl Consumer {
             let attached = signals.lost.run_until_cancelled(attaching).await;
             match attached.unwrap_or_else(|| Err(OpenError::Lost("the connection is closed".to_owned()))) {
                 Ok((sender, receiver)) => {
+                    info!(queue = target.queue(), "retrying in place");
                     let ended = receiver.ended.clone();
                     return Ok((Consumer::Link(receiver), Acks::Link(sender), ended));
                 }
