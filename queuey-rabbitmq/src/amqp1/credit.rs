@@ -26,11 +26,6 @@ impl Credit {
         self.unsettled = self.unsettled.saturating_sub(1);
     }
 
-    /// Returns the most settlements to write at once. With more, broker and worker would take turns idling.
-    pub(super) fn max_batch(&self) -> usize {
-        self.prefetch as usize / 3
-    }
-
     /// Makes all later grants zero.
     pub(super) fn stop(&mut self) {
         self.prefetch = 0;

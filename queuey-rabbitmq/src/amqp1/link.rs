@@ -152,17 +152,13 @@ impl Link {
         }
     }
 
-    /// Takes commands until the batch is full or none arrives after a yield. Each frame costs the broker an
-    /// entry in its log.
+    /// Takes commands until none arrives after a yield. Each frame costs the broker an entry in its log.
     async fn collect(&mut self, first: Command, commands: &mut mpsc::UnboundedReceiver<Command>) {
         let mut next = Some(first);
         while let Some(command) = next {
             match command {
                 Command::Settle(id, outcome) => self.settle(id, outcome),
                 Command::Flush(reply) => self.wanted_echo.get_or_insert_default().flushes.push(reply),
-            }
-            if self.settled.len() >= self.credit.max_batch() {
-                return;
             }
             if commands.is_empty() {
                 tokio::task::yield_now().await;
