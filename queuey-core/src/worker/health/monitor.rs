@@ -1,7 +1,7 @@
 //! Collects the facts from which a worker's health is evaluated.
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -66,7 +66,9 @@ impl HealthMonitor {
         let (phase, total) = (self.phase(now), self.settings.concurrency);
         let full_for = (stats.in_flight >= total as u64).then(|| lasted(Problem::SlotsFull));
         let queues = self.settings.queues.iter().zip(self.pauses.current()).map(|(queue, pause)| {
-            let needs_consumer = pause.is_none() && matches!(phase, Phase::Working { .. });
+            let needs_consumer = pause.is_none()
+                && !queue.is_suspended.load(Relaxed)
+                && matches!(phase, Phase::Working { .. });
             let recent = runs_between(baseline, &stats, queue.name);
             let facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
