@@ -65,6 +65,7 @@ pub struct JobContext {
     pub correlation_id: Option<Arc<str>>,
     /// Key-value pairs that were sent with the payload.
     pub metadata: Arc<BTreeMap<String, String>>,
+    pub(crate) payload: Option<Arc<str>>,
     signals: CancelSignals,
 }
 
@@ -171,6 +172,7 @@ impl JobContext {
             age: envelope.age(),
             correlation_id: envelope.correlation_id.as_deref().map(Arc::from),
             metadata,
+            payload: None,
             signals,
         }
     }
@@ -247,6 +249,11 @@ impl JobContext {
     pub(crate) fn with_soft_deadline(mut self, time: Option<Instant>) -> Self {
         self.signals.soft_deadline = time;
         self
+    }
+
+    /// Returns the job as JSON, for layers. Returns `None` in a worker without layers, and outside a worker.
+    pub fn raw_payload(&self) -> Option<&str> {
+        self.payload.as_deref()
     }
 
     /// Returns `true` if `max_attempts` allows no further attempt. An earlier attempt can also be the last,

@@ -360,6 +360,14 @@ pub enum BuildError {
         /// The job's name.
         job: &'static str,
     },
+    /// A job needs a layer that the worker lacks. For example, a unique job needs `queuey_sqlx::Once`.
+    #[error("job `{job}` needs the layer `{layer}`: add it with `.layer(...)`")]
+    MissingLayer {
+        /// The job's name.
+        job: &'static str,
+        /// The layer's name.
+        layer: &'static str,
+    },
 }
 
 impl fmt::Debug for BuildError {

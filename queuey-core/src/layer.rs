@@ -5,7 +5,7 @@
 
 use std::{fmt, future::Future, sync::Arc};
 
-use crate::{BoxFuture, context::JobContext, job_error::JobResult};
+use crate::{BoxFuture, context::JobContext, dead_letter::DeadLetter, job_error::JobResult};
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
 ///
@@ -30,6 +30,19 @@ use crate::{BoxFuture, context::JobContext, job_error::JobResult};
 pub trait Layer: Send + Sync + 'static {
     /// Wraps one run of a job. Call `next.run(ctx)` to run the inner layers and the handler.
     fn call(&self, ctx: JobContext, next: Next) -> impl Future<Output = JobResult> + Send;
+
+    /// Runs before the worker publishes a dead letter, even if the job never reached [`call`](Self::call).
+    /// It precedes the [`DeadLetterHook`](crate::DeadLetterHook), and has the same limits. Does nothing by
+    /// default.
+    fn before_dead_letter(&self, dead: &DeadLetter) -> impl Future<Output = ()> + Send {
+        let _ = dead;
+        async {}
+    }
+
+    /// Returns the name by which a library can [require](crate::require_layer) this layer. Default: `None`.
+    fn layer_name(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 /// Functions and closures are layers: `.layer(async |ctx: JobContext, next: Next| next.run(ctx).await)`.
@@ -82,10 +95,20 @@ impl fmt::Debug for Next {
 /// Dyn-compatible version of [`Layer`].
 pub(crate) trait ErasedLayer: Send + Sync {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult>;
+    fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
+    fn name(&self) -> Option<&'static str>;
 }
 
 impl<L: Layer> ErasedLayer for L {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult> {
         Box::pin(async move { self.call(ctx, next).await })
+    }
+
+    fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()> {
+        Box::pin(self.before_dead_letter(dead))
+    }
+
+    fn name(&self) -> Option<&'static str> {
+        self.layer_name()
     }
 }

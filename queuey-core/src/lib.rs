@@ -41,6 +41,7 @@ mod context;
 mod handler;
 mod extract;
 mod layer;
+mod required_layers;
 mod worker;
 mod memory;
 #[doc(hidden)]
@@ -66,6 +67,7 @@ pub use pause::Pause;
 pub use producer::{Batch, EnqueueOptions, Producer};
 pub use queue::{DEFAULT_MAX_PRIORITY, MAX_DELAY, QueueConfig, QueueKind, QueueName, QueueSet, QueueSets};
 pub use rate::Rate;
+pub use required_layers::require_layer;
 pub use retry::{Backoff, Jitter, RetryDecision, RetryPolicy};
 pub use trace_context::TraceContext;
 pub use worker::{Counts, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};

@@ -96,6 +96,20 @@ impl EnqueueOptions {
         Self { job_id: Some(id), ..self }
     }
 
+    /// Returns the checked envelope of a job and its delay, for storing the job and publishing it later.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Envelope::new`], and [`Error::InvalidOption`].
+    pub fn into_envelope<J: Job>(self, job: &J) -> Result<(Envelope, Duration)> {
+        let (envelope, delay) = match self.apply(job) {
+            (envelope, PublishMode::Now) => (envelope?, Duration::ZERO),
+            (envelope, PublishMode::After(delay) | PublishMode::Deferred(delay)) => (envelope?, delay),
+        };
+        envelope.check()?;
+        Ok((envelope, delay))
+    }
+
     /// Returns the job as an envelope with these options, and the delay to publish it with.
     pub(super) fn apply<J: Job>(self, job: &J) -> (Result<Envelope>, PublishMode) {
         let when = self.when.resolve();

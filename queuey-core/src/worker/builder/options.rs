@@ -25,6 +25,7 @@ use crate::{
     propagator::Propagation,
     queue::{QueueConfig, QueueSet},
     recurring::ScheduledJob,
+    required_layers::register_layers,
     retry::RetryPolicy,
     worker::{
         builder::{
@@ -150,6 +151,10 @@ impl WorkerOptions {
             let added = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
+            for handler in registry.iter().filter(|handler| names.contains(&handler.queue)) {
+                let layers = self.layers.iter().filter_map(|layer| layer.name()).collect();
+                errors.extend(register_layers(handler.queue, handler.job, layers));
+            }
             check_retry_delays(&queues, &registry, &mut errors);
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
             errors.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);

@@ -98,6 +98,7 @@ fn prepare(
     let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
     ctx.redeliveries = redelivery_count(delivery);
     let layers = &context.shared.settings.layers;
+    ctx.payload = (!layers.is_empty()).then(|| envelope.payload.get().into());
     match registered.timeout {
         None if layers.is_empty() => job.run(ctx),
         timeout => Next::new(layers.clone(), Box::new(move |ctx| run_handler(job, ctx, timeout))).run(ctx),

@@ -247,6 +247,12 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
 }
 
 async fn call_dead_letter_hook(context: &DeliveryContext<'_>, dead: DeadLetter) {
+    for layer in context.shared.settings.layers.iter() {
+        if let Some(trouble) = run_hook(|| layer.dead_letter(&dead)).await {
+            context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
+            log!(error, context.job, "a layer's `before_dead_letter` {trouble}; continuing without it");
+        }
+    }
     if let Some(hook) = &context.shared.settings.dead_letter_hook
         && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
     {
