@@ -22,6 +22,8 @@ mod start_up;
 mod in_place;
 mod knobs;
 mod observed;
+#[cfg(feature = "outbox")]
+mod outbox;
 mod scan;
 mod soak;
 mod memory;

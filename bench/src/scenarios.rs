@@ -25,7 +25,7 @@ pub(crate) enum Run {
 use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
-pub(crate) const SCENARIOS: [Scenario; 23] = [
+pub(crate) const SCENARIOS: [Scenario; 23 + cfg!(feature = "outbox") as usize] = [
     scenario("consume-defaults", "a no-op handler, with the default settings", OnABroker(consume::defaults)),
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
@@ -49,6 +49,8 @@ pub(crate) const SCENARIOS: [Scenario; 23] = [
         OnABroker(observed::consume),
     ),
     scenario("scan", "100,000 dead letters looked at", OnABroker(scan::dead_letters)),
+    #[cfg(feature = "outbox")]
+    scenario("outbox", "the relay, with up to a million rows waiting", OnABroker(crate::outbox::relay)),
     long("soak", "20 minutes of load: its last part beside its first", OnABroker(soak::for_twenty_minutes)),
     scenario("memory", "the memory backend beside a bare tokio program", InMemory(memory::beside_bare_tokio)),
     scenario(

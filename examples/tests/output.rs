@@ -84,6 +84,14 @@ fn priorities_go_first_and_equals_keep_their_order() {
 }
 
 #[test]
+fn outbox_runs_only_committed_jobs_and_one_job_per_key() {
+    assert_lines(
+        run("outbox"),
+        &["order 2 is rolled back", "receipt for order 1", "receipt for order 3", "reindex shop 7"],
+    );
+}
+
+#[test]
 fn many_jobs_have_a_result_each() {
     assert_eq!(run("many"), ["2500 enqueued, 0 to be tried again", "photo 0", "photo 1000", "photo 2000"]);
 }

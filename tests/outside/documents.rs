@@ -102,6 +102,9 @@ mod testing {}
 #[doc = include_str!("../../docs/tracing.md")]
 mod tracing {}
 
+#[doc = include_str!("../../docs/transactions.md")]
+mod transactions {}
+
 #[doc = include_str!("../../docs/troubleshooting.md")]
 mod troubleshooting {}
 

@@ -57,7 +57,7 @@ async fn version(url: &str) -> Option<(u32, u32)> {
 /// Panics if the environment variable named by `required` is set.
 pub(crate) fn skip(required: &str, why: &str) {
     assert!(env::var_os(required).is_none(), "{why}, and {required} is set");
-    report_skipped(&format!("{why} (scripts/test sets up a broker)"));
+    report_skipped(&format!("{why} (scripts/test sets up the servers)"));
 }
 
 fn report_skipped(why: &str) {

@@ -6,6 +6,7 @@
 mod broker;
 mod node;
 mod cluster;
+mod database_server;
 mod proxy;
 mod admin;
 mod graveyard;
@@ -14,6 +15,7 @@ mod rabbit;
 pub use admin::{Admin, Message, QueueState};
 pub use broker::{can_retry_in_place, shared_broker};
 pub use cluster::Cluster;
+pub use database_server::DatabaseServer;
 pub use graveyard::Graveyard;
 pub use node::{Node, NodeOptions, broker_version};
 pub use proxy::{Direction, Fault, Frame, NoFrame, Proxy};

@@ -1,0 +1,57 @@
+//! A worker's claim on a running job.
+
+use sqlx::Pool;
+use tokio::{task::JoinHandle, time::timeout};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::{Instrument, warn};
+
+use crate::{
+    counters::count_once,
+    database::{Database, within},
+    keys::{Key, STORE_TIMEOUT},
+};
+
+/// Guard that renews a claim, and releases the claim on drop.
+///
+/// A separate task does both, so that the release also follows a panic in a layer and an aborted job.
+pub(crate) struct Claim {
+    stop: DropGuard,
+    task: JoinHandle<()>,
+}
+
+impl Claim {
+    pub(crate) fn keep<DB: Database>(pool: Pool<DB>, key: Key, job_type: &'static str) -> Self {
+        let stop = CancellationToken::new();
+        let task = tokio::spawn(renew_and_release(pool, key, job_type, stop.clone()).in_current_span());
+        Claim { stop: stop.drop_guard(), task }
+    }
+
+    /// Releases the claim, and waits for the result. If the release fails, the lease expires.
+    pub(crate) async fn release(self) {
+        drop(self.stop);
+        let _ = self.task.await;
+    }
+}
+
+async fn renew_and_release<DB: Database>(
+    pool: Pool<DB>,
+    key: Key,
+    job_type: &'static str,
+    stop: CancellationToken,
+) {
+    while timeout(key.lifetime / 3, stop.cancelled()).await.is_err() {
+        match within(STORE_TIMEOUT, async { key.renew::<DB>(&mut *pool.acquire().await?).await }).await {
+            Ok(true) => {}
+            Ok(false) => {
+                count_once(job_type, "lease_lost");
+                warn!("the job's lease has expired, so a duplicate may run too: raise `Once::lease`");
+                return;
+            }
+            Err(error) => warn!(%error, "cannot renew the job's lease; retrying"),
+        }
+    }
+    let release = async { key.release::<DB>(&mut *pool.acquire().await?).await };
+    if let Err(error) = within(STORE_TIMEOUT, release).await {
+        warn!(%error, "cannot release the job's claim; its next run may wait until the lease expires");
+    }
+}

@@ -1,0 +1,36 @@
+//! Metrics, written to the `metrics` facade.
+
+use std::time::Duration;
+
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+
+const PUBLISHED: &str = "queuey_outbox_published_total";
+const ERRORS: &str = "queuey_outbox_errors_total";
+const LAG: &str = "queuey_outbox_lag_seconds";
+const SET_ASIDE: &str = "queuey_outbox_set_aside";
+const ONCE: &str = "queuey_once_events_total";
+
+pub(crate) fn describe() {
+    describe_counter!(PUBLISHED, "Outbox rows that the broker confirmed");
+    describe_counter!(ERRORS, "Failed publishes and failed batches of the relay");
+    describe_gauge!(LAG, "Time for which the oldest due outbox row has waited for a relay");
+    describe_gauge!(SET_ASIDE, "Outbox rows that wait for an operator");
+    describe_counter!(ONCE, "Decisions and failures of the Once layer");
+}
+
+pub(crate) fn count_published(rows: usize) {
+    counter!(PUBLISHED).increment(rows as u64);
+}
+
+pub(crate) fn count_error(kind: &'static str) {
+    counter!(ERRORS, "error" => kind).increment(1);
+}
+
+pub(crate) fn set_gauges(lag: Duration, set_aside: u64) {
+    gauge!(LAG).set(lag);
+    gauge!(SET_ASIDE).set(set_aside as f64);
+}
+
+pub(crate) fn count_once(job_type: &'static str, event: &'static str) {
+    counter!(ONCE, "job_type" => job_type, "event" => event).increment(1);
+}

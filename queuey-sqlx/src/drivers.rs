@@ -1,0 +1,131 @@
+//! The three databases.
+
+use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
+
+use crate::{
+    database::{Database, Dialect, Driver, Reply, Value},
+    schema::Schema,
+};
+
+#[cfg(feature = "postgres")]
+impl Dialect for sqlx::Postgres {
+    const SCHEMA: &str = Schema::postgres();
+    const NOW_MS: &str = "(extract(epoch from statement_timestamp()) * 1000)::bigint";
+    // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.
+    // The timeout unlocks the rows of a relay whose machine has vanished.
+    const BEGIN: &str = "begin isolation level read committed; \
+        set local enable_seqscan = off; set local enable_bitmapscan = off; \
+        set local idle_in_transaction_session_timeout = '5min'";
+    const NUMBERS_PARAMETERS: bool = true;
+    const DELETE_EXPIRED: &str = "delete from queuey_once where name = any(array(\
+        select name from queuey_once where expires_at <= NOW_MS limit ? for update skip locked))";
+
+    fn listen<'a>(pool: &'a sqlx::PgPool, wake: &'a tokio::sync::Notify) -> Reply<'a, ()> {
+        Box::pin(async move {
+            // A listener keeps its connection, which would starve a small pool of the application.
+            let own = sqlx::PgPool::connect_lazy_with((*pool.connect_options()).clone());
+            let mut listener = sqlx::postgres::PgListener::connect_with(&own).await?;
+            listener.listen("queuey_outbox").await?;
+            loop {
+                wake.notify_one();
+                listener.try_recv().await?;
+            }
+        })
+    }
+}
+
+#[cfg(feature = "sqlite")]
+impl Dialect for sqlx::Sqlite {
+    const SCHEMA: &str = Schema::sqlite();
+    const NOW_MS: &str = "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)";
+    const BEGIN: &str = "begin";
+    const LOCKS_ROWS: bool = false;
+    const DELETE_EXPIRED: &str = "delete from queuey_once where name in (\
+        select name from queuey_once where expires_at <= NOW_MS limit ?)";
+}
+
+#[cfg(feature = "mysql")]
+impl Dialect for sqlx::MySql {
+    const SCHEMA: &str = Schema::mysql();
+    const NOW_MS: &str = "(timestampdiff(microsecond, '1970-01-01', utc_timestamp(3)) div 1000)";
+    // The default level locks gaps, so enqueues would wait while the relay waits for the broker.
+    const BEGIN: &str = "set transaction isolation level read committed; begin";
+    // A table scan would wait for the rows of other relays and of open transactions.
+    const OUTBOX_BY_DUE: &str = "queuey_outbox force index (queuey_outbox_due)";
+    const OUTBOX_BY_ID: &str = "queuey_outbox force index (primary)";
+    const DELETE_FROM: &str = "delete queuey_outbox from";
+    // Each assignment sees the earlier assignments, so `expires_at` comes last.
+    const REPLACE_EXPIRED: &str = "on duplicate key update \
+        token = if(expires_at <= NOW_MS, values(token), token), \
+        job_id = if(expires_at <= NOW_MS, values(job_id), job_id), \
+        expires_at = if(expires_at <= NOW_MS, values(expires_at), expires_at)";
+    const DELETE_EXPIRED: &str =
+        "delete from queuey_once where expires_at <= NOW_MS order by expires_at limit ?";
+}
+
+macro_rules! impl_driver {
+    ($database:ty) => {
+        impl Database for $database {}
+
+        impl Driver for $database {
+            fn script<'a>(connection: &'a mut Self::Connection, sql: &str) -> Reply<'a, ()> {
+                let running = connection.execute(sqlx::raw_sql(translate::<Self>(sql)));
+                Box::pin(async { running.await.map(drop) })
+            }
+
+            fn execute<'a>(
+                connection: &'a mut Self::Connection,
+                sql: &str,
+                values: &[Value<'_>],
+            ) -> Reply<'a, u64> {
+                let running = connection.execute(bind::<Self>(sql, values));
+                Box::pin(async { Ok(running.await?.rows_affected()) })
+            }
+
+            fn fetch<'a>(
+                connection: &'a mut Self::Connection,
+                sql: &str,
+                values: &[Value<'_>],
+            ) -> Reply<'a, Vec<Self::Row>> {
+                connection.fetch_all(bind::<Self>(sql, values))
+            }
+
+            fn integer(row: &Self::Row, column: usize) -> sqlx::Result<i64> {
+                row.try_get(column)
+            }
+
+            fn text(row: &Self::Row, column: usize) -> sqlx::Result<&str> {
+                row.try_get(column)
+            }
+        }
+    };
+}
+
+#[cfg(feature = "postgres")]
+impl_driver!(sqlx::Postgres);
+#[cfg(feature = "sqlite")]
+impl_driver!(sqlx::Sqlite);
+#[cfg(feature = "mysql")]
+impl_driver!(sqlx::MySql);
+
+fn bind<'a, DB: Dialect>(sql: &str, values: &[Value<'a>]) -> Query<'static, DB, DB::Arguments>
+where
+    i64: Encode<'a, DB> + Type<DB>,
+    &'a str: Encode<'a, DB> + Type<DB>,
+{
+    values.iter().fold(sqlx::query(translate::<DB>(sql)), |query, value| match *value {
+        Value::Integer(integer) => query.bind(integer),
+        Value::Text(text) => query.bind(text),
+    })
+}
+
+/// Rewrites `NOW_MS` and `?` for a database. `sql` consists only of this crate's constants and of integers.
+fn translate<DB: Dialect>(sql: &str) -> AssertSqlSafe<String> {
+    let mut sql = sql.replace("NOW_MS", DB::NOW_MS);
+    if DB::NUMBERS_PARAMETERS {
+        for number in 1..=sql.matches('?').count() {
+            sql = sql.replacen('?', &format!("${number}"), 1);
+        }
+    }
+    AssertSqlSafe(sql)
+}

@@ -1,0 +1,65 @@
+//! Keys of unique jobs.
+
+use std::{fmt::Display, time::Duration};
+
+use uuid::Uuid;
+
+/// Metadata entry with the name of the key that a worker releases when the job has finished.
+pub(crate) const UNIQUE_METADATA: &str = "queuey.unique";
+
+const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
+
+/// The key of a unique job, for [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
+///
+/// A key limits enqueues. It is not a lock that makes jobs run one at a time.
+#[derive(Debug, Clone)]
+#[must_use = "a key does nothing until it is given to `enqueue_unique`"]
+pub struct Unique {
+    pub(crate) key: String,
+    /// Fixed lifetime of the key. `None` if a worker releases the key.
+    pub(crate) period: Option<Duration>,
+    expiry: Duration,
+}
+
+impl Unique {
+    /// Allows one job of a type with this key, until that job succeeds, is discarded or becomes a dead
+    /// letter. Its workers need the layer [`Once`](crate::Once), which releases the key.
+    pub fn key(key: impl Display) -> Self {
+        Unique { key: key.to_string(), period: None, expiry: DEFAULT_EXPIRY }
+    }
+
+    /// Keeps the key for `period` from the enqueue instead, regardless of the job's outcome. Needs no layer.
+    pub fn for_(self, period: Duration) -> Self {
+        Unique { period: Some(period), ..self }
+    }
+
+    /// Sets the time from the job's due time until an unreleased key expires. Default: 24 hours.
+    ///
+    /// The expiry frees the key of a job that ends outside a worker, for example in a purge. It has no effect
+    /// together with [`for_`](Self::for_).
+    pub fn expire_after(self, expiry: Duration) -> Self {
+        Unique { expiry, ..self }
+    }
+
+    /// Returns the lifetime of the key of a job with this delay.
+    pub(crate) fn lifetime(&self, delay: Duration) -> Duration {
+        self.period.unwrap_or(delay.saturating_add(self.expiry))
+    }
+}
+
+/// The result of enqueuing a unique job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UniqueJob {
+    /// The key was free. The new job has this id.
+    Enqueued(Uuid),
+    /// The job with this id holds the key, so nothing was enqueued.
+    Exists(Uuid),
+}
+
+impl UniqueJob {
+    /// Returns the id of the job that holds the key.
+    pub fn id(self) -> Uuid {
+        let (UniqueJob::Enqueued(id) | UniqueJob::Exists(id)) = self;
+        id
+    }
+}

@@ -1,0 +1,84 @@
+//! Stops a relay or a handler at a named step.
+
+use std::{
+    sync::atomic::{AtomicBool, Ordering::SeqCst},
+    time::Duration,
+};
+
+use queuey::{BoxFuture, DeliveryStream, Envelope, Health, Result, prelude::*};
+use tokio_util::sync::CancellationToken;
+
+/// A barrier for the first task that passes one step.
+#[derive(Default)]
+pub(crate) struct Gate {
+    step: String,
+    is_used: AtomicBool,
+    reached: CancellationToken,
+    opened: CancellationToken,
+}
+
+impl Gate {
+    pub(crate) fn at(step: &str) -> &'static Self {
+        Box::leak(Box::new(Gate { step: step.to_owned(), ..Gate::default() }))
+    }
+
+    pub(crate) async fn pass(&self, step: &str) {
+        if step == self.step && !self.is_used.swap(true, SeqCst) {
+            self.reached.cancel();
+            self.opened.cancelled().await;
+        }
+    }
+
+    pub(crate) async fn reached(&self) {
+        tokio::time::timeout(Duration::from_secs(120), self.reached.cancelled()).await.expect(&self.step);
+    }
+
+    pub(crate) fn open(&self) {
+        self.opened.cancel();
+    }
+
+    /// Wraps a backend, so that a batch passes the steps `taken`, `half-published` and `confirmed`.
+    pub(crate) fn around(&'static self, backend: Arc<dyn Backend>) -> Arc<dyn Backend> {
+        Arc::new(Gated(backend, self))
+    }
+}
+
+struct Gated(Arc<dyn Backend>, &'static Gate);
+
+impl Backend for Gated {
+    fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
+        Box::pin(async move {
+            let (first, second) = envelopes.split_at(envelopes.len() / 2);
+            self.1.pass("taken").await;
+            let mut results = self.0.publish_many(first).await;
+            self.1.pass("half-published").await;
+            results.extend(self.0.publish_many(second).await);
+            self.1.pass("confirmed").await;
+            results
+        })
+    }
+
+    fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
+        self.0.declare(queues)
+    }
+
+    fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
+        self.0.publish(envelope, delay)
+    }
+
+    fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
+        self.0.defer(envelope, delay)
+    }
+
+    fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
+        self.0.consume(queue)
+    }
+
+    fn health(&self) -> BoxFuture<'_, Health> {
+        self.0.health()
+    }
+
+    fn close(&self) -> BoxFuture<'_, Result<()>> {
+        self.0.close()
+    }
+}

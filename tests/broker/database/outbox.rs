@@ -1,0 +1,216 @@
+//! The outbox and the relay.
+
+use std::time::{Duration, Instant};
+
+use queuey::{
+    Envelope, TraceContext,
+    observe::{Observation, Observer},
+    prelude::*,
+    propagator::{Propagator, Starting},
+};
+use queuey_broker_tests::{Admin, Proxy, Scraped, eventually, shared_broker, until};
+use queuey_sqlx::{Error, Outbox, Relay, migrate};
+use sqlx::{Postgres, pool::PoolOptions};
+use tracing::Span;
+
+use crate::{
+    gate::Gate,
+    jobs::{HOUR, MOMENT, Order, Work, memory, rabbit},
+    store::{Db, Store},
+};
+
+on_each_database!(shared:
+    options_arrive_and_mistakes_fail_at_the_call,
+    a_delay_counts_from_the_enqueue,
+    refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back,
+    a_stalled_broker_costs_no_try_and_keeps_no_lock,
+    a_batch_neither_deletes_nor_blocks_other_rows,
+    the_relay_deletes_only_expired_keys,
+);
+
+const TRACE: &str = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01";
+
+struct FixedTrace;
+
+impl Observer for FixedTrace {
+    fn observe(&self, _: &Observation<'_>) {}
+}
+
+impl Propagator for FixedTrace {
+    fn enqueue(&self, _: &[Envelope]) -> (Span, Option<TraceContext>) {
+        (Span::none(), TraceContext::new(TRACE, None))
+    }
+
+    fn process(&self, _: &Starting<'_>) -> Span {
+        Span::none()
+    }
+}
+
+async fn options_arrive_and_mistakes_fail_at_the_call<DB: Db>(store: Store<DB>) {
+    let (backend, outbox) = (memory().await, Outbox::<Work>::new().with_propagator(FixedTrace));
+    let mut tx = store.pool.begin().await.unwrap();
+    for mistake in [
+        EnqueueOptions::deferred(HOUR).priority(1),
+        EnqueueOptions::now().correlation_id("x".repeat(256)),
+        EnqueueOptions::after(Duration::MAX),
+    ] {
+        let result = outbox.enqueue_with(&mut tx, &Order(0), mistake).await;
+        assert!(matches!(result, Err(Error::Queue(queuey::Error::InvalidOption { .. }))));
+    }
+    let text = "🦀 ? NOW_MS ' \\ \0".repeat(5_000);
+    let options = EnqueueOptions::now().priority(3).metadata("text", &text);
+    let id = outbox.enqueue_with(&mut tx, &Order(1), options).await.unwrap();
+    tx.commit().await.unwrap();
+    migrate(&store.pool).await.unwrap();
+    assert_eq!(
+        (store.count("queuey_outbox").await, store.count("queuey_schema where version = 1").await),
+        (1, 1)
+    );
+
+    Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
+    let job = backend.pending(Work).remove(0);
+    assert_eq!((job.job_id, job.priority, &job.metadata["text"]), (id, 3, &text));
+    assert_eq!(job.trace.unwrap().traceparent(), TRACE);
+}
+
+async fn a_delay_counts_from_the_enqueue<DB: Db>(store: Store<DB>) {
+    let (backend, start, delay) = (memory().await, Instant::now(), MOMENT * 30);
+    let relay = Relay::new(store.pool.clone(), backend.clone());
+    store.enqueue(&Order(0), EnqueueOptions::after(HOUR)).await;
+    store.enqueue(&Order(1), EnqueueOptions::deferred(delay)).await;
+    eventually("the job is due", || async { relay.run_once().await.unwrap() == 1 }).await;
+    assert!(start.elapsed() >= delay);
+    assert_eq!(backend.pending(Work)[0].priority, Work.config().deferral_priority());
+    assert_eq!(relay.stats().await.unwrap().lag, Duration::ZERO);
+
+    store.sql("update queuey_outbox set due_at = due_at - 7200000").await;
+    assert!(relay.stats().await.unwrap().lag >= HOUR);
+    relay.run_once().await.unwrap();
+    assert_eq!(backend.pending(Work).len(), 2);
+}
+
+async fn refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back<DB: Db>(store: Store<DB>) {
+    let Some(url) = shared_broker() else { return };
+    Scraped::begin();
+    let relay =
+        Relay::new(store.pool.clone(), queuey::connect(&url).await.unwrap()).retry_pause(Duration::ZERO);
+    let id = store.enqueue(&Order(1), EnqueueOptions::now()).await;
+    store.sql("insert into queuey_outbox (due_at, envelope) values (0, '{')").await;
+    for _ in 0..10 {
+        assert_eq!(relay.stats().await.unwrap().set_aside, 0);
+        assert_eq!(relay.run_once().await.unwrap(), 0);
+    }
+    let [unroutable, malformed] = &relay.set_aside(9).await.unwrap()[..] else { panic!("not two rows") };
+    assert_eq!((unroutable.envelope.as_ref().unwrap().job_id, &malformed.envelope), (id, &None));
+    assert!(unroutable.error.contains("there is no queue"), "{unroutable:?}");
+    assert!(Scraped::now().sum("queuey_outbox_errors_total", &["unroutable"]) >= 10.0);
+    // The relays of other tests set the same gauge.
+    eventually("the gauge shows both rows", || async {
+        let running = relay.spawn();
+        tokio::time::sleep(MOMENT * 10).await;
+        running.stop().await;
+        Scraped::now().sum("queuey_outbox_set_aside", &[]) == 2.0
+    })
+    .await;
+
+    rabbit(&url).await;
+    assert_eq!(relay.run_once().await.unwrap(), 0);
+    assert!(relay.put_back(unroutable.row).await.unwrap());
+    assert!(!relay.put_back(unroutable.row).await.unwrap());
+    assert_eq!(relay.run_once().await.unwrap(), 1);
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
+}
+
+async fn a_stalled_broker_costs_no_try_and_keeps_no_lock<DB: Db>(store: Store<DB>) {
+    let Some(url) = shared_broker() else { return };
+    let (healthy, proxy) = (rabbit(&url).await, Proxy::start(&url).await);
+    let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(1));
+    let stalled: Arc<dyn Backend> =
+        Arc::new(RabbitMqBackend::with_options(proxy.url(), options).await.unwrap());
+    let relay = |backend| Relay::new(store.pool.clone(), backend).retry_pause(Duration::ZERO);
+    store.enqueue(&Order(1), EnqueueOptions::now()).await;
+    proxy.stall();
+    assert_eq!(relay(stalled).run_once().await.unwrap(), 0);
+    assert_eq!(store.count("queuey_outbox where tries = 0").await, 1);
+    assert_eq!(relay(healthy.clone()).run_once().await.unwrap(), 1);
+
+    healthy.close().await.unwrap();
+    store.enqueue(&Order(2), EnqueueOptions::now()).await;
+    let running = relay(healthy).spawn();
+    until("a closed backend ends the relay", || running.is_finished()).await;
+    assert_eq!(store.count("queuey_outbox where tries = 0").await, 1);
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
+}
+
+async fn a_batch_neither_deletes_nor_blocks_other_rows<DB: Db>(store: Store<DB>) {
+    let (backend, gate) = (memory().await, Gate::at("taken"));
+    let relay = Relay::new(store.pool.clone(), gate.around(backend.clone()));
+    // This row has the lowest id, and commits last. SQLite allows only one writer and one relay.
+    let mut slow = None;
+    if DB::KIND != "sqlite" {
+        Outbox::<Work>::new()
+            .enqueue(slow.insert(store.pool.begin().await.unwrap()), &Order(0))
+            .await
+            .unwrap();
+    }
+    store.enqueue(&Order(1), EnqueueOptions::now()).await;
+    let meanwhile = async {
+        gate.reached().await;
+        store.enqueue(&Order(2), EnqueueOptions::now()).await;
+        if let Some(slow) = slow {
+            store.enqueue(&Order(3), EnqueueOptions::now()).await;
+            assert_eq!(relay.run_once().await.unwrap(), 2);
+            slow.commit().await.unwrap();
+        }
+        gate.open();
+    };
+    assert_eq!(tokio::join!(relay.run_once(), meanwhile).0.unwrap(), 1);
+    assert_eq!(relay.run_once().await.unwrap(), 1);
+    assert_eq!(store.count("queuey_outbox").await, 0);
+}
+
+async fn the_relay_deletes_only_expired_keys<DB: Db>(store: Store<DB>) {
+    let expired: Vec<_> = (0..2_500).map(|key| format!("('{key}', '', '', 1)")).collect();
+    store
+        .sql(&format!("insert into queuey_once values ('live', '', '', {}), {}", i64::MAX, expired.join(",")))
+        .await;
+    let relay = Relay::new(store.pool.clone(), memory().await).spawn();
+    eventually("one key is left", || async { store.count("queuey_once").await <= 1 }).await;
+    relay.stop().await;
+    assert_eq!(store.sql("select name from queuey_once").await, ["live"]);
+}
+
+#[tokio::test]
+async fn a_commit_wakes_a_postgres_relay_even_with_a_pool_of_one() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let backend = memory().await;
+    let pool = PoolOptions::<Postgres>::new().max_connections(1).connect_lazy(&store.url).unwrap();
+    let relay = Relay::new(pool, backend.clone()).poll_interval(HOUR).spawn();
+    for jobs in 1..=5 {
+        store.enqueue(&Order(jobs), EnqueueOptions::now()).await;
+        until("the job is published", || backend.pending(Work).len() == jobs).await;
+    }
+    relay.stop().await;
+}
+
+#[tokio::test]
+async fn a_postgres_relay_reads_only_its_batch_of_a_sudden_backlog() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let pool = PoolOptions::<Postgres>::new().max_connections(1).connect_lazy(&store.url).unwrap();
+    let relay = Relay::new(pool.clone(), memory().await);
+    // The server caches plans for an empty table.
+    store.sql("vacuum analyze queuey_outbox").await;
+    relay.run_once().await.unwrap();
+    relay.stats().await.unwrap();
+    store.enqueue(&Order(1), EnqueueOptions::now()).await;
+    let copies = "select due_at, envelope from queuey_outbox, generate_series(1, 20000)";
+    store.sql(&format!("insert into queuey_outbox (due_at, envelope) {copies}")).await;
+    assert_eq!(relay.run_once().await.unwrap(), 500);
+    relay.stats().await.unwrap();
+    pool.close().await;
+
+    let table = "pg_stat_user_tables where relname = 'queuey_outbox' and n_tup_del = 500";
+    eventually("the statistics arrive", || async { store.count(table).await == 1 }).await;
+    let read = store.sql(&format!("select (seq_tup_read + idx_tup_fetch)::text from {table}")).await;
+    assert!(read[0].parse::<u32>().unwrap() < 2_000, "{read:?} rows were read");
+}

@@ -1,0 +1,114 @@
+//! A relay and a worker in a process that tests kill. The process is this test program.
+
+use std::{
+    env,
+    io::{BufRead, BufReader, Write, stdin},
+    process::{Child, Command, Stdio, exit},
+    thread,
+    time::Duration,
+};
+
+use queuey::prelude::*;
+use queuey_sqlx::{Begun, Once, Relay};
+use sqlx::Pool;
+use tokio::{task::spawn_blocking, time::timeout};
+
+use crate::{
+    gate::Gate,
+    jobs::{MOMENT, Work, rabbit, worker},
+    store::{Db, add_fact, connect},
+};
+
+/// The steps of a job from the outbox to its ack.
+pub(crate) const STEPS: [&str; 7] =
+    ["taken", "half-published", "confirmed", "claimed", "written", "committed", "marked"];
+
+/// A running process. Dropping it sends SIGKILL.
+pub(crate) struct Process(Child);
+
+impl Process {
+    pub(crate) fn start(database: &str, broker: &str, step: &str) -> Self {
+        let child = Command::new(env::current_exe().unwrap())
+            .args(["--exact", "process::child", "--ignored", "--nocapture"])
+            .envs([
+                ("CHILD_DATABASE", database),
+                ("AMQP_URL", broker),
+                ("CHILD_STEP", step),
+                ("CHILD_QUEUE", Work.name()),
+            ])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn();
+        Process(child.unwrap())
+    }
+
+    /// Waits until a batch or a job has stopped at the step.
+    pub(crate) async fn reached(&mut self) {
+        let mut lines = BufReader::new(self.0.stdout.take().unwrap()).lines();
+        let reached = spawn_blocking(move || lines.any(|line| line.unwrap().ends_with("reached")));
+        assert!(timeout(Duration::from_secs(120), reached).await.unwrap().unwrap(), "the process has ended");
+    }
+
+    pub(crate) fn resume(&mut self) {
+        writeln!(self.0.stdin.as_mut().unwrap()).unwrap();
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = (self.0.kill(), self.0.wait());
+    }
+}
+
+#[tokio::test]
+#[ignore = "other tests run this as a process"]
+async fn child() {
+    let Ok(url) = env::var("CHILD_DATABASE") else { return };
+    let gate = Gate::at(&env::var("CHILD_STEP").unwrap());
+    thread::spawn(move || {
+        stdin().lines().for_each(|_| gate.open());
+        exit(0);
+    });
+    tokio::spawn(async move {
+        gate.reached().await;
+        println!("reached");
+    });
+    match url.split(':').next().unwrap() {
+        "postgres" => serve(connect::<sqlx::Postgres>(&url), gate).await,
+        "sqlite" => serve(connect::<sqlx::Sqlite>(&url), gate).await,
+        _ => serve(connect::<sqlx::MySql>(&url), gate).await,
+    }
+}
+
+async fn serve<DB: Db>(pool: Pool<DB>, gate: &'static Gate) {
+    let backend = rabbit(&env::var("AMQP_URL").unwrap()).await;
+    Relay::new(pool.clone(), gate.around(backend.clone()))
+        .poll_interval(MOMENT * 5)
+        .retry_pause(MOMENT * 5)
+        .spawn();
+    let once = Once::new(pool.clone()).lease(Duration::from_millis(500));
+    let layer = once.clone();
+    let worker = worker(backend, move |order, ctx| {
+        let (pool, once) = (pool.clone(), once.clone());
+        async move {
+            gate.pass("claimed").await;
+            let mut tx = pool.begin().await?;
+            if once.begin(&mut tx, &ctx).await? == Begun::First {
+                add_fact::<DB>(&mut tx, "effect", &format!("{} {}", order.0, ctx.job_id)).await?;
+            }
+            gate.pass("written").await;
+            tx.commit().await?;
+            gate.pass("committed").await;
+            Ok(())
+        }
+    });
+    let outer = move |ctx: JobContext, next: Next| async move {
+        let result = next.run(ctx).await;
+        gate.pass("marked").await;
+        // A broker crash can lose a retry of a classic queue, so database errors cause a requeue.
+        result.map_err(
+            |error| if error.kind() == JobErrorKind::Retryable { JobError::requeue() } else { error },
+        )
+    };
+    worker.layer(outer).layer(layer).build().await.unwrap().run().await.unwrap();
+}

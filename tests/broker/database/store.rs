@@ -1,0 +1,135 @@
+//! An empty, migrated database for one test. Its table `facts` stands for the application's data.
+
+use std::{
+    env, fs,
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use queuey::{BoxFuture, prelude::*};
+use queuey_broker_tests::DatabaseServer;
+use queuey_sqlx::{Database, Outbox, migrate};
+use sqlx::{AssertSqlSafe, Executor, Pool, Row, pool::PoolOptions};
+use uuid::Uuid;
+
+/// A database on which tests can run their own SQL.
+pub(crate) trait Db: Database {
+    const KIND: &str;
+
+    /// Runs SQL, and returns the first column, which must be text.
+    fn run<'a>(connection: &'a mut Self::Connection, sql: &str) -> BoxFuture<'a, sqlx::Result<Vec<String>>>;
+}
+
+macro_rules! impl_db {
+    ($($database:ident $kind:literal),+) => {$(
+        impl Db for sqlx::$database {
+            const KIND: &str = $kind;
+
+            fn run<'a>(
+                connection: &'a mut Self::Connection,
+                sql: &str,
+            ) -> BoxFuture<'a, sqlx::Result<Vec<String>>> {
+                let rows = connection.fetch_all(sqlx::raw_sql(AssertSqlSafe(sql)));
+                Box::pin(async { rows.await?.iter().map(|row| row.try_get(0)).collect() })
+            }
+        }
+    )+};
+}
+
+impl_db!(Postgres "postgres", Sqlite "sqlite", MySql "mysql");
+
+pub(crate) struct Store<DB: Db> {
+    pub(crate) pool: Pool<DB>,
+    pub(crate) url: String,
+    /// The server. `None` for SQLite.
+    pub(crate) server: Option<Arc<DatabaseServer>>,
+    folder: PathBuf,
+}
+
+impl<DB: Db> Store<DB> {
+    /// Creates a database on a shared server. Returns `None` if the test is skipped.
+    pub(crate) async fn shared() -> Option<Self> {
+        static SERVERS: [OnceLock<Arc<DatabaseServer>>; 2] = [const { OnceLock::new() }; 2];
+        Self::on(&SERVERS[usize::from(DB::KIND == "mysql")]).await
+    }
+
+    /// Creates a database on a server that the test may kill. Returns `None` if the test is skipped.
+    pub(crate) async fn dedicated() -> Option<Self> {
+        Self::on(&OnceLock::new()).await
+    }
+
+    async fn on(server: &OnceLock<Arc<DatabaseServer>>) -> Option<Self> {
+        let name = format!("queuey_{}", Uuid::now_v7().simple());
+        let folder = env::temp_dir().join(&name);
+        let (url, server) = if DB::KIND == "sqlite" {
+            fs::create_dir(&folder).unwrap();
+            (format!("sqlite://{}/data?mode=rwc", folder.display()), None)
+        } else {
+            DatabaseServer::is_installed(DB::KIND).then_some(())?;
+            let server = server.get_or_init(|| Arc::new(DatabaseServer::start(DB::KIND)));
+            let mut admin = connect::<DB>(&server.url("")).acquire().await.unwrap();
+            DB::run(&mut admin, &format!("create database {name}")).await.unwrap();
+            (server.url(&name), Some(server.clone()))
+        };
+        let store = Store { pool: connect(&url), url, server, folder };
+        store.sql("create table facts (kind text, fact text)").await;
+        tokio::try_join!(migrate(&store.pool), migrate(&store.pool)).unwrap();
+        Some(store)
+    }
+
+    pub(crate) async fn sql(&self, sql: &str) -> Vec<String> {
+        DB::run(&mut self.pool.acquire().await.unwrap(), sql).await.unwrap()
+    }
+
+    /// Counts the rows of a table, which may be followed by a condition.
+    pub(crate) async fn count(&self, rows: &str) -> usize {
+        self.sql(&format!("select concat(count(*), '') from {rows}")).await[0].parse().unwrap()
+    }
+
+    pub(crate) async fn facts(&self, kind: &str) -> Vec<String> {
+        let mut facts = self.sql(&format!("select fact from facts where kind = '{kind}'")).await;
+        facts.sort();
+        facts
+    }
+
+    /// Enqueues a job in a transaction of its own.
+    pub(crate) async fn enqueue<J: Job>(&self, job: &J, options: EnqueueOptions) -> Uuid {
+        let mut tx = self.pool.begin().await.unwrap();
+        let id = Outbox::<J::Queue>::new().enqueue_with(&mut tx, job, options).await.unwrap();
+        tx.commit().await.unwrap();
+        id
+    }
+
+    /// Makes all statements on the key table fail, or work again.
+    pub(crate) async fn hide_keys(&self, hide: bool) {
+        let (from, to) = if hide { ("queuey_once", "hidden") } else { ("hidden", "queuey_once") };
+        self.sql(&format!("alter table {from} rename to {to}")).await;
+    }
+}
+
+impl<DB: Db> Drop for Store<DB> {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+pub(crate) fn connect<DB: Db>(url: &str) -> Pool<DB> {
+    let options = PoolOptions::<DB>::new().acquire_timeout(Duration::from_secs(100));
+    let options = match DB::KIND {
+        "sqlite" => options.max_connections(2).after_connect(|connection, _| {
+            let sql = "pragma journal_mode = wal; pragma synchronous = off";
+            Box::pin(async { DB::run(connection, sql).await.map(drop) })
+        }),
+        _ => options,
+    };
+    options.connect_lazy(url).unwrap()
+}
+
+pub(crate) async fn add_fact<DB: Db>(
+    connection: &mut DB::Connection,
+    kind: &str,
+    fact: &str,
+) -> sqlx::Result<()> {
+    DB::run(connection, &format!("insert into facts values ('{kind}', '{fact}')")).await.map(drop)
+}
