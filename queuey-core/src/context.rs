@@ -144,6 +144,7 @@ impl JobContext {
             age: Duration::ZERO,
             correlation_id: None,
             metadata: Arc::default(),
+            payload: None,
             signals: CancelSignals::default(),
         }
     }
