@@ -43,10 +43,8 @@ pub trait Dialect: sqlx::Database {
     const LOCKS_ROWS: bool = true;
     /// The outbox table, for reading in the order of due times.
     const OUTBOX_BY_DUE: &str = "queuey_outbox";
-    /// The outbox table, for changing rows by id.
-    const OUTBOX_BY_ID: &str = "queuey_outbox";
-    /// Words that precede `OUTBOX_BY_ID` in a delete.
-    const DELETE_FROM: &str = "delete from";
+    /// Maximum number of outbox rows that one statement changes.
+    const MAX_IDS_PER_STATEMENT: usize = usize::MAX;
     /// Clause of an insert that replaces an expired key, and locks a live key.
     const REPLACE_EXPIRED: &str = "on conflict (name) do update \
         set token = excluded.token, job_id = excluded.job_id, expires_at = excluded.expires_at \

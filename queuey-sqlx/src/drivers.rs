@@ -14,7 +14,7 @@ impl Dialect for sqlx::Postgres {
     // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.
     // The timeout unlocks the rows of a relay whose machine has vanished.
     const BEGIN: &str = "begin isolation level read committed; \
-        set local enable_seqscan = off; set local enable_bitmapscan = off; \
+        set local enable_seqscan = off; set local enable_bitmapscan = off; set local enable_sort = off; \
         set local idle_in_transaction_session_timeout = '5min'";
     const NUMBERS_PARAMETERS: bool = true;
     const DELETE_EXPIRED: &str = "delete from queuey_once where name = any(array(\
@@ -52,8 +52,8 @@ impl Dialect for sqlx::MySql {
     const BEGIN: &str = "set transaction isolation level read committed; begin";
     // A table scan would wait for the rows of other relays and of open transactions.
     const OUTBOX_BY_DUE: &str = "queuey_outbox force index (queuey_outbox_due)";
-    const OUTBOX_BY_ID: &str = "queuey_outbox force index (primary)";
-    const DELETE_FROM: &str = "delete queuey_outbox from";
+    // With a list of ids, MariaDB 10.11 also waits for rows outside the list, even with an index hint.
+    const MAX_IDS_PER_STATEMENT: usize = 1;
     // Each assignment sees the earlier assignments, so `expires_at` comes last.
     const REPLACE_EXPIRED: &str = "on duplicate key update \
         token = if(expires_at <= NOW_MS, values(token), token), \

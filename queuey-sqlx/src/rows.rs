@@ -73,7 +73,7 @@ pub(crate) async fn take_due<DB: Database>(
 }
 
 pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, ids: &[i64]) -> Result<()> {
-    change::<DB>(connection, &format!("{} {}", DB::DELETE_FROM, DB::OUTBOX_BY_ID), ids).await
+    change::<DB>(connection, "delete from queuey_outbox", ids).await
 }
 
 /// Makes rows due after `pause`, without counting a try.
@@ -82,7 +82,7 @@ pub(crate) async fn postpone<DB: Database>(
     ids: &[i64],
     pause: Duration,
 ) -> Result<()> {
-    let update = format!("update {} set due_at = NOW_MS + {}", DB::OUTBOX_BY_ID, millis(pause));
+    let update = format!("update queuey_outbox set due_at = NOW_MS + {}", millis(pause));
     change::<DB>(connection, &update, ids).await
 }
 
@@ -125,7 +125,9 @@ pub(crate) async fn put_back<DB: Database>(connection: &mut DB::Connection, id: 
 }
 
 pub(crate) async fn stats<DB: Database>(connection: &mut DB::Connection) -> Result<OutboxStats> {
-    let sql = "select coalesce(NOW_MS - (select min(due_at) from queuey_outbox), 0), \
+    // With `min`, a PostgreSQL plan that was cached for an empty table reads the whole backlog.
+    let sql = "select coalesce(NOW_MS - \
+        (select due_at from queuey_outbox where due_at is not null order by due_at limit 1), 0), \
         (select count(*) from queuey_outbox where due_at is null)";
     let row = DB::fetch(connection, sql, &[]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
     let read = |column| DB::integer(&row, column).map(|value| u64::try_from(value).unwrap_or(0));
@@ -136,7 +138,9 @@ pub(crate) async fn stats<DB: Database>(connection: &mut DB::Connection) -> Resu
 async fn change<DB: Database>(connection: &mut DB::Connection, statement: &str, ids: &[i64]) -> Result<()> {
     if !ids.is_empty() {
         let ids: Vec<_> = ids.iter().map(i64::to_string).collect();
-        DB::script(connection, &format!("{statement} where id in ({})", ids.join(","))).await?;
+        let for_ids = |ids: &[String]| format!("{statement} where id in ({});", ids.join(","));
+        let script: String = ids.chunks(DB::MAX_IDS_PER_STATEMENT).map(for_ids).collect();
+        DB::script(connection, &script).await?;
     }
     Ok(())
 }
