@@ -129,7 +129,13 @@ async fn drain<DB: Db>(store: &Store<DB>, url: &str) -> Vec<String> {
     eventually("no job is left", || async {
         let mut process = Process::start(&store.url, url, "taken");
         process.resume();
-        eventually("all jobs are delivered", is_empty).await;
+        // The time limit applies to each step of progress, so a large backlog may take longer.
+        while !is_empty().await {
+            let before = store.count("facts").await;
+            sleep(MOMENT * 20).await;
+            eventually("jobs finish", || async { is_empty().await || store.count("facts").await > before })
+                .await;
+        }
         sleep(MOMENT * 60).await;
         // Unacknowledged jobs become visible only without a consumer.
         drop(process);
