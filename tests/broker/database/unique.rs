@@ -51,7 +51,7 @@ async fn competing_tasks_get_one_job_per_key_at_a_time<DB: Db>(store: Store<DB>)
         let mut tx = store.pool.begin().await.unwrap();
         match Outbox::<Work>::new().enqueue_unique(&mut tx, &Order(key), Unique::key(key)).await {
             Ok(Enqueued(id)) => {
-                assert!(latest.lock().unwrap().insert(key, (id, false)).is_none_or(|job| job.1))
+                assert!(latest.lock().unwrap().insert(key, (id, false)).is_none_or(|job| job.1));
             }
             Ok(Exists(id)) => assert_eq!(latest.lock().unwrap()[&key].0, id),
             // SQLite can time out on its lock, and MySQL can report a deadlock.
