@@ -82,10 +82,9 @@ async fn child() {
 
 async fn serve<DB: Db>(pool: Pool<DB>, gate: &'static Gate) {
     let backend = rabbit(&env::var("AMQP_URL").unwrap()).await;
-    Relay::new(pool.clone(), gate.around(backend.clone()))
+    let relay = Relay::new(pool.clone(), gate.around(backend.clone()))
         .poll_interval(MOMENT * 5)
-        .retry_pause(MOMENT * 5)
-        .spawn();
+        .retry_pause(MOMENT * 5);
     let once = Once::new(pool.clone()).lease(Duration::from_millis(500));
     let layer = once.clone();
     let worker = worker(backend, move |order, ctx| {
@@ -110,5 +109,8 @@ async fn serve<DB: Db>(pool: Pool<DB>, gate: &'static Gate) {
             |error| if error.kind() == JobErrorKind::Retryable { JobError::requeue() } else { error },
         )
     };
-    worker.layer(outer).layer(layer).build().await.unwrap().run().await.unwrap();
+    let worker = worker.layer(outer).layer(layer).build().await.unwrap();
+    // The relay starts last, because a fault at its first step would fail the build.
+    relay.spawn();
+    worker.run().await.unwrap();
 }
