@@ -79,6 +79,11 @@ fn delayed_runs_in_the_order_of_the_delays() {
 }
 
 #[test]
+fn a_retry_delays_only_its_own_key() {
+    assert_eq!(run("ordered"), ["bob: 70", "ada: 500", "ada: -200"]);
+}
+
+#[test]
 fn priorities_go_first_and_equals_keep_their_order() {
     assert_eq!(run("priorities")[1..], ["a complaint", "an order", "another order", "a newsletter"]);
 }

@@ -16,6 +16,7 @@ mod options;
 mod output;
 mod context;
 mod signal;
+mod shards;
 mod prompt;
 mod progress;
 mod spec;

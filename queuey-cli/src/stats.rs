@@ -12,6 +12,7 @@ use crate::{
     context::Context,
     exit::{Exit, Failure},
     fleet::{self, ControlLogArg},
+    shards::{count_in_flight, count_ready, find_shards},
     signal::shutdown_signal,
     time::parse_duration,
 };
@@ -192,17 +193,27 @@ impl Sources<'_> {
         let listed_queue = listed.and_then(|all| all.iter().find(|listed| listed.name == name));
         let reports: Vec<_> =
             workers.iter().copied().flatten().filter_map(|worker| worker.queues.get(name)).collect();
-        let rates = match listed_queue {
-            Some(_) => api.rates(name).await.unwrap_or_default(),
-            None => Rates::default(),
-        };
+        let shards = find_shards(
+            name,
+            &self.context.known_queues,
+            listed.unwrap_or_default(),
+            workers.unwrap_or_default(),
+        );
+        let ready = level.ready + count_ready(&*self.backend, &shards).await?;
+        let mut rates: Vec<Rates> = Vec::new();
+        if listed_queue.is_some() {
+            // All jobs of an ordered queue pass through its shards.
+            for queue in if shards.is_empty() { BTreeSet::from([name.to_owned()]) } else { shards } {
+                rates.push(api.rates(&queue).await.unwrap_or_default());
+            }
+        }
         // The worker columns are unknown if the queue has consumers and none of them replied.
         let is_known = workers.is_some() && (!reports.is_empty() || level.consumers == 0);
         let known = is_known.then_some(());
         Ok(json!({
             "queue": name,
-            "ready": level.ready,
-            "in_hand": listed_queue.and_then(|listed| listed.messages_unacknowledged),
+            "ready": ready,
+            "in_hand": listed.and_then(|all| count_in_flight(all, name)),
             "running": known.map(|()| reports.iter().map(|queue| queue.running).sum::<u64>()),
             "held": listed.and_then(|all| held_for(all, name)),
             "dead": dead,
@@ -210,8 +221,8 @@ impl Sources<'_> {
             "workers": known.map(|()| reports.len()),
             "paused": known.map(|()| reports.iter().filter(|queue| queue.paused.is_some()).count()),
             "latency_ms": reports.iter().filter_map(|queue| queue.latency_ms).max(),
-            "in_per_s": rates.incoming,
-            "out_per_s": rates.outgoing,
+            "in_per_s": rates.iter().filter_map(|rates| rates.incoming).reduce(|sum, rate| sum + rate),
+            "out_per_s": rates.iter().filter_map(|rates| rates.outgoing).reduce(|sum, rate| sum + rate),
         }))
     }
 }

@@ -31,6 +31,7 @@ use crate::{
 mod delivery;
 mod erased;
 mod retry_pause;
+mod shards;
 
 pub use crate::{
     address::trim_address,
@@ -40,7 +41,9 @@ pub use crate::{
 };
 pub use delivery::{Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
+pub use queuey_syntax::queue::{shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
+pub use shards::{ShardConsumer, ShardMessage, ShardTransport};
 
 /// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///
@@ -228,6 +231,12 @@ pub trait Backend: Send + Sync + 'static {
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         let _ = queue;
         Box::pin(async { Ok(false) })
+    }
+
+    /// Returns the interface for [ordered queues](QueueConfig::shards). The default returns `None`, which
+    /// makes `build()` refuse such queues. An implementation also publishes to [`Envelope::shard`].
+    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        None
     }
 
     /// Returns the queue administration interface as a boxed `Arc<dyn Operate>`. The default returns `None`,

@@ -15,6 +15,7 @@ use crate::{
 
 mod wire;
 mod round_trip;
+mod order_key;
 
 /// Maximum size of a correlation id, which is sent as an AMQP 0-9-1 short string.
 const MAX_CORRELATION_ID_BYTES: usize = 255;
@@ -100,9 +101,12 @@ impl Envelope {
     /// # Errors
     ///
     /// [`Error::Serde`] if the job can't be serialized or fails the
-    /// [JSON round-trip check](Job#json-round-trip-check).
+    /// [JSON round-trip check](Job#json-round-trip-check). [`Error::InvalidOption`] if the job has a key and
+    /// its queue has no shards.
     pub fn new<J: Job>(job: &J) -> Result<Self> {
-        Ok(Self::raw(J::NAME, J::QUEUE.name(), round_trip::serialize(job)?))
+        let mut envelope = Self::raw(J::NAME, J::QUEUE.name(), round_trip::serialize(job)?);
+        envelope.set_order_key_of(job)?;
+        Ok(envelope)
     }
 
     /// Creates the envelope of a first attempt from a JSON payload. The payload is not checked.

@@ -97,6 +97,13 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     fn max_deferrals() -> Option<u32> {
         None
     }
+
+    /// Returns the key of a job. Jobs with equal keys run one at a time and in order, even if their types
+    /// differ. The queue needs [`shards`](crate::QueueConfig::shards). Default: `None`, no order.
+    fn order_key(job: &Self) -> Option<String> {
+        let _ = job;
+        None
+    }
 }
 
 /// A bound that requires `Self` to be the queue set `Q`. A job of another set causes a compile error that

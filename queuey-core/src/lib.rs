@@ -65,7 +65,9 @@ pub use layer::{Layer, Next};
 pub use memory::{AckKind, MemoryBackend};
 pub use pause::Pause;
 pub use producer::{Batch, EnqueueOptions, Producer};
-pub use queue::{DEFAULT_MAX_PRIORITY, MAX_DELAY, QueueConfig, QueueKind, QueueName, QueueSet, QueueSets};
+pub use queue::{
+    DEFAULT_MAX_PRIORITY, MAX_DELAY, OnRetry, QueueConfig, QueueKind, QueueName, QueueSet, QueueSets,
+};
 pub use rate::Rate;
 pub use required_layers::require_layer;
 pub use retry::{Backoff, Jitter, RetryDecision, RetryPolicy};

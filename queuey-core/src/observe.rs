@@ -226,6 +226,14 @@ pub enum Observation<'a> {
         /// True if the queue is now paused.
         is_paused: bool,
     },
+    /// Waiting jobs began or ceased to fill the prefetch of a shard, which blocks the shard's other keys.
+    #[non_exhaustive]
+    ShardBlocked {
+        /// The ordered queue.
+        queue: &'a str,
+        /// True if at least one shard is now blocked.
+        is_blocked: bool,
+    },
 }
 
 /// The job that an observation refers to.

@@ -6,7 +6,7 @@ pub use core::{
     option::Option,
     primitive::{bool, f64, str, u8, u16, u32, u64, usize},
 };
-pub use std::time::Duration;
+pub use std::{string::String, time::Duration};
 
 pub use inventory;
 
@@ -17,7 +17,7 @@ pub use crate::{
     extract::{HandlerArg, IntoJobResult, Source, States},
     job::{Job, JobRegistration},
     job_error::JobResult,
-    queue::{QueueConfig, QueueKind, QueueSet},
+    queue::{OnRetry, QueueConfig, QueueKind, QueueSet},
     rate::{Rate, RateLimiter},
     recurring::{Missed, Schedule, ScheduleRegistration},
     retry::{RetryKeys, RetryPolicy},
@@ -33,6 +33,11 @@ pub const fn ms(millis: u64) -> Duration {
 /// Collects the schedules of a job into a `Vec`.
 pub fn schedules<const COUNT: usize>(schedules: [Schedule; COUNT]) -> Vec<Schedule> {
     schedules.into()
+}
+
+/// Formats the field that is a job's key.
+pub fn order_key(field: &impl std::fmt::Display) -> Option<String> {
+    Some(field.to_string())
 }
 
 /// Parses a rate. Panics if `text` is invalid, which the macro has checked.

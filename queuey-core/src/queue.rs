@@ -17,10 +17,12 @@ mod keys;
 mod validate;
 mod name;
 mod sets;
+mod shards;
 
 pub use name::QueueName;
 pub use queuey_syntax::queue::{PAUSE_MARKER_SUFFIX, SCHEDULE_QUEUE_SUFFIX};
 pub use sets::QueueSets;
+pub use shards::OnRetry;
 pub use validate::{QueueSuffixes, validate_queues};
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
@@ -104,6 +106,12 @@ pub struct QueueConfig {
     /// Name of an old queue that this queue replaces. Workers consume both while the old queue exists.
     /// Default: `None`.
     pub drains: Option<String>,
+    /// Number of shards of an ordered queue. Default: `None`, no order.
+    pub shards: Option<u16>,
+    /// Former number of shards, whose jobs run first. Default: `None`.
+    pub drains_shards: Option<u16>,
+    /// Behaviour of a key while one of its jobs waits for a retry. Default: [`OnRetry::Wait`].
+    pub on_retry: OnRetry,
 }
 
 impl QueueConfig {
@@ -123,6 +131,9 @@ impl QueueConfig {
             rate: None,
             retry: RetryPolicy::none(),
             drains: None,
+            shards: None,
+            drains_shards: None,
+            on_retry: OnRetry::Wait,
         }
     }
 

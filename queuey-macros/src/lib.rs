@@ -61,6 +61,9 @@ use syn::DeriveInput;
 /// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
 /// | `ack_timeout = "2h"` | 30 min; a day on RabbitMQ 4.3 | time limit to ack a delivery; quorum only |
 /// | `max_deferrals = 50` | no limit | maximum deferrals before a job is dead-lettered |
+/// | `shards = 8` | no order | number of shards of a quorum queue whose jobs run in order per `key` |
+/// | `on_retry = "overtake"` | `"wait"` | lets later jobs of a key run while a job waits for its retry |
+/// | `drains_shards = 4` | none | former number of shards, whose jobs run first |
 /// | `rate = "100/s"` | no limit | limit on job starts in each worker: `/s`, `/m` or `/h` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
@@ -148,6 +151,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
+/// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// See [`Queues`] for the syntax of durations and for details of the generated code.

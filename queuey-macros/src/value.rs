@@ -118,6 +118,12 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// Reads the name of a field, or the index of a tuple field.
+    pub(crate) fn member(&self) -> syn::Result<syn::Member> {
+        syn::parse2(self.expr.to_token_stream())
+            .map_err(|_| self.expected_error("a field such as `customer`"))
+    }
+
     /// Reads a non-empty array. Each element keeps the array's key.
     pub(crate) fn elements(&self, expected: impl Display) -> syn::Result<Vec<Value<'a>>> {
         match self.expr {

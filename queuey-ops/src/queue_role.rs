@@ -2,6 +2,8 @@
 
 use std::collections::HashSet;
 
+use queuey_core::backend::shard_owner;
+
 /// Purpose of an auxiliary queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum QueueRole {
@@ -56,6 +58,9 @@ impl QueuesByRole {
                 Some((_, QueueRole::Dead)) => dead.push(name.clone()),
                 Some((_, QueueRole::Hold)) => hold.push(name.clone()),
                 _ if existing.contains(&*format!("{name}{dead_suffix}")) => work.push(name.clone()),
+                _ if shard_owner(name).is_some_and(|owner| existing.contains(owner)) => {
+                    work.push(name.clone())
+                }
                 _ => {}
             }
         }

@@ -9,6 +9,7 @@ use std::{
 
 use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
+    backend::ShardTransport,
     control::Joining,
     operate::Operate,
     recurring::{Listing, Seated, TakingSeat},
@@ -20,6 +21,7 @@ mod declare;
 mod batch;
 mod health;
 mod operate;
+mod shards;
 
 use crate::{
     amqp::{
@@ -177,7 +179,7 @@ impl Shared {
         envelope.check()?;
         let durable =
             self.context.topology.declared_config(&envelope.queue).is_none_or(|config| config.durable);
-        Message::job(envelope, &envelope.queue, durable)
+        Message::job(envelope, &envelope.queue, durable)?.routed_to_shard(envelope)
     }
 
     async fn publish_delayed(
@@ -327,6 +329,10 @@ impl Backend for RabbitMqBackend {
             self.0.ensure_open()?;
             is_marked(&self.0.services.connection, queue).await
         }))
+    }
+
+    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

@@ -69,6 +69,12 @@ impl Message {
         })
     }
 
+    /// Routes a job with a key to its shard, without a priority. Returns any other job unchanged.
+    pub(crate) fn routed_to_shard(self, envelope: &Envelope) -> Result<Self> {
+        let Some(shard) = envelope.shard() else { return Ok(self) };
+        Ok(self.routed_to(&short_name(&shard)?).with_priority(0))
+    }
+
     /// Sets the attempt number that log lines show. Headers and body are unchanged.
     pub(crate) fn with_attempt(mut self, attempt: u32) -> Self {
         self.attempt = attempt;

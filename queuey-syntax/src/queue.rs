@@ -19,3 +19,23 @@ pub fn companion_role(name: &str, owner: &str, (dead, hold): (&str, &str)) -> Op
         }
     }
 }
+
+/// Maximum number of shards of an ordered queue.
+pub const MAX_SHARDS: u16 = 256;
+
+/// Returns the name of a shard of `queue`, such as `ledger.s8.0`.
+pub fn shard_name(queue: &str, shards: u16, index: u16) -> String {
+    format!("{queue}.s{shards}.{index}")
+}
+
+/// Returns the name of the queue that stores the counters and due times of a shard's jobs.
+pub fn shard_state_name(shard: &str) -> String {
+    format!("{shard}.state")
+}
+
+/// Returns the queue that a shard belongs to. `None` if `name` doesn't have the form of a shard's name.
+pub fn shard_owner(name: &str) -> Option<&str> {
+    let (owner, numbers) = name.rsplit_once(".s")?;
+    let (shards, index) = numbers.split_once('.')?;
+    (index.parse::<u16>().ok()? < shards.parse::<u16>().ok()?).then_some(owner)
+}

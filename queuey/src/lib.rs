@@ -67,14 +67,16 @@ pub mod testing;
 
 #[doc(hidden)]
 pub use queuey_core::__private;
+pub use queuey_core::backend::ShardTransport;
 pub use queuey_core::{
     AckKind, Backend, BackendProbe, Backoff, Batch, Body, BoxError, BoxFuture, BuildError, Cancelled, Check,
     CheckState, Counts, DEFAULT_MAX_PRIORITY, DeadLetter, DeadLetterCause, DeadLetterHook, Delivery,
     DeliveryStream, EnqueueOptions, Envelope, EnvelopeError, Error, Fatal, FnDeadLetterHook, FnHandler,
     Health, Jitter, Job, JobContext, JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY,
-    Malformed, MemoryBackend, Next, Origin, Pause, Place, Producer, QueueConfig, QueueKind, QueueName,
-    QueueSet, QueueSets, Rate, Reconnecting, Result, RetryDecision, RetryPolicy, RunReport, SameSet,
-    SettleError, Settlement, State, Stats, TraceContext, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
+    Malformed, MemoryBackend, Next, OnRetry, Origin, Pause, Place, Producer, QueueConfig, QueueKind,
+    QueueName, QueueSet, QueueSets, Rate, Reconnecting, Result, RetryDecision, RetryPolicy, RunReport,
+    SameSet, SettleError, Settlement, State, Stats, TraceContext, Worker, WorkerBuilder, WorkerHandle,
+    WorkerHealth,
 };
 pub use queuey_core::{control, observe, operate, propagator, recurring};
 pub use queuey_macros::{Job, Queues, handler};

@@ -83,6 +83,18 @@ macro_rules! suite {
                 the_backlog_drains_beside_jobs_that_defer_for_ever,
                 jobs_start_in_the_order_each_producer_enqueued_them,
             }
+            cases::keys {
+                keys_run_side_by_side_and_each_key_in_order,
+                a_waiting_key_blocks_no_other_until_it_fills_the_prefetch,
+                later_jobs_overtake_a_waiting_job_if_allowed,
+                a_handover_keeps_attempts_and_due_times,
+                a_deferral_may_outlast_the_ack_timeout,
+                a_new_worker_gets_a_share_although_keys_wait,
+                pauses_keep_the_order_and_repeat_no_job,
+                replayed_delayed_and_keyless_jobs_reach_the_shards,
+                new_shards_start_when_the_former_shards_are_empty,
+                a_key_without_shards_and_a_long_retry_are_refused,
+            }
             cases::deploys {
                 a_job_this_worker_does_not_know_is_kept,
                 a_payload_of_another_release_runs_or_is_kept_undamaged,

@@ -75,6 +75,9 @@ mod operating {}
 #[doc = include_str!("../../docs/pausing.md")]
 mod pausing {}
 
+#[doc = include_str!("../../docs/order.md")]
+mod order {}
+
 #[doc = include_str!("../../docs/performance.md")]
 mod performance {}
 

@@ -15,6 +15,7 @@ use crate::{
     exit::{Exit, Failure},
     fleet::{ControlLogArg, join_for_queue},
     output::format_count,
+    shards::{count_in_flight, count_ready, find_shards},
     signal::shutdown_signal,
 };
 
@@ -53,6 +54,16 @@ pub(crate) async fn run(
             "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
         );
     }
+    let (listed, workers) = match &mut source {
+        InFlightSource::Management(api) => (api.queues().await.unwrap_or_default(), Vec::new()),
+        InFlightSource::Workers(fleet) => (Vec::new(), fleet.workers().await.unwrap_or_default()),
+        InFlightSource::Unavailable => Default::default(),
+    };
+    let shards = find_shards(queue, &context.known_queues, &listed, &workers);
+    if !shards.is_empty() && listed.is_empty() {
+        let why = "the waiting jobs of an ordered queue can't be counted: this needs the management API";
+        return Err(Failure::new(Exit::NoAccess, why));
+    }
     let deadline = Instant::now() + timeout;
     // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
@@ -60,6 +71,7 @@ pub(crate) async fn run(
     let (mut refresh, mut polls_without_consumer) = (None, 0);
     loop {
         let Level { ready, consumers, .. } = backend.level(queue).await?;
+        let ready = ready + count_ready(&*backend, &shards).await?;
         polls_without_consumer = if ready > 0 && consumers == 0 { polls_without_consumer + 1 } else { 0 };
         // A worker that has just lost its connection has reconnected by then.
         if polls_without_consumer == POLLS_BEFORE_WARNING {
@@ -157,7 +169,7 @@ impl InFlightSource {
                 let queues = management.queues().await.ok()?;
                 let seen = queues.iter().find(|seen| seen.name == queue)?;
                 Some(UnreadyJobs {
-                    in_flight: seen.messages_unacknowledged?,
+                    in_flight: count_in_flight(&queues, queue)?,
                     in_place: Some(seen.delayed_in_place()?),
                 })
             }

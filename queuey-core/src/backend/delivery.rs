@@ -40,6 +40,13 @@ pub trait Delivery: Send + 'static {
     /// [`SettleError`] if the delivery is lost or the failure is permanent.
     fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>>;
 
+    /// Replaces the envelope by [that of the next run](Settlement::into_next), and leaves the message
+    /// unacknowledged. Only deliveries from a [shard](crate::backend::ShardConsumer) need this. The default
+    /// does nothing.
+    fn settle_locally(&mut self, settlement: Settlement) {
+        drop(settlement);
+    }
+
     /// Resolves when the delivery is lost: it can no longer be settled, and the broker will redeliver the
     /// message. The default never resolves.
     fn lost(&self) -> BoxFuture<'static, ()> {
@@ -155,4 +162,17 @@ pub enum Settlement {
     },
     /// Have the broker requeue the message unchanged, which it may count as a redelivery.
     Requeue,
+}
+
+impl Settlement {
+    /// Returns the envelope of the job's next run, or `None` if the settlement has none.
+    pub fn into_next(self) -> Option<Envelope> {
+        match self {
+            Self::Retry { next, .. }
+            | Self::Defer { next, .. }
+            | Self::Redeliver { next }
+            | Self::Rejoin { next } => Some(next),
+            _ => None,
+        }
+    }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     BoxFuture,
-    backend::{Backend, DeliveryStream, Health},
+    backend::{Backend, DeliveryStream, Health, ShardTransport},
     control_log::Joining,
     envelope::Envelope,
     error::Result,
@@ -110,6 +110,10 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         self.0.is_marked(queue)
+    }
+
+    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        self.0.shard_transport()
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

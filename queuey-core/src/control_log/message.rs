@@ -127,6 +127,9 @@ pub struct QueueReport {
     /// The active pause. `None` if the queue isn't paused.
     #[serde(default)]
     pub paused: Option<Pause>,
+    /// Number of shards. `None` if the queue has no order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u16>,
 }
 
 impl WorkerReport {

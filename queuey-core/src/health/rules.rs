@@ -103,6 +103,8 @@ pub(crate) struct QueueFacts {
     pub(crate) no_consumer: Option<Duration>,
     /// Duration and reason, if deliveries can't be settled.
     pub(crate) settle_blocked: Option<(Duration, String)>,
+    /// True if waiting jobs fill the prefetch of a shard.
+    pub(crate) is_shard_blocked: bool,
     pub(crate) recent: RunCounts,
     /// Description of the active pause, if any.
     pub(crate) paused: Option<String>,
@@ -223,6 +225,8 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         unready_after(NO_CONSUMER_GRACE, since, "it has no consumer")
     } else if let Some((since, why)) = &facts.settle_blocked {
         problem(Degraded, *since, format!("its deliveries can't be settled: {why}"))
+    } else if facts.is_shard_blocked {
+        Finding(Degraded, None, "waiting keys fill the prefetch of a shard and block its other keys".into())
     } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
         Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
     } else {

@@ -213,6 +213,18 @@ impl Delivery for MemoryDelivery {
         })
     }
 
+    fn settle_locally(&mut self, settlement: Settlement) {
+        let kind = match settlement {
+            Settlement::Retry { .. } => Some(AckKind::Retried),
+            Settlement::Defer { .. } => Some(AckKind::Deferred),
+            _ => None,
+        };
+        let previous = settlement.into_next().and_then(|next| self.envelope.replace(Box::new(next)));
+        if let (Some(previous), Some(kind)) = (previous, kind) {
+            self.consumer.history.record(&self.consumer.successor_queue, previous, kind);
+        }
+    }
+
     fn is_lost(&self) -> bool {
         self.consumer.closed.is_cancelled()
     }

@@ -12,7 +12,7 @@ use futures_util::StreamExt;
 
 use crate::{
     BoxFuture,
-    backend::{Backend, DeliveryStream, Health},
+    backend::{Backend, DeliveryStream, Health, ShardTransport},
     cancellation::Cancellation,
     control_log::Joining,
     envelope::Envelope,
@@ -33,6 +33,8 @@ mod schedule_subscription;
 mod history;
 mod delivery;
 mod operate;
+mod shard;
+mod shard_transport;
 
 pub use history::AckKind;
 
@@ -77,6 +79,7 @@ pub struct MemoryBackend(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     queues: RwLock<BTreeMap<String, Arc<MemoryQueue>>>,
+    shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
@@ -92,13 +95,13 @@ impl MemoryBackend {
     /// Returns the ready jobs of a queue in delivery order. Excludes delayed and in-flight jobs.
     #[track_caller]
     pub fn pending(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.expect_queue(queue.queue_name()).ready()
+        self.0.expect_with_shards(queue.queue_name()).iter().flat_map(|queue| queue.ready()).collect()
     }
 
     /// Returns the number of jobs of a queue that are delivered but not yet settled.
     #[track_caller]
     pub fn unsettled(&self, queue: impl QueueName) -> usize {
-        self.0.expect_queue(queue.queue_name()).unsettled.load(SeqCst)
+        self.0.expect_with_shards(queue.queue_name()).iter().map(|queue| queue.unsettled.load(SeqCst)).sum()
     }
 
     /// Returns true if, at one instant, these queues have no ready, delayed or unsettled messages. Malformed
@@ -108,7 +111,7 @@ impl MemoryBackend {
         let mut declared = Vec::with_capacity(queues.len());
         // With a closure, `track_caller` would report the closure as the location of a panic.
         for queue in queues {
-            declared.push(self.0.expect_queue(queue.queue_name()));
+            declared.extend(self.0.expect_with_shards(queue.queue_name()));
         }
         let activity_counts =
             || declared.iter().map(|queue| queue.activity_if_idle()).collect::<Option<Vec<u64>>>();
@@ -230,6 +233,7 @@ impl Shared {
             }
         }
         for config in configs {
+            self.declare_shards(config);
             queues.entry(config.name.clone()).or_insert_with(|| Arc::new(MemoryQueue::new(config.clone())));
         }
         Ok(())
@@ -239,14 +243,19 @@ impl Shared {
         &self,
         queue: Arc<MemoryQueue>,
         successors: Arc<MemoryQueue>,
-        prefetch: u16,
+        config: &QueueConfig,
     ) -> DeliveryStream {
-        Consumer::subscribe(queue, successors, &self.history, &self.closed, prefetch)
+        // The consumer of an ordered queue only moves jobs to the shards, so its acks stay out of the history.
+        let history = if config.shards.is_some() { &Arc::default() } else { &self.history };
+        Consumer::subscribe(queue, successors, history, &self.closed, config.prefetch)
     }
 
     fn publish(&self, envelope: &Envelope, delay: Option<Duration>) -> Result<()> {
         self.ensure_open()?;
         envelope.check()?;
+        if let Some(shard) = envelope.shard().filter(|_| delay.is_none_or(|delay| delay.is_zero())) {
+            return self.publish_to_shard(envelope, shard);
+        }
         let queues = self.queues();
         let Some(queue) = queues.get(&envelope.queue) else {
             let queue = envelope.queue.clone();
@@ -279,7 +288,7 @@ impl Backend for MemoryBackend {
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move {
             let declared = self.0.get_queue(&queue.name)?;
-            Ok(self.0.subscribe(declared.clone(), declared, queue.prefetch))
+            Ok(self.0.subscribe(declared.clone(), declared, queue))
         })
     }
 
@@ -292,7 +301,7 @@ impl Backend for MemoryBackend {
         Box::pin(async move {
             let declared = self.0.get_queue(&queue.name)?;
             let old = self.0.queues().get(old).cloned().ok_or_else(|| Error::NoQueue(old.to_owned()))?;
-            Ok(self.0.subscribe(old, declared, queue.prefetch).take_until(stop).boxed())
+            Ok(self.0.subscribe(old, declared, queue).take_until(stop).boxed())
         })
     }
 
@@ -319,6 +328,10 @@ impl Backend for MemoryBackend {
             self.0.ensure_open()?;
             Ok(self.0.control.join(log, self.0.closed.clone()))
         })
+    }
+
+    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

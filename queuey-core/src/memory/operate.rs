@@ -85,7 +85,7 @@ impl Shared {
         let found = queues.get(name).cloned().map(ResolvedQueue::Jobs);
         found
             .or_else(|| dead_letters().cloned().map(ResolvedQueue::DeadLetters))
-            .ok_or_else(|| Error::NoQueue(name.to_owned()))
+            .map_or_else(|| Ok(ResolvedQueue::Jobs(self.shard(name)?.queue.clone())), Ok)
     }
 
     /// Opens an exclusive cursor over a dead-letter queue. Fails for a job queue.
@@ -139,7 +139,7 @@ impl Operate for MemoryBackend {
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
-        Box::pin(async move { jobs.iter().map(|job| self.0.publish(&job.envelope, None)).collect() })
+        Box::pin(async move { jobs.iter().map(|job| self.0.replay(&job.envelope)).collect() })
     }
 
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {

@@ -118,6 +118,9 @@ table! { |has_handler|
     Paused = "queuey_paused", Flag, [], "1 if this process has paused the queue, otherwise 0" {
         Paused { is_paused, .. } => is_paused, [];
     }
+    ShardBlocked = "queuey_shard_blocked", Flag, [], "1 if waiting jobs fill the prefetch of a shard, otherwise 0" {
+        ShardBlocked { is_blocked, .. } => is_blocked, [];
+    }
     Up = "queuey_connection_up", Flag, ["role"], "1 if connected to the broker, otherwise 0; no queue label" {
         Connection { role, state: Up { .. } } => 1, [role.as_str()];
         Connection { role, state: Down { .. } | Closed } => 0, [role.as_str()];

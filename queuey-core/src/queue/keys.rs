@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::{QueueConfig, QueueKind};
+use super::{OnRetry, QueueConfig, QueueKind};
 use crate::{config_keys::config_keys, duration::ConfigDuration, rate::Rate, retry::RetryPolicy};
 
 config_keys! {
@@ -22,6 +22,9 @@ config_keys! {
         rate: Option<Rate>,
         retry: Option<RetryPolicy>,
         drains: Option<String>,
+        shards: Option<u16>,
+        drains_shards: Option<u16>,
+        on_retry: Option<OnRetry>,
     }
 }
 
@@ -48,6 +51,9 @@ impl<'de> Deserialize<'de> for QueueConfig {
             rate: keys.rate,
             retry: keys.retry.unwrap_or_default(),
             drains: keys.drains,
+            shards: keys.shards,
+            drains_shards: keys.drains_shards,
+            on_retry: keys.on_retry.unwrap_or_default(),
             ..config
         })
     }
@@ -70,6 +76,9 @@ impl Serialize for QueueConfig {
             rate: config.rate,
             retry: Some(config.retry),
             drains: config.drains,
+            shards: config.shards,
+            drains_shards: config.drains_shards,
+            on_retry: config.shards.map(|_| config.on_retry),
         };
         keys.serialize(serializer)
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use queuey_syntax::queue::companion_role;
+use queuey_syntax::queue::{companion_role, shard_owner};
 
 use super::{QueueConfig, QueueKind};
 use crate::error::{Error, Result};
@@ -29,6 +29,7 @@ impl QueueConfig {
     /// Validates the name and the settings of this queue, without regard to other queues.
     fn validate(&self, suffixes: QueueSuffixes<'_>) -> Result<(), String> {
         validate_name(&self.name, suffixes)?;
+        self.validate_shards()?;
         if let Some(old) = &self.drains {
             if *old == self.name {
                 return Err(
@@ -123,6 +124,11 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
             let why = format!(
                 "the name belongs to queue `{owner}` (as its dead-letter queue, schedule queue, pause marker or hold queue); choose another name"
             );
+            return Err(invalid(config, why));
+        }
+        let owner = shard_owner(config.name.trim_end_matches(".state")).and_then(|owner| seen.get(owner));
+        if let Some(owner) = owner.filter(|owner| owner.shards.is_some()) {
+            let why = format!("the name belongs to a shard of queue `{}`; choose another name", owner.name);
             return Err(invalid(config, why));
         }
         let Some(old) = &config.drains else { continue };

@@ -13,6 +13,7 @@ use crate::{
     queue::{QueueConfig, QueueKind},
     worker::{
         handlers::registry::Registry,
+        order_status::OrderStatus,
         stats::{Counters, Stats, snapshot},
     },
 };
@@ -51,6 +52,7 @@ pub(crate) struct ConsumedQueue {
     pub(crate) counters: Counters,
     /// True while the consumers are cancelled for the isolation of a suspected poison job.
     pub(crate) is_suspended: AtomicBool,
+    pub(crate) order: OrderStatus,
     /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
 }
@@ -58,7 +60,14 @@ pub(crate) struct ConsumedQueue {
 impl ConsumedQueue {
     pub(crate) fn new(name: &'static str, config: QueueConfig, observers: &Observers) -> Self {
         let observers = observers.within(Scope::Queue(name));
-        ConsumedQueue { name, config, counters: Counters::default(), is_suspended: false.into(), observers }
+        ConsumedQueue {
+            name,
+            config,
+            counters: Counters::default(),
+            is_suspended: false.into(),
+            order: OrderStatus::default(),
+            observers,
+        }
     }
 
     /// Reports an event to the queue's counters and observers. Events of a job go through `DeliveryContext`.

@@ -75,6 +75,7 @@ async fn forced_stop_deadline(shared: &WorkerShared) {
 async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) {
     let flushed = tokio::time::timeout_at(deadline, async {
         for queue in &shared.settings.queues {
+            queue.order.tasks.closed().await;
             if let Err(error) = backend.flush(&queue.config).await {
                 error!(
                     queue = queue.name,

@@ -15,6 +15,7 @@ impl Job<'_> {
             self.check_queue(errors);
         }
         self.check_name(errors);
+        self.check_key(errors);
         self.schedules.iter().for_each(|schedule| schedule.check(errors));
         if let Some(retry) = self.retry.given() {
             retry.value.check(retry.key, errors);
@@ -65,6 +66,18 @@ impl Job<'_> {
                 ident.span(),
                 format!("job `{name}` has no queue: add `#[job(queue = AppQueues::Emails)]`"),
             );
+        }
+    }
+
+    /// Rejects a `key` that names no field of a struct.
+    fn check_key(&self, errors: &mut Errors) {
+        let Some(key) = self.key.given() else { return };
+        let Data::Struct(data) = &self.item.data else {
+            return errors
+                .push_at(key.span, "`key` needs a struct: wrap the enum, or implement `Job` by hand");
+        };
+        if data.fields.members().all(|field| field != key.value) {
+            errors.push_at(key.span, format!("`key`: `{}` has no such field", self.item.ident.unraw()));
         }
     }
 

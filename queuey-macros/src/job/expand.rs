@@ -65,7 +65,10 @@ impl Job<'_> {
         let methods = methods.into_iter().filter_map(|(name, output, value)| {
             value.map(|value| quote!(fn #name() -> #rt::Option<#rt::#output> { #rt::Option::Some(#value) }))
         });
-        methods.collect()
+        let key = self.key.value().map(|field| {
+    quote!(fn order_key(__job: &Self) -> #rt::Option<#rt::String> { #rt::order_key(&__job.#field) })
+});
+        methods.chain(key).collect()
     }
 
     /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at

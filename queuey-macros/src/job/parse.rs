@@ -1,6 +1,6 @@
 //! Parsing of `#[job(…)]` attributes.
 
-use syn::{DeriveInput, Path, PathSegment};
+use syn::{DeriveInput, Member, Path, PathSegment};
 
 use super::schedule::{self, Schedule};
 use crate::{
@@ -20,6 +20,7 @@ pub(super) struct Job<'a> {
     pub(super) retry: Key<Retry>,
     pub(super) timeout: Key<Millis>,
     pub(super) max_deferrals: Key<u32>,
+    pub(super) key: Key<Member>,
     pub(super) schedules: Vec<Schedule>,
     pub(super) runtime: Key<Path>,
     pub(super) unknown: UnknownKeys,
@@ -41,6 +42,7 @@ impl<'a> Job<'a> {
             retry: keys.take_list("retry", Retry::parse),
             timeout: keys.take("timeout", duration::read),
             max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
+            key: keys.take("key", |value| value.member()),
             schedules: keys.take_repeated(Schedule::parse),
             runtime: keys.take("crate", paths::read_crate_path),
             unknown: keys.finish(),

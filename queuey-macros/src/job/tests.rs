@@ -46,6 +46,9 @@ fn each_mistake_is_one_error() {
         ("#[job(queue = Q::A, queue = Q::B)] struct J;", "duplicate key `queue`"),
         ("#[job(queue = Q::A)] #[job(queue = Q::A)] struct J;", "duplicate key `queue`"),
         ("#[job(queue = Q::A, name = \"\")] struct J;", "`name` is blank"),
+        ("#[job(queue = Q::A, key = b)] struct J { a: u8 }", "`J` has no such field"),
+        ("#[job(queue = Q::A, key = a.b)] struct J { a: A }", "expected a field"),
+        ("#[job(queue = Q::A, key = a)] enum J { A }", "`key` needs a struct"),
         ("#[job(queue = Q::A, name = \"a\\n\")] struct J;", "control character '\\n'"),
         ("#[job(queue = Q::A, timeout = \"0s\")] struct J;", "`timeout`: expected a duration above zero"),
         (

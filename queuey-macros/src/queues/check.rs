@@ -19,6 +19,7 @@ impl QueueSet<'_> {
             queue.check_variant(errors);
             queue.check_kind(errors);
             queue.check_ttl(errors);
+            queue.check_shards(errors);
             if let Some(retry) = queue.retry.given() {
                 retry.value.check(retry.key, errors);
             }
@@ -80,6 +81,10 @@ impl Queue<'_> {
         } else if self.kind.value() == Some(&"classic") || is_default {
             let message = "`ack_timeout` is for quorum queues only: leave it out, or add `kind = \"quorum\"`";
             errors.push_if(self.ack_timeout.key_span(), message);
+            errors.push_if(
+                self.shards.key_span(),
+                "`shards` is for quorum queues only: add `kind = \"quorum\"`",
+            );
         }
     }
 
@@ -91,6 +96,21 @@ impl Queue<'_> {
         errors.push_if(self.max_priority.key_span(), message);
         let unlimited = self.redelivery_limit.span_if(|limit| *limit == 0);
         errors.push_if(unlimited, "a quorum queue needs a `redelivery_limit` of at least 1");
+    }
+
+    /// Rejects the keys that need `shards` or conflict with it.
+    fn check_shards(&self, errors: &mut Errors) {
+        if let Some(shards) = self.shards.value() {
+            errors.push_if(
+                self.message_ttl.key_span(),
+                "a queue with `shards` has no `message_ttl`: leave it out",
+            );
+            let unchanged = self.drains_shards.span_if(|former| former == shards);
+            errors.push_if(unchanged, "`drains_shards` equals `shards`: set it to the former number");
+        } else if self.shards.is_absent() && !self.unknown.may_be_misspelled("shards") {
+            let key = self.on_retry.key_span().or(self.drains_shards.key_span());
+            errors.push_if(key, "this key is for ordered queues only: leave it out, or add `shards = 8`");
+        }
     }
 
     /// Rejects a `message_ttl` above `MAX_TTL`.

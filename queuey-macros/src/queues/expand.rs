@@ -61,10 +61,18 @@ impl Queue<'_> {
         let max_deferrals = self.max_deferrals.value().map(|limit| quote!(.max_deferrals(#limit)));
         let rate = self.rate.value().map(|rate| quote!(.rate(#rt::rate(#rate))));
         let retry = self.retry.value().map(|retry| retry.expand(rt)).map(|policy| quote!(.retry(#policy)));
+        let shards = self.shards.value().map(|count| quote!(.shards(#count)));
+        let drains_shards = self.drains_shards.value().map(|count| quote!(.drains_shards(#count)));
+        let on_retry = self
+            .on_retry
+            .value()
+            .map(|word| rt.variant("OnRetry", word))
+            .map(|rule| quote!(.on_retry(#rule)));
         quote! {
             #rt::QueueConfig::new(#name)
                 #kind #prefetch #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
                 #ack_timeout #max_deferrals #rate #retry
+                #shards #drains_shards #on_retry
         }
     }
 }

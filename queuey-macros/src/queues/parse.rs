@@ -1,6 +1,6 @@
 //! Parsing of `#[queues(…)]` and `#[queue(…)]` attributes.
 
-use queuey_syntax::rate;
+use queuey_syntax::{queue::MAX_SHARDS, rate};
 use syn::{Data, DeriveInput, Path, Variant};
 
 use crate::{
@@ -36,6 +36,9 @@ pub(super) struct Queue<'a> {
     pub(super) rate: Key<String>,
     pub(super) retry: Key<Retry>,
     pub(super) drains: Key<String>,
+    pub(super) shards: Key<u16>,
+    pub(super) drains_shards: Key<u16>,
+    pub(super) on_retry: Key<&'static str>,
     pub(super) unknown: UnknownKeys,
 }
 
@@ -76,6 +79,9 @@ impl<'a> Queue<'a> {
                 .take("rate", |value| value.text(EXPECTED_RATE, |text| rate::parse(&text).and(Some(text)))),
             retry: keys.take_list("retry", Retry::parse),
             drains: keys.take("drains", |value| value.string()),
+            shards: keys.take("shards", |value| value.integer_in(1..=MAX_SHARDS)),
+            drains_shards: keys.take("drains_shards", |value| value.integer_in(1..=MAX_SHARDS)),
+            on_retry: keys.take("on_retry", |value| value.one_of(&["wait", "overtake"])),
             unknown: keys.finish(),
         }
     }

@@ -37,6 +37,11 @@ impl QueueSeen {
         Some(self.messages?.saturating_sub(self.messages_ready? + self.messages_unacknowledged?))
     }
 
+    /// Returns the ordered queue that this queue is a shard of. `None` for any other queue.
+    pub fn shard_owner(&self) -> Option<&str> {
+        self.argument("x-single-active-consumer").and(queuey_core::backend::shard_owner(&self.name))
+    }
+
     pub(crate) fn is_quorum(&self) -> bool {
         self.argument("x-queue-type").is_some_and(|kind| kind == "quorum")
     }

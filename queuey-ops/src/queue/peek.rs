@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use queuey_core::{Error, QueueConfig, Result, operate::Operate};
+use queuey_core::{
+    Error, QueueConfig, Result,
+    backend::{shard_owner, shard_state_name},
+    operate::Operate,
+};
 
 use crate::{
     letter::Letter,
@@ -15,6 +19,7 @@ use crate::{
 ///
 /// # Errors
 ///
+/// - [`Error::Backend`] for a shard of an ordered queue.
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - [`Error::Backend`] if workers consume a classic queue and the management API can't be used. Only that
 ///   API can read such a queue.
@@ -26,6 +31,11 @@ pub async fn peek(
     queue: &str,
     limit: u64,
 ) -> Result<Vec<Letter>> {
+    if is_shard(&**backend, queue).await {
+        return Err(Error::backend(format!(
+            "`{queue}` is a shard of an ordered queue, and peeking would reorder its jobs"
+        )));
+    }
     if is_quorum(&**backend, management, queue).await? && !supports_quorum_peek(management).await {
         return Err(Error::backend(format!(
             "`{queue}` is a quorum queue, and peeking counts towards the delivery limit at which the broker drops a job: \
@@ -93,6 +103,11 @@ async fn supports_quorum_peek(management: Option<&Management>) -> bool {
     let Some(api) = management else { return false };
     let Ok(overview) = api.overview().await else { return false };
     overview.rabbitmq_version.as_deref().and_then(major_and_minor) >= Some((4, 1))
+}
+
+/// Returns `true` if `queue` has the name of a shard, and a state queue.
+pub(super) async fn is_shard(backend: &(impl Operate + ?Sized), queue: &str) -> bool {
+    shard_owner(queue).is_some() && backend.level(&shard_state_name(queue)).await.is_ok()
 }
 
 /// Returns the number of ready messages of `queue`, which is 0 for a missing queue.

@@ -2,12 +2,13 @@
 
 use queuey_core::{
     Error, Result,
+    backend::shard_state_name,
     operate::{Level, Operate},
 };
 
 use crate::{
     management::{Management, ManagementError},
-    queue::peek::count_ready,
+    queue::peek::{count_ready, is_shard},
     topology::{delayed_in_place, delete_companions, held_for},
 };
 
@@ -42,6 +43,8 @@ struct QueueUsage {
     /// Part of `delayed` that waits inside the queue.
     in_place: Option<u64>,
     recent_arrivals: Option<u64>,
+    /// Name of one of the queue's shards. `None` if none is known.
+    shard: Option<String>,
 }
 
 /// Errors from fetching a [`QueueUsage`]. `None` means that the counts are available.
@@ -91,6 +94,9 @@ pub async fn retire(
     blind: bool,
 ) -> Result<Retired> {
     let (mut seen, mut errors) = fetch_usage(backend, management, queue).await?;
+    if let Some(shard) = &seen.shard {
+        return Ok(Retired::Refused(vec![format!("it has shards such as `{shard}`; retire them first")]));
+    }
     if let Some(api) = management
         && reasons_to_keep(&seen).is_empty()
         && errors.jobs.is_none()
@@ -115,6 +121,12 @@ pub async fn retire(
     }
     // The queue is already deleted, so later errors are reported as a partial deletion.
     let mut left = delete_companions(backend, management, queue).await;
+    if is_shard(backend, queue).await {
+        let state = shard_state_name(queue);
+        if let Err(error) = backend.purge(&state).await.and(backend.delete(&state).await) {
+            left.add(state, &error);
+        }
+    }
     if dead_letters == 0
         && let Err(error) = backend.delete(&dead).await
     {
@@ -137,6 +149,8 @@ async fn fetch_usage(
         let this = queues.iter().find(|seen| seen.name == queue);
         usage.unacknowledged = this.and_then(|seen| seen.messages_unacknowledged);
         usage.delayed = held_for(&queues, queue);
+        usage.shard =
+            queues.iter().find(|seen| seen.shard_owner() == Some(queue)).map(|seen| seen.name.clone());
         usage.in_place = delayed_in_place(&queues, queue);
         if usage.unacknowledged.is_none() || usage.delayed.is_none() {
             let why = "the broker does not report the number of jobs of each queue that belongs to it; try again when all \
@@ -170,7 +184,7 @@ async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -
 
 /// Returns a message with advice for each sign that the queue is in use.
 fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
-    let QueueUsage { level, unacknowledged, delayed, in_place, recent_arrivals } = usage;
+    let QueueUsage { level, unacknowledged, delayed, in_place, recent_arrivals, .. } = usage;
     let seen = |number: Option<u64>| number.unwrap_or_default();
     [
         (level.ready, "jobs are ready on it", "run a worker that consumes it, or move them"),
@@ -214,6 +228,7 @@ mod tests {
     #[test]
     fn each_reason_to_keep_a_queue_is_reported() {
         let free = QueueUsage {
+            shard: None,
             unacknowledged: Some(0),
             delayed: Some(0),
             recent_arrivals: Some(0),

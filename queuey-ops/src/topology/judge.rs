@@ -127,7 +127,10 @@ fn judge_undeclared(
 ) -> Vec<Planned> {
     let known = KnownQueues {
         existing: listing.queues.iter().map(|queue| queue.name.as_str()).collect(),
-        declared: inspections.iter().map(|(config, _)| config.name.as_str()).collect(),
+        declared: inspections
+            .iter()
+            .flat_map(|(config, all)| all.iter().map(|one| one.queue.as_str()).chain([config.name.as_str()]))
+            .collect(),
         replaced_by: inspections
             .iter()
             .filter_map(|(config, _)| Some((config.drains.as_deref()?, config.name.as_str())))
@@ -160,6 +163,13 @@ impl KnownQueues<'_> {
         if let Some(by) = self.replaced_by.get(name) {
             let load = describe_ready(queue);
             let detail = format!("`{by}` replaces it: {load}; once it is empty, `queue retire` deletes it");
+            return Some((Standing::Replaced, detail));
+        }
+        if let Some(owner) = queue.shard_owner().filter(|owner| self.declared.contains(owner)) {
+            let load = describe_ready(queue);
+            let detail = format!(
+                "a former shard of `{owner}`: {load}; `drains_shards` empties it, and `queue retire` deletes it"
+            );
             return Some((Standing::Replaced, detail));
         }
         let is_ours = name_prefix(name)

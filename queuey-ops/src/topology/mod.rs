@@ -1,6 +1,6 @@
 //! Compares a program's queues with those on the broker, and creates missing queues.
 
-use queuey_core::{QueueConfig, Result, operate::Operate};
+use queuey_core::{QueueConfig, Result, backend::shard_state_name, operate::Operate};
 
 mod report;
 mod judge;
@@ -83,7 +83,8 @@ pub async fn declare(
 ) -> Result<Plan> {
     let mut plan = plan(backend, known, management).await?;
     for queue in known {
-        let names = [queue.name.clone(), backend.dead_letter_queue(&queue.name)];
+        let mut names = vec![queue.name.clone(), backend.dead_letter_queue(&queue.name)];
+        names.extend(queue.shard_names().into_iter().flat_map(|shard| [shard_state_name(&shard), shard]));
         let both = || plan.queues.iter().filter(|one| names.contains(&one.queue));
         if both().all(|one| one.state != Standing::Create) {
             continue;

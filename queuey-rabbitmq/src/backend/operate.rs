@@ -82,7 +82,17 @@ impl Operate for RabbitMqBackend {
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
         let encode = |job: &Replayed| message::replayed(job, self.is_durable(&job.envelope.queue));
-        Box::pin(self.publisher().publish_many(jobs, encode))
+        Box::pin(async move {
+            let to_shard = |job: &Replayed| encode(job)?.routed_to_shard(&job.envelope);
+            let mut results = self.publisher().publish_many(jobs, to_shard).await;
+            for (job, result) in jobs.iter().zip(&mut results) {
+                // The queue has other shards or none by now. Its workers know where the job belongs.
+                if matches!(result, Err(Error::Unroutable { .. })) && job.envelope.shard().is_some() {
+                    *result = async { self.publisher().publish(encode(job)?).await }.await;
+                }
+            }
+            results
+        })
     }
 
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {

@@ -9,6 +9,9 @@ mod protocol;
 mod channel;
 mod end_reason;
 mod subscription;
+mod shards;
+
+pub(crate) use shards::ShardSubscription;
 
 use crate::{
     amqp::connection::ConnectionHandle,

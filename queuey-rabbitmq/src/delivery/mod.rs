@@ -209,6 +209,12 @@ impl Delivery for RabbitMqDelivery {
         })
     }
 
+    fn settle_locally(&mut self, settlement: Settlement) {
+        if let Some(next) = settlement.into_next() {
+            self.envelope = next;
+        }
+    }
+
     fn lost(&self) -> BoxFuture<'static, ()> {
         self.ack_handle.lost()
     }

@@ -94,7 +94,7 @@ impl SettleServices {
 
     /// Resolves when the publish of a redelivery copy should be cancelled: as soon as the broker blocks
     /// publishers, after a second without a connection, or at the normal publish timeout.
-    pub(super) async fn republish_timeout(&self) -> Error {
+    pub(crate) async fn republish_timeout(&self) -> Error {
         let unavailable = async {
             let mut closed = 0;
             while closed < MAX_DISCONNECTED_POLLS && !self.connection.is_blocked() {

@@ -5,7 +5,11 @@ use std::sync::{
     atomic::{AtomicBool, AtomicUsize},
 };
 
-use lapin::types::ShortString;
+use futures_util::FutureExt;
+use lapin::{
+    options::{BasicAckOptions, BasicQosOptions, BasicRejectOptions},
+    types::ShortString,
+};
 use queuey_core::{QueueConfig, QueueKind};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -13,6 +17,7 @@ use super::{recently_settled::RecentlySettled, services::SettleServices, slow_se
 use crate::{
     amqp::{
         acks::{AckMethod, AckSender},
+        channels::Channel,
         connection::LiveConnection,
     },
     amqp1::LinkSender,
@@ -88,6 +93,10 @@ impl DeliverySource {
         match &self.acks {
             Acks::Channel(channel) => channel.flush().await,
             Acks::Link(link) => link.flush().await,
+            // The broker replies only after all earlier frames.
+            Acks::Shard(channel, _) => {
+                drop(channel.basic_qos(self.config.prefetch, BasicQosOptions::default()).await)
+            }
         }
     }
 }
@@ -98,6 +107,8 @@ pub(crate) enum Acks {
     Channel(AckSender),
     /// AMQP 1.0.
     Link(LinkSender),
+    /// AMQP 0-9-1 on a shard, whose acks must reach the broker in order.
+    Shard(Channel, Arc<LiveConnection>),
 }
 
 impl Acks {
@@ -110,6 +121,7 @@ impl Acks {
     pub(super) async fn send(&self, tag: u64, method: AckMethod) -> bool {
         match self {
             Acks::Channel(channel) => channel.send(tag, method).await,
+            Acks::Shard(channel, live) => settle_on_shard(channel, live, tag, method),
             Acks::Link(link) => link.send_now(tag, method),
         }
     }
@@ -118,7 +130,23 @@ impl Acks {
     pub(super) fn send_now(&self, tag: u64, method: AckMethod) -> bool {
         match self {
             Acks::Channel(channel) => channel.send_now(tag, method),
+            Acks::Shard(channel, live) => settle_on_shard(channel, live, tag, method),
             Acks::Link(link) => link.send_now(tag, method),
         }
     }
+}
+
+/// Queues an ack or a reject. A requeue drops the connection, because only that keeps the order of the shard.
+/// Returns false if the connection is lost.
+fn settle_on_shard(channel: &Channel, live: &LiveConnection, tag: u64, method: AckMethod) -> bool {
+    // lapin queues the frame in the first poll.
+    let written = match method {
+        AckMethod::Ack => channel.basic_ack(tag, BasicAckOptions::default()).now_or_never(),
+        AckMethod::Reject => channel.basic_reject(tag, BasicRejectOptions { requeue: false }).now_or_never(),
+        AckMethod::NackRequeue | AckMethod::RejectRequeue => {
+            live.abort();
+            return false;
+        }
+    };
+    written.is_none_or(|written| written.is_ok())
 }

@@ -6,7 +6,7 @@ use lapin::{
     options::QueueDeclareOptions,
     types::{AMQPValue, FieldTable, ShortString},
 };
-use queuey_core::{QueueConfig, QueueKind, Result, operate::Difference};
+use queuey_core::{QueueConfig, QueueKind, Result, backend::shard_state_name, operate::Difference};
 
 use super::names::{dead_queue_name, deferred_queue_name, delay_level_name, schedule_queue_name};
 use crate::{
@@ -232,6 +232,23 @@ pub(crate) fn schedule_queue_spec(config: &QueueConfig) -> Result<QueueSpec> {
     // Every change of leader redelivers all firings.
     let unlimited = AMQPValue::LongLongInt(i32::MAX.into());
     Ok(if config.kind == QueueKind::Quorum { spec.with(ARG_DELIVERY_LIMIT, unlimited) } else { spec })
+}
+
+/// Returns the specs of the shards of a queue, each with the queue that keeps its latest state.
+pub(crate) fn shard_specs(config: &QueueConfig, options: &RabbitMqOptions) -> Result<Vec<QueueSpec>> {
+    // Every handover redelivers all prefetched jobs, so only workers can apply a limit.
+    let unlimited = || AMQPValue::LongLongInt(i32::MAX.into());
+    let mut specs = Vec::new();
+    for name in config.shard_names() {
+        let state = QueueSpec::new(&shard_state_name(&name), true, QueueKind::Quorum)?
+            .with("x-max-length", AMQPValue::LongLongInt(1))
+            .with(ARG_OVERFLOW, text("drop-head"));
+        let shard =
+            QueueSpec { name: short_name(&name)?, fallback: None, ..work_queue_spec(config, options)? }
+                .with(ARG_SINGLE_ACTIVE_CONSUMER, AMQPValue::Boolean(true));
+        specs.extend([state, shard].map(|spec| spec.with(ARG_DELIVERY_LIMIT, unlimited())));
+    }
+    Ok(specs)
 }
 
 /// Approximate size limit of a control log: a few thousand messages, each with the full control state.

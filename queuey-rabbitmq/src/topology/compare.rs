@@ -6,7 +6,7 @@ use queuey_core::{
 };
 
 use super::{
-    arguments::{QueueSpec, dead_queue_spec, work_queue_spec},
+    arguments::{QueueSpec, dead_queue_spec, shard_specs, work_queue_spec},
     differences::DifferenceSearch,
     queue_declare::{DeclareError, declare_queue, ensure_channel},
     registry::Topology,
@@ -54,12 +54,14 @@ impl Topology {
         Ok((differences.found_so_far, None))
     }
 
-    /// Returns the specs of a work queue and of its dead-letter queue, regardless of the topology mode.
-    pub(crate) fn work_and_dead_specs(&self, config: &QueueConfig) -> Result<[QueueSpec; 2]> {
-        Ok([
+    /// Returns the specs of a work queue, its dead-letter queue and its shards, in every topology mode.
+    pub(crate) fn work_and_dead_specs(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
+        let mut specs = vec![
             work_queue_spec(config, &self.options)?,
             dead_queue_spec(&config.name, config.kind, &self.options)?,
-        ])
+        ];
+        specs.extend(shard_specs(config, &self.options)?);
+        Ok(specs)
     }
 }
 

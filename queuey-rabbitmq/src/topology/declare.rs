@@ -5,8 +5,11 @@ use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::{QueueSpec, control_log_spec, dead_queue_spec, schedule_queue_spec, work_queue_spec},
+    arguments::{
+        QueueSpec, control_log_spec, dead_queue_spec, schedule_queue_spec, shard_specs, work_queue_spec,
+    },
     levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
+    names::dead_queue_name,
     queue_declare::{DeclareError, declare_passive, declare_queue, ensure_channel, local_refusal},
     registry::Topology,
 };
@@ -61,9 +64,10 @@ impl Topology {
         channels: &Channels,
         config: &QueueConfig,
     ) -> Result<(), DeclareError> {
+        let dead_queue = dead_queue_name(&config.name, &self.options.dead_suffix);
         for spec in self.specs(config).map_err(local_refusal)? {
             match self.declare_one(channel, channels, &spec).await {
-                Err(DeclareError::Refused { error, .. }) if spec.name.as_str() != config.name => {
+                Err(DeclareError::Refused { error, .. }) if spec.name.as_str() == dead_queue => {
                     let error = format_error_chain(&error);
                     warn!(
                         queue = config.name,
@@ -114,12 +118,14 @@ impl Topology {
             dead_queue_spec(&config.name, config.kind, &self.options)?,
             work_queue_spec(config, &self.options)?,
         );
-        Ok(match (self.options.topology, self.options.dead_letters) {
-            (TopologyMode::Assume, _) => vec![],
+        let mut specs = match (self.options.topology, self.options.dead_letters) {
+            (TopologyMode::Assume, _) => return Ok(vec![]),
             (TopologyMode::Declare, DeadLetters::Declare) => vec![dead, work],
             (TopologyMode::Declare, _) | (TopologyMode::Verify, DeadLetters::Reject) => vec![work],
             (TopologyMode::Verify, _) => vec![dead, work],
-        })
+        };
+        specs.extend(shard_specs(config, &self.options)?);
+        Ok(specs)
     }
 
     /// Declares or verifies one queue. Accepts an existing queue that matches the spec's fallback.

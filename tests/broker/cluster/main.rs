@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod load;
+#[path = "../rabbitmq/ordered_fleet.rs"]
+mod ordered_fleet;
 mod replay;
 #[path = "../recurring/scene.rs"]
 #[allow(dead_code, reason = "it is that of the recurring jobs, which die in more ways")]
@@ -50,6 +52,13 @@ async fn jobs_that_retry_in_place_finish_when_nodes_fail() {
         faults.push(Fault::RestartEach);
     }
     load_in_place(&faults).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_keep_their_order_while_workers_change_on_three_nodes() {
+    let Some(cluster) = Cluster::start().await else { return };
+    let urls = cluster.members().iter().map(|node| node.url().to_owned());
+    ordered_fleet::run_with_changing_workers(urls.collect()).await;
 }
 
 queue_set!(Shop { Here: |queue| queue.kind(Quorum), There });

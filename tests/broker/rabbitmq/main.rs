@@ -26,6 +26,8 @@ mod matrix;
 mod mixed;
 mod older;
 mod operators;
+mod ordered;
+mod ordered_fleet;
 mod permissions;
 mod policies;
 mod processes;

@@ -62,7 +62,9 @@ impl Backend for Recorded {
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.backend.declare(queues).await?;
-            let names = queues.iter().map(|config| config.name.clone());
+            let shards = queues.iter().flat_map(QueueConfig::shard_names);
+            let shards = shards.flat_map(|shard| [format!("{shard}.state"), shard]);
+            let names = queues.iter().map(|config| config.name.clone()).chain(shards);
             self.queues.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
             Ok(())
         })
@@ -103,6 +105,10 @@ impl Backend for Recorded {
 
     fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
         self.backend.flush(queue)
+    }
+
+    fn shard_transport(&self) -> Option<Arc<dyn queuey::ShardTransport>> {
+        self.backend.shard_transport()
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

@@ -4,6 +4,7 @@ pub(crate) mod attempts;
 pub(crate) mod deploys;
 pub(crate) mod observing;
 pub(crate) mod starts;
+pub(crate) mod keys;
 pub(crate) mod panics;
 pub(crate) mod redelivery;
 pub(crate) mod shutdown;

@@ -16,6 +16,7 @@ fn well() -> HealthFacts {
         name,
         suspended: None,
         no_consumer: None,
+        is_shard_blocked: false,
         settle_blocked: None,
         recent: RunCounts { succeeded: 100, failed: 2 },
         paused: None,

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use crate::{
+    duration::format_short,
     error::{BuildError, Error},
     queue::MAX_DELAY,
     worker::{handlers::registry::Registry, settings::ConsumedQueue},
 };
 
-/// Adds an error for each retry policy whose longest delay exceeds [`MAX_DELAY`].
+/// Adds an error for each retry policy whose longest delay exceeds [`MAX_DELAY`], or half of the ack
+/// timeout of an ordered queue.
 pub(crate) fn check_retry_delays(
     queues: &[ConsumedQueue],
     registry: &Registry,
@@ -21,6 +23,20 @@ pub(crate) fn check_retry_delays(
         if delay > MAX_DELAY {
             let source = Box::new(Error::DelayTooLong { delay, max: MAX_DELAY });
             errors.push(BuildError::RetryTooLong { what, source });
+        }
+    }
+    for queue in queues.iter().filter(|queue| queue.config.shards.is_some()) {
+        for handler in registry.iter().filter(|handler| handler.queue == queue.name) {
+            let (delay, max) = (handler.policy.longest_wait(), queue.max_pending_time());
+            if delay > max {
+                let why = format!(
+                    "with `shards`, a retry may wait for half of `ack_timeout`, which is {}; shorten the delay of {}, or raise `ack_timeout`",
+                    format_short(max),
+                    format_short(delay)
+                );
+                let source = Box::new(Error::InvalidQueue { name: queue.name.to_owned(), why });
+                errors.push(BuildError::RetryTooLong { what: format!("job `{}`", handler.job), source });
+            }
         }
     }
 }

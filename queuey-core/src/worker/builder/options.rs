@@ -167,7 +167,7 @@ impl WorkerOptions {
                 warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
             });
             prepare_broker(&*backend, &queues, &registry, &schedules).await?;
-            let prefetched = || queues.iter().map(|queue| usize::from(queue.config.prefetch)).sum();
+            let prefetched = || queues.iter().map(|queue| usize::from(queue.config.total_prefetch())).sum();
             let concurrency = self.concurrency.unwrap_or_else(prefetched).max(1);
             let control = match log {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),

@@ -2,7 +2,7 @@
 
 use crate::{
     backend::Backend,
-    error::Result,
+    error::{Error, Result},
     queue::QueueConfig,
     worker::{handlers::registry::Registry, schedules::table::QueueSchedules, settings::ConsumedQueue},
 };
@@ -16,6 +16,12 @@ pub(super) async fn prepare_broker(
 ) -> Result<()> {
     queues.iter().try_for_each(|queue| queue.config.check_name_matches(queue.name))?;
     let mut configs: Vec<QueueConfig> = queues.iter().map(|queue| queue.config.clone()).collect();
+    if let Some(ordered) = configs.iter().find(|config| config.shards.is_some())
+        && backend.shard_transport().is_none()
+    {
+        let why = "this backend does not support `shards`".to_owned();
+        return Err(Error::InvalidQueue { name: ordered.name.clone(), why });
+    }
     backend.declare(&configs).await?;
     if !schedules.is_empty() {
         let scheduled: Vec<_> = schedules.iter().map(|one| configs[one.queue].clone()).collect();

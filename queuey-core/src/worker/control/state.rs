@@ -74,6 +74,12 @@ impl Control {
                 failed: counts.retried + counts.dead_total(),
                 latency_ms: counts.latency.map(clock::millis),
                 paused: paused.remove(name),
+                shards: self
+                    .settings
+                    .queues
+                    .iter()
+                    .find(|queue| queue.name == *name)
+                    .and_then(|queue| queue.config.shards),
             };
             ((*name).to_owned(), report)
         });

@@ -70,7 +70,11 @@ impl HealthMonitor {
                 && !queue.is_suspended.load(Relaxed)
                 && matches!(phase, Phase::Working { .. });
             let recent = runs_between(baseline, &stats, queue.name);
-            let facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
+            let mut facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
+            if let Some(why) = queue.order.subscribe_error.borrow().clone().filter(|_| needs_consumer) {
+                facts.suspended.get_or_insert_with(|| (lasted(Problem::Suspended(queue.name)), why));
+            }
+            facts.is_shard_blocked = queue.order.is_blocked.load(Relaxed);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
         });
         let panicked = self.liveness.last_panic(now);
@@ -128,5 +132,5 @@ fn queue_facts(
     let settle_blocked = health.and_then(|health| find(Problem::SettleBlocked(name), &health.held_up));
     let has_no_consumer = health.is_some_and(|health| health.consuming.iter().all(|queue| queue != name));
     let no_consumer = has_no_consumer.then(|| lasted(Problem::NoConsumer(name)));
-    QueueFacts { name, suspended, no_consumer, settle_blocked, recent, paused: None }
+    QueueFacts { name, suspended, no_consumer, settle_blocked, is_shard_blocked: false, recent, paused: None }
 }

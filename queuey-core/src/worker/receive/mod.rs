@@ -19,6 +19,7 @@ use crate::{
     backend::{Backend, Delivery, DeliveryStream, RetryPause},
     error::{Error, Result, format_error_chain},
     worker::{
+        order::{forward::forward_to_shards, sequencer::consume_shards},
         prefetch::{Prefetch, PrefetchPermit},
         receive::old_queue::consume_old_queue,
         settings::Settings,
@@ -50,6 +51,8 @@ pub(crate) struct Consumers {
     prefetches: Vec<Arc<Prefetch>>,
     /// Prefetch limits of the old queues named by `QueueConfig::drains`, by the index of the replacing queue.
     old_prefetches: Vec<Arc<Prefetch>>,
+    /// Prefetch limits of the shards of each queue.
+    shard_prefetches: Vec<Arc<Prefetch>>,
 }
 
 /// Item of a consumer's stream.
@@ -71,7 +74,8 @@ impl Consumers {
         settings: &Arc<Settings>,
         paused: impl Fn(usize) -> bool,
     ) -> Result<Self> {
-        let limits = || settings.queues.iter().map(|queue| Prefetch::new(queue.config.prefetch)).collect();
+        let limits =
+            || settings.queues.iter().map(|queue| Prefetch::new(queue.config.total_prefetch())).collect();
         let (prefetches, old_prefetches): (Vec<_>, _) = (limits(), limits());
         let queues: Vec<usize> = (0..settings.queues.len()).filter(|queue| !paused(*queue)).collect();
         let opened = queues
@@ -81,8 +85,11 @@ impl Consumers {
         let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(MAX_CONCURRENT_SUBSCRIBES);
         let opened: Vec<Consumer> = opened.try_collect().await?;
         let streams = opened.into_iter().map(|consumer| consumer.ready_chunks(MAX_BATCH_PER_QUEUE)).collect();
-        let mut consumers = Consumers { streams, prefetches, old_prefetches };
-        queues.into_iter().for_each(|queue| consumers.open_old_queue(backend, settings, queue));
+        let mut consumers = Consumers { streams, prefetches, old_prefetches, shard_prefetches: limits() };
+        for queue in queues {
+            consumers.open_old_queue(backend, settings, queue);
+            consumers.open_shards(backend, settings, queue);
+        }
         Ok(consumers)
     }
 
@@ -92,7 +99,16 @@ impl Consumers {
         let Some(stream) = consume_old_queue(backend.clone(), settings.clone(), queue, stop.clone()) else {
             return;
         };
+        let stream = forward_to_shards(backend, settings, queue, stream);
         let consumer = Consumer::new(queue, stream, self.old_prefetches[queue].clone(), stop);
+        self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
+    }
+
+    /// Subscribes to the shards of `queue`, if it has any.
+    fn open_shards(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
+        let stop = CancellationToken::new();
+        let Some(stream) = consume_shards(&**backend, settings.clone(), queue, stop.clone()) else { return };
+        let consumer = Consumer::new(queue, stream, self.shard_prefetches[queue].clone(), stop);
         self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
 
@@ -112,6 +128,7 @@ impl Consumers {
     /// pause.
     pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
         self.open_old_queue(backend, settings, queue);
+        self.open_shards(backend, settings, queue);
         let (backend, settings, stop) = (backend.clone(), settings.clone(), CancellationToken::new());
         let consumer_stop = stop.clone();
         let subscribing = async move {
@@ -163,7 +180,7 @@ async fn subscribe(
     stop: &CancellationToken,
     reason: SubscribeReason,
 ) -> Result<DeliveryStream> {
-    let queue = &settings.queues[queue];
+    let (index, queue) = (queue, &settings.queues[queue]);
     let mut pause = RETRY_PAUSE;
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
@@ -179,7 +196,7 @@ async fn subscribe(
             {
                 error
             }
-            result => return result,
+            result => return Ok(forward_to_shards(&backend, &settings, index, result?)),
         };
         tokio::time::sleep(pause.next_pause()).await;
         let health = backend.health().await;

@@ -71,8 +71,8 @@ impl Executor {
     pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
         let Settings { queues, registry, concurrency, .. } = &*shared.settings;
         let properties = queues.iter().map(|queue| QueueProperties {
-            prefetch: queue.config.prefetch.into(),
-            copies_come_first: queue.config.max_priority.is_some(),
+            prefetch: queue.config.total_prefetch().into(),
+            copies_come_first: queue.config.max_priority.is_some() || queue.config.shards.is_some(),
         });
         let limiter = |rate| RateLimiter::with_burst(rate, Instant::now());
         Executor {

@@ -136,6 +136,7 @@ impl PauseReconciler {
             let is_at_risk = is_own || executor.scheduler.backlog.suspect_count(queue) > 0;
             if is_at_risk
                 && consumed.config.kind == QueueKind::Quorum
+                && consumed.config.shards.is_none()
                 && !consumed.is_suspended.swap(true, Relaxed)
             {
                 cancel_consumers(queue, consumers, executor)?;

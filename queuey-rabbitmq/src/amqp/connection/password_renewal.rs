@@ -23,9 +23,25 @@ impl ConnectionHandle {
     /// Spawns a task that renews an expiring password with `connection.update-secret` until the connection
     /// ends. Renewal continues on a replaced connection, which may still have jobs in flight.
     pub(super) fn spawn_password_renewal(&self, live: &Arc<LiveConnection>) {
+        self.dialler.renew_password_of(self.label, live);
+    }
+}
+
+impl Dialler {
+    /// Opens a connection that renews its password and never reconnects. The caller must abort or close it.
+    pub(crate) async fn dial_unsupervised(
+        &self,
+        label: &'static str,
+    ) -> queuey_core::Result<Arc<LiveConnection>> {
+        let live = LiveConnection::new(self.dial().await?);
+        self.renew_password_of(label, &live);
+        Ok(live)
+    }
+
+    fn renew_password_of(&self, label: &'static str, live: &Arc<LiveConnection>) {
         // A weak reference: a connection that was replaced is closed when its last user drops it.
         let weak = Arc::downgrade(live);
-        self.dialler.spawn_password_renewal(self.label, live.valid_for, live.lost.clone(), move |password| {
+        self.spawn_password_renewal(label, live.valid_for, live.lost.clone(), move |password| {
             let live = weak.upgrade();
             async move {
                 let live = live.ok_or("the connection is closed")?;
@@ -34,9 +50,7 @@ impl ConnectionHandle {
             }
         });
     }
-}
 
-impl Dialler {
     /// Spawns a task that passes each new password to `update` until `lost` fires. Does nothing if
     /// `valid_for` is `None`.
     pub(crate) fn spawn_password_renewal<F: Future<Output = Result<(), String>> + Send>(

@@ -1,0 +1,61 @@
+//! The part of a backend that ordered queues need.
+
+use std::task::{Context, Poll};
+
+use super::delivery::Delivery;
+use crate::{BoxFuture, error::Result, queue::QueueConfig};
+
+/// Access to the shards of [ordered queues](QueueConfig::shards).
+///
+/// A shard delivers to one consumer at a time, in order. It also stores a *state*: bytes that a consumer
+/// leaves for its successor.
+pub trait ShardTransport: Send + Sync {
+    /// Subscribes to all shards of `queue`, with one priority for each shard. A consumer with a higher
+    /// priority may take a shard over once all its deliveries are settled.
+    ///
+    /// # Errors
+    ///
+    /// The broker's refusal, or a connection error.
+    fn subscribe_shards<'a>(
+        &'a self,
+        queue: &'a QueueConfig,
+        priorities: &'a [i32],
+    ) -> BoxFuture<'a, Result<Box<dyn ShardConsumer>>>;
+
+    /// Replaces the state of a shard. `Ok` means that the broker confirmed the state.
+    ///
+    /// # Errors
+    ///
+    /// The errors of a publish.
+    fn save_shard_state<'a>(&'a self, shard: &'a str, state: Vec<u8>) -> BoxFuture<'a, Result<()>>;
+
+    /// Returns the numbers of ready messages and of consumers of a shard.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NoQueue`](crate::Error::NoQueue), or a connection error.
+    fn shard_level<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>>;
+}
+
+/// The index of a shard, with a delivery or an [`Error::Malformed`](crate::Error::Malformed).
+pub type ShardMessage = (usize, Result<Box<dyn Delivery>>);
+
+/// A subscription to all shards of a queue. To hand the shards over in order, drop the unsettled deliveries
+/// and then the consumer. Dropping or requeuing a single delivery may end the whole subscription.
+pub trait ShardConsumer: Send {
+    /// Polls for the next message. `None` means that the subscription and its deliveries are lost.
+    fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<ShardMessage>>;
+
+    /// Returns the state of a shard, which is empty if none was saved.
+    ///
+    /// # Errors
+    ///
+    /// The broker's refusal, or a connection error.
+    fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
+
+    /// Returns `true` if the shard is known to have undelivered messages.
+    fn has_ready(&mut self, shard: usize) -> BoxFuture<'_, bool>;
+
+    /// Waits until all acks have reached the broker, or the subscription is lost.
+    fn flush(&mut self) -> BoxFuture<'_, ()>;
+}

@@ -1,0 +1,88 @@
+//! The key of a job on an ordered queue, and the shard that follows from the key.
+//!
+//! The field is stored with the unknown fields, so that other jobs pay nothing for it.
+
+use std::num::NonZeroU16;
+
+use queuey_syntax::queue::shard_name;
+use serde::{Deserialize, Serialize};
+use serde_json::value::to_raw_value;
+
+use super::Envelope;
+use crate::{
+    error::{Error, Result},
+    job::Job,
+    queue::QueueSet,
+};
+
+const FIELD: &str = "order_key";
+
+#[derive(Serialize, Deserialize)]
+struct OrderKey {
+    key: String,
+    shards: NonZeroU16,
+}
+
+impl Envelope {
+    /// Returns the job's [key](Job::order_key), or `None` if the job has no key.
+    pub fn order_key(&self) -> Option<String> {
+        Some(self.read_order_key()?.key)
+    }
+
+    /// Returns the name of the shard that a backend publishes this job to, unless the job is delayed. `None`
+    /// if the job has no key and goes to its queue.
+    pub fn shard(&self) -> Option<String> {
+        let OrderKey { key, shards } = self.read_order_key()?;
+        Some(shard_name(&self.queue, shards.get(), shard_index(&key, shards)))
+    }
+
+    /// Stores the key of `job`, if it has one. Fails if the job's queue has no shards.
+    pub(crate) fn set_order_key_of<J: Job>(&mut self, job: &J) -> Result<()> {
+        let Some(key) = J::order_key(job) else { return Ok(()) };
+        let Some(shards) = J::QUEUE.config().shards else {
+            let why = format!("it has a `key`, so queue `{}` needs `shards`", self.queue);
+            return Err(Error::InvalidOption { job_type: self.job_type.clone(), why });
+        };
+        self.set_order_key(key, shards);
+        Ok(())
+    }
+
+    pub(crate) fn set_order_key(&mut self, key: String, shards: u16) {
+        let value = NonZeroU16::new(shards).and_then(|shards| to_raw_value(&OrderKey { key, shards }).ok());
+        self.unknown.retain(|(name, _)| name != FIELD);
+        self.unknown.extend(value.map(|value| (FIELD.to_owned(), value)));
+    }
+
+    /// Returns the job's key. A job without a key gets its id as the key, and so waits for no other job.
+    pub(crate) fn order_key_or_id(&self) -> String {
+        self.order_key().unwrap_or_else(|| self.job_id.to_string())
+    }
+
+    fn read_order_key(&self) -> Option<OrderKey> {
+        let (_, value) = self.unknown.iter().find(|(name, _)| name == FIELD)?;
+        serde_json::from_str(value.get()).ok()
+    }
+}
+
+/// Hashes a key with 32-bit FNV-1a, and folds the halves. The result is part of the message format.
+fn shard_index(key: &str, shards: NonZeroU16) -> u16 {
+    let hash =
+        key.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    ((hash >> 16) as u16 ^ hash as u16) % shards
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_field_and_the_shard_of_a_key_never_change() {
+        let mut envelope = Envelope::raw("job", "q", Box::default());
+        assert_eq!(envelope.shard(), None);
+        envelope.set_order_key("foobar".to_owned(), 256);
+        let body = envelope.to_bytes();
+        assert!(body.ends_with(br#","order_key":{"key":"foobar","shards":256}}"#));
+        // FNV-1a of the key is 0xbf9cf968.
+        assert_eq!(Envelope::from_bytes(&body).unwrap().shard().unwrap(), "q.s256.244");
+    }
+}

@@ -1,0 +1,67 @@
+//! A shard of an ordered queue: its messages, its state and its single active consumer.
+
+use std::{
+    cmp::Reverse,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::SeqCst},
+};
+
+use futures_util::task::AtomicWaker;
+
+use super::queue::MemoryQueue;
+use crate::queue::{QueueConfig, QueueKind};
+
+pub(super) struct Shard {
+    pub(super) queue: Arc<MemoryQueue>,
+    inner: Mutex<Inner>,
+}
+
+#[derive(Default)]
+struct Inner {
+    /// Priorities and wakers of the consumers, the oldest first. A waker also identifies its consumer.
+    consumers: Vec<(i32, Arc<AtomicWaker>)>,
+    active: Option<Arc<AtomicWaker>>,
+    state: Vec<u8>,
+}
+
+impl Shard {
+    pub(super) fn new(name: &str) -> Self {
+        let config = QueueConfig::new(name).kind(QueueKind::Quorum).redelivery_limit(0);
+        Shard { queue: Arc::new(MemoryQueue::new(config)), inner: Mutex::default() }
+    }
+
+    pub(super) fn subscribe(&self, priority: i32, consumer: Arc<AtomicWaker>) {
+        self.lock().consumers.push((priority, consumer));
+    }
+
+    pub(super) fn unsubscribe(&self, consumer: &Arc<AtomicWaker>) {
+        let mut inner = self.lock();
+        inner.consumers.retain(|(_, other)| !Arc::ptr_eq(other, consumer));
+        inner.active.take_if(|active| Arc::ptr_eq(active, consumer));
+        inner.consumers.iter().for_each(|(_, other)| other.wake());
+    }
+
+    /// Calls `receive` if `consumer` may receive a message, and otherwise returns `None`. As on RabbitMQ 4,
+    /// the highest priority takes over once all deliveries are settled, and deliveries stop until then.
+    pub(super) fn if_active<T>(&self, consumer: &Arc<AtomicWaker>, receive: impl FnOnce() -> T) -> Option<T> {
+        let mut inner = self.lock();
+        let best = inner.consumers.iter().min_by_key(|(priority, _)| Reverse(*priority))?.1.clone();
+        match &inner.active {
+            Some(active) if Arc::ptr_eq(active, &best) => {}
+            Some(_) if self.queue.unsettled.load(SeqCst) > 0 => return None,
+            _ => inner.active.insert(best.clone()).wake(),
+        }
+        Arc::ptr_eq(&best, consumer).then(receive)
+    }
+
+    pub(super) fn state(&self) -> Vec<u8> {
+        self.lock().state.clone()
+    }
+
+    pub(super) fn set_state(&self, state: Vec<u8>) {
+        self.lock().state = state;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

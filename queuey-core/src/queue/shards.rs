@@ -1,0 +1,97 @@
+//! Settings of an ordered queue, and the names of its shards.
+
+use queuey_syntax::queue::{MAX_SHARDS, shard_name};
+use serde::{Deserialize, Serialize};
+
+use super::{QueueConfig, QueueKind};
+
+/// Behaviour of a key's later jobs while an earlier job waits for its retry or deferral.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum OnRetry {
+    /// The later jobs wait, so the key keeps its order.
+    #[default]
+    Wait,
+    /// The later jobs run, still one at a time.
+    Overtake,
+}
+
+impl QueueConfig {
+    /// Makes jobs with the same [key](crate::Job::order_key) run one at a time, in order. The keys are spread
+    /// over 1 to 256 shards, and one worker at a time consumes each shard. The prefetch applies to each
+    /// shard. Quorum queues only. Default: no order.
+    #[must_use]
+    pub fn shards(self, shards: u16) -> Self {
+        Self { shards: Some(shards), ..self }
+    }
+
+    /// Names the former number of [shards](Self::shards). Workers finish the jobs of those shards first.
+    /// Default: none.
+    #[must_use]
+    pub fn drains_shards(self, shards: u16) -> Self {
+        Self { drains_shards: Some(shards), ..self }
+    }
+
+    /// Sets whether a job that waits for its retry blocks its key. Default: [`OnRetry::Wait`].
+    #[must_use]
+    pub fn on_retry(self, on_retry: OnRetry) -> Self {
+        Self { on_retry, ..self }
+    }
+
+    /// Returns the names of the shards on the broker. The list is empty for a queue without shards.
+    pub fn shard_names(&self) -> Vec<String> {
+        let shards = self.shards.unwrap_or(0);
+        (0..shards).map(|index| shard_name(&self.name, shards, index)).collect()
+    }
+
+    /// Returns the prefetch of all shards together, or the prefetch of a queue without shards.
+    pub(crate) fn total_prefetch(&self) -> u16 {
+        self.prefetch.saturating_mul(self.shards.max(self.drains_shards).unwrap_or(1))
+    }
+
+    pub(super) fn validate_shards(&self) -> Result<(), &'static str> {
+        if self.shards.is_none() {
+            let is_plain = self.drains_shards.is_none() && self.on_retry == OnRetry::Wait;
+            return if is_plain { Ok(()) } else { Err("`on_retry` and `drains_shards` need `shards`") };
+        }
+        if self.shards.iter().chain(&self.drains_shards).any(|count| !(1..=MAX_SHARDS).contains(count)) {
+            Err("the number of shards must be from 1 to 256")
+        } else if self.kind != QueueKind::Quorum {
+            Err("`shards` is for quorum queues only")
+        } else if self.message_ttl.is_some() {
+            Err("a queue with `shards` takes no `message_ttl`; leave it out")
+        } else if self.drains_shards == self.shards {
+            Err("`drains_shards` equals `shards`; set it to the former number")
+        } else {
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_shard_settings_are_refused() {
+        let quorum = || QueueConfig::new("q").kind(QueueKind::Quorum);
+        for (config, why) in [
+            (QueueConfig::new("q").shards(2), "quorum queues only"),
+            (quorum().shards(0), "1 to 256"),
+            (quorum().shards(2).drains_shards(257), "1 to 256"),
+            (quorum().shards(2).drains_shards(2), "equals"),
+            (quorum().shards(2).message_ttl(std::time::Duration::from_secs(1)), "`message_ttl`"),
+            (quorum().on_retry(OnRetry::Overtake), "need `shards`"),
+        ] {
+            assert!(config.validate_shards().unwrap_err().contains(why), "{config:?}");
+        }
+    }
+
+    #[test]
+    fn shard_settings_survive_a_configuration_file() {
+        let config = QueueConfig::new("q").shards(2).drains_shards(1).on_retry(OnRetry::Overtake);
+        let text = serde_json::to_string(&config).unwrap();
+        assert_eq!(serde_json::from_str::<QueueConfig>(&text).unwrap(), config);
+    }
+}

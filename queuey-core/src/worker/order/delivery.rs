@@ -1,0 +1,202 @@
+//! The delivery of an ordered job. Only a final settlement reaches the broker.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::{sync::mpsc::UnboundedSender, time::Instant};
+
+use super::{
+    lanes::Keyed,
+    state::{JobState, ShardState, message_id},
+};
+use crate::{
+    BoxFuture,
+    backend::{Delivery, SettleError, Settlement},
+    clock,
+    envelope::Envelope,
+    error::Error,
+    queue::MAX_DELAY,
+};
+
+/// Delay of a deferral that asks for zero.
+const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
+
+/// An unacknowledged delivery from a shard.
+pub(super) struct ShardJob {
+    delivery: Box<dyn Delivery>,
+    pub(super) shard: Arc<ShardState>,
+    pub(super) received_at: Instant,
+    not_before_ms: Option<u64>,
+    /// True if the job may have crashed a worker, and that redelivery is still uncounted.
+    is_redelivered: bool,
+}
+
+impl ShardJob {
+    /// Applies the shard's loaded state to a delivery.
+    pub(super) fn receive(mut delivery: Box<dyn Delivery>, shard: Arc<ShardState>) -> Keyed<Self> {
+        let (mut is_redelivered, mut not_before_ms) = (delivery.redelivered(), None);
+        if let Some(saved) = shard.receive(message_id(delivery.envelope()), is_redelivered) {
+            let next = saved.applied_to(delivery.envelope().clone());
+            delivery.settle_locally(Settlement::Redeliver { next });
+            is_redelivered = delivery.delivery_count().is_none_or(|count| count > saved.handover_count);
+            not_before_ms = saved.not_before_ms;
+        }
+        let remaining_ms = not_before_ms.and_then(|ms| ms.checked_sub(clock::now_ms_floor()));
+        Keyed {
+            key: delivery.envelope().order_key_or_id().into(),
+            due: remaining_ms.map(|ms| clock::deadline_after(Duration::from_millis(ms))),
+            job: ShardJob { delivery, shard, received_at: Instant::now(), not_before_ms, is_redelivered },
+        }
+    }
+
+    /// Records that an orderly handover causes the next redelivery, which then doesn't count.
+    pub(super) fn prepare_handover(&self) {
+        if !self.is_redelivered && !self.delivery.is_lost() {
+            self.update_state(self.delivery.delivery_count().unwrap_or(0).saturating_add(1));
+        }
+    }
+
+    fn update_state(&self, handover_count: u32) {
+        self.shard.set(JobState::of(self.delivery.envelope(), self.not_before_ms, handover_count));
+    }
+}
+
+/// Report that the worker has dropped an [`OrderedDelivery`].
+pub(super) struct Completion {
+    pub(super) key: Arc<str>,
+    pub(super) shard: Arc<ShardState>,
+    pub(super) outcome: Outcome,
+}
+
+/// Consequence of a [`Completion`] for its key.
+pub(super) enum Outcome {
+    /// The job is settled, so the next job may run.
+    Finished,
+    /// The job runs again.
+    Repeat(Keyed<ShardJob>),
+    /// The broker may redeliver the job, so the subscription must end before the next job runs.
+    Lost,
+}
+
+/// A job that owns its key. It reports its [`Completion`] on drop.
+pub(super) struct OrderedDelivery {
+    key: Arc<str>,
+    shard: Arc<ShardState>,
+    /// `None` once the backend has the delivery for its final settlement.
+    job: Option<ShardJob>,
+    due: Option<Instant>,
+    is_settled: bool,
+    completions: UnboundedSender<Completion>,
+}
+
+impl OrderedDelivery {
+    pub(super) fn new(
+        Keyed { key, due, job }: Keyed<ShardJob>,
+        completions: UnboundedSender<Completion>,
+    ) -> Self {
+        OrderedDelivery { key, shard: job.shard.clone(), job: Some(job), due, is_settled: false, completions }
+    }
+
+    fn job(&self) -> &ShardJob {
+        self.job.as_ref().unwrap_or_else(|| unreachable!("settling consumes the delivery"))
+    }
+
+    /// Saves the counters of `settlement`, and lets the job run again after `delay`.
+    async fn repeat(
+        mut self: Box<Self>,
+        settlement: Settlement,
+        delay: Option<Duration>,
+    ) -> Result<(), SettleError> {
+        if let Some(delay) = delay.filter(|delay| *delay > MAX_DELAY) {
+            return Err(SettleError {
+                error: Error::DelayTooLong { delay, max: MAX_DELAY },
+                delivery: Some(self),
+            });
+        }
+        let Some(job) = self.job.as_mut().filter(|job| !job.delivery.is_lost()) else {
+            return Err(SettleError { error: Error::NotConnected, delivery: None });
+        };
+        job.delivery.settle_locally(settlement);
+        job.is_redelivered = false;
+        job.not_before_ms = delay.map(|delay| clock::millis_since_epoch(clock::now() + delay));
+        job.update_state(0);
+        (self.due, self.is_settled) = (delay.map(clock::deadline_after), true);
+        let shard = self.shard.clone();
+        shard.save().await;
+        Ok(())
+    }
+
+    /// Passes a final settlement to the backend.
+    async fn finish(mut self: Box<Self>, settlement: Settlement) -> Result<(), SettleError> {
+        let Some(mut job) = self.job.take() else { unreachable!("settling consumes the delivery") };
+        let id = message_id(job.delivery.envelope());
+        match job.delivery.settle(settlement).await {
+            Ok(()) => {
+                self.shard.remove(id);
+                self.is_settled = true;
+                Ok(())
+            }
+            Err(SettleError { error, delivery: Some(delivery) }) => {
+                job.delivery = delivery;
+                self.job = Some(job);
+                Err(SettleError { error, delivery: Some(self) })
+            }
+            lost => lost,
+        }
+    }
+}
+
+impl Delivery for OrderedDelivery {
+    fn envelope(&self) -> &Envelope {
+        self.job().delivery.envelope()
+    }
+
+    fn redelivered(&self) -> bool {
+        self.job().is_redelivered
+    }
+
+    fn delivery_count(&self) -> Option<u32> {
+        None
+    }
+
+    fn overdue(&self) -> Option<Duration> {
+        self.job().not_before_ms.map(|ms| Duration::from_millis(clock::now_ms().saturating_sub(ms)))
+    }
+
+    fn settle(mut self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
+        let delay = match settlement {
+            Settlement::Defer { delay: Duration::ZERO, .. } => Some(ZERO_DEFERRAL_DELAY),
+            Settlement::Retry { delay, .. } | Settlement::Defer { delay, .. } => Some(delay),
+            Settlement::Rejoin { .. } => Some(Duration::ZERO),
+            Settlement::Redeliver { .. } => None,
+            Settlement::Requeue => {
+                self.is_settled = true;
+                return Box::pin(async { Ok(()) });
+            }
+            _ => return Box::pin(self.finish(settlement)),
+        };
+        Box::pin(self.repeat(settlement, delay))
+    }
+
+    fn lost(&self) -> BoxFuture<'static, ()> {
+        self.job().delivery.lost()
+    }
+
+    fn is_lost(&self) -> bool {
+        self.job().delivery.is_lost()
+    }
+}
+
+impl Drop for OrderedDelivery {
+    fn drop(&mut self) {
+        let outcome = match self.job.take() {
+            Some(mut job) if !job.delivery.is_lost() => {
+                job.is_redelivered |= !self.is_settled;
+                Outcome::Repeat(Keyed { key: self.key.clone(), due: self.due, job })
+            }
+            None if self.is_settled => Outcome::Finished,
+            _ => Outcome::Lost,
+        };
+        let _ =
+            self.completions.send(Completion { key: self.key.clone(), shard: self.shard.clone(), outcome });
+    }
+}

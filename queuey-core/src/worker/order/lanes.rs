@@ -1,0 +1,144 @@
+//! Chooses the jobs that may run: at most one per key, in order of arrival. Does no I/O.
+
+use std::{
+    collections::{BTreeMap, HashMap, VecDeque},
+    sync::Arc,
+};
+
+use tokio::time::Instant;
+
+use crate::queue::OnRetry;
+
+/// A job with its key.
+pub(super) struct Keyed<T> {
+    pub(super) key: Arc<str>,
+    /// Earliest start. `None` if the job has no delay.
+    pub(super) due: Option<Instant>,
+    pub(super) job: T,
+}
+
+/// Waiting jobs by key. One job at a time *owns* its key.
+pub(super) struct Lanes<T> {
+    on_retry: OnRetry,
+    /// Jobs behind the owner, for each key that has an owner.
+    followers: HashMap<Arc<str>, VecDeque<Keyed<T>>>,
+    /// Owners that `pop` has yet to return or delay.
+    ready: VecDeque<Keyed<T>>,
+    /// Jobs by due time and sequence number. They own their keys only with [`OnRetry::Wait`].
+    delayed: BTreeMap<(Instant, u64), Keyed<T>>,
+    next_sequence: u64,
+}
+
+impl<T> Lanes<T> {
+    pub(super) fn new(on_retry: OnRetry) -> Self {
+        let (followers, ready, delayed) = Default::default();
+        Lanes { on_retry, followers, ready, delayed, next_sequence: 0 }
+    }
+
+    /// Adds a job behind the other jobs of its key.
+    pub(super) fn push(&mut self, job: Keyed<T>) {
+        if let Some(followers) = self.followers.get_mut(&job.key) {
+            return followers.push_back(job);
+        }
+        self.followers.insert(job.key.clone(), VecDeque::new());
+        self.ready.push_back(job);
+    }
+
+    /// Removes a job that may run now, if any. The caller must later call `repeat` or `release`.
+    pub(super) fn pop(&mut self, now: Instant) -> Option<Keyed<T>> {
+        loop {
+            while let Some(mut job) = self.ready.pop_front() {
+                let Some(due) = job.due.take() else { return Some(job) };
+                if self.on_retry == OnRetry::Overtake {
+                    self.release(&job.key);
+                }
+                self.next_sequence += 1;
+                self.delayed.insert((due, self.next_sequence), job);
+            }
+            let job = self.delayed.first_entry().filter(|first| first.key().0 <= now)?.remove();
+            match self.on_retry {
+                OnRetry::Wait => return Some(job),
+                OnRetry::Overtake => self.push(job),
+            }
+        }
+    }
+
+    /// Takes back the owner of a key, which must run again.
+    pub(super) fn repeat(&mut self, job: Keyed<T>) {
+        self.ready.push_back(job);
+    }
+
+    /// Passes a key from its owner to the next job.
+    pub(super) fn release(&mut self, key: &str) {
+        match self.followers.get_mut(key).and_then(VecDeque::pop_front) {
+            Some(next) => self.ready.push_back(next),
+            None => drop(self.followers.remove(key)),
+        }
+    }
+
+    /// Returns the earliest due time, or `None` if no job is delayed.
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        self.delayed.keys().next().map(|(due, _)| *due)
+    }
+
+    pub(super) fn delayed(&self) -> impl Iterator<Item = &T> {
+        self.delayed.values().map(|keyed| &keyed.job)
+    }
+
+    /// Removes and returns all waiting jobs. Running jobs keep their keys.
+    pub(super) fn clear(&mut self) -> Vec<Keyed<T>> {
+        let mut all: Vec<_> = self.followers.values_mut().flat_map(std::mem::take).collect();
+        let delayed_owners = self.delayed.values().filter(|_| self.on_retry == OnRetry::Wait);
+        for owner in self.ready.iter().chain(delayed_owners) {
+            self.followers.remove(&owner.key);
+        }
+        all.extend(self.ready.drain(..).chain(std::mem::take(&mut self.delayed).into_values()));
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn job(key: &str, job: u8) -> Keyed<u8> {
+        Keyed { key: key.into(), due: None, job }
+    }
+
+    fn pop_all(lanes: &mut Lanes<u8>, now: Instant) -> Vec<u8> {
+        std::iter::from_fn(|| lanes.pop(now)).map(|keyed| keyed.job).collect()
+    }
+
+    #[test]
+    fn a_due_job_waits_for_the_job_that_overtook_it() {
+        let (mut lanes, now) = (Lanes::new(OnRetry::Overtake), Instant::now());
+        let due = now + Duration::from_secs(1);
+        lanes.push(Keyed { due: Some(due), ..job("a", 1) });
+        lanes.push(job("a", 2));
+        assert_eq!(pop_all(&mut lanes, now), [2]);
+        assert!(lanes.pop(due).is_none());
+        lanes.release("a");
+        assert_eq!(pop_all(&mut lanes, due), [1]);
+        lanes.release("a");
+        assert!(lanes.followers.is_empty());
+    }
+
+    #[test]
+    fn only_a_running_job_keeps_its_key_after_a_lost_subscription() {
+        for on_retry in [OnRetry::Wait, OnRetry::Overtake] {
+            let (mut lanes, now) = (Lanes::new(on_retry), Instant::now());
+            lanes.push(job("a", 1));
+            lanes.push(job("a", 2));
+            lanes.push(Keyed { due: Some(now + Duration::from_secs(1)), ..job("b", 3) });
+            assert_eq!(pop_all(&mut lanes, now), [1]);
+            assert_eq!(lanes.clear().len(), 2);
+            lanes.push(job("a", 1));
+            lanes.push(job("b", 3));
+            assert_eq!(pop_all(&mut lanes, now), [3]);
+            lanes.release("a");
+            assert_eq!(pop_all(&mut lanes, now), [1]);
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! Order per key: a layer between the shards of a queue and the rest of the worker.
+//!
+//! The [`sequencer`] holds all deliveries of the worker's shards, and passes on one job per key. A requeue or
+//! a copy would change a job's position, so the job stays unacknowledged until its final settlement. Its
+//! [`delivery`] turns the other settlements into changes of the shard's [`state`].
+//!
+//! To the rest of the worker, the layer behaves like a classic queue with priorities: it flags redeliveries,
+//! and their copies come first. The broker's count can't identify a poison job, because each handover raises
+//! the count of all prefetched jobs.
+
+mod lanes;
+mod state;
+mod delivery;
+mod session;
+pub(crate) mod sequencer;
+pub(crate) mod forward;

@@ -1,0 +1,256 @@
+//! The task that consumes the shards of one queue, and passes one job per key to the worker.
+//!
+//! Every subscription ends with a *handover*: the task stops passing on jobs, waits for the active jobs,
+//! saves the state, and drops the subscription. This serves shutdowns and pauses. It also restarts the ack
+//! timeout of waiting jobs, and frees a shard that another worker is waiting for.
+
+use std::{
+    future::{pending, poll_fn},
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use futures_util::{
+    future::{OptionFuture, join_all},
+    stream,
+};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::{
+    delivery::{Completion, OrderedDelivery, Outcome, ShardJob},
+    lanes::Lanes,
+    session::Session,
+};
+use crate::{
+    backend::{Backend, Delivery, DeliveryStream, RetryPause, ShardMessage, ShardTransport},
+    clock,
+    error::{Result, format_error_chain},
+    observe::Observation,
+    worker::settings::{ConsumedQueue, Settings},
+};
+
+/// Interval of the checks for blocked shards and for reasons to resubscribe.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pauses after a failed subscribe or a lost subscription.
+const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Duration::from_secs(5));
+
+/// Lifetime of a subscription after which the retry pause is reset.
+const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(10);
+
+/// Returns the jobs of a queue's shards, or `None` if the queue has no shards. The handover begins when
+/// `stop` fires or the stream is dropped.
+pub(crate) fn consume_shards(
+    backend: &dyn Backend,
+    settings: Arc<Settings>,
+    queue: usize,
+    stop: CancellationToken,
+) -> Option<DeliveryStream> {
+    let ConsumedQueue { config, order, .. } = &settings.queues[queue];
+    let transport = config.shards.and_then(|_| backend.shard_transport())?;
+    let (output, mut jobs) = mpsc::channel(config.total_prefetch().into());
+    let (task_guard, stop_guard) = (order.tasks.subscribe(), stop.clone().drop_guard());
+    tokio::spawn(async move {
+        let queue = &settings.queues[queue];
+        let (lanes, completions) = (Lanes::new(queue.config.on_retry), mpsc::unbounded_channel());
+        let output = Some(output);
+        Sequencer { queue, transport, stop, output, completions, lanes, session: None }.run().await;
+        drop(task_guard);
+    });
+    Some(Box::pin(stream::poll_fn(move |cx| {
+        let _owned = &stop_guard;
+        jobs.poll_recv(cx)
+    })))
+}
+
+struct Sequencer<'a> {
+    queue: &'a ConsumedQueue,
+    transport: Arc<dyn ShardTransport>,
+    stop: CancellationToken,
+    /// `None` after the stop.
+    output: Option<mpsc::Sender<Result<Box<dyn Delivery>>>>,
+    /// Channel with at most one message for each active job.
+    completions: (mpsc::UnboundedSender<Completion>, mpsc::UnboundedReceiver<Completion>),
+    lanes: Lanes<ShardJob>,
+    /// `None` between subscriptions. The field is last, because deliveries must be dropped first.
+    session: Option<Session>,
+}
+
+/// Reason to end a subscription.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    /// The worker stops consuming, or changes between the former and the current shards.
+    Leave,
+    /// The worker needs a new subscription to the same shards.
+    Renew {
+        is_old: bool,
+    },
+    Lost,
+}
+
+impl Sequencer<'_> {
+    /// Subscribes and passes on jobs until the stop. Errors are retried without a limit, because the consumer
+    /// of the queue itself stops the worker if the backend fails permanently.
+    async fn run(mut self) {
+        let (stop, mut pause) = (self.stop.clone(), RETRY_PAUSE);
+        while !stop.is_cancelled() {
+            if self.session.is_none() {
+                self.session = self.subscribe(Session::open(self.transport.clone(), self.queue)).await;
+            }
+            let since = Instant::now();
+            let end = self.serve().await;
+            self.hand_over(end).await;
+            if since.elapsed() >= MIN_HEALTHY_UPTIME {
+                pause = RETRY_PAUSE;
+            }
+            if end == End::Lost {
+                stop.run_until_cancelled(sleep(pause.next_pause())).await;
+            }
+        }
+        self.set_blocked(false);
+    }
+
+    /// Awaits a subscribe, and records its result for health checks. Returns `None` after an error or a stop.
+    async fn subscribe(&mut self, subscribing: impl Future<Output = Result<Session>>) -> Option<Session> {
+        let result = self.stop.run_until_cancelled(subscribing).await?;
+        let error = result.as_ref().err().map(|error| format_error_chain(error));
+        if self.queue.order.subscribe_error.send_replace(error.clone()) != error && error.is_some() {
+            warn!(queue = self.queue.name, error, "cannot subscribe to the shards; retrying");
+        }
+        result.ok()
+    }
+
+    /// Passes on jobs until the subscription must end.
+    async fn serve(&mut self) -> End {
+        let mut next_check = Instant::now() + CHECK_INTERVAL;
+        while self.output.is_some() {
+            if let Some(end) = self.start_ready().await {
+                return end;
+            }
+            self.step(Some(self.lanes.next_due().map_or(next_check, |due| due.min(next_check)))).await;
+            if next_check <= Instant::now() {
+                if let Some(end) = self.check().await {
+                    return end;
+                }
+                next_check = Instant::now() + clock::scale_for_paused_clock(CHECK_INTERVAL);
+            }
+        }
+        End::Leave
+    }
+
+    /// Passes on all jobs that may run. Returns `None` if the subscription continues.
+    async fn start_ready(&mut self) -> Option<End> {
+        let Some(session) = &mut self.session else { return Some(End::Lost) };
+        let output = self.output.as_ref()?;
+        while let Some(keyed) = self.lanes.pop(Instant::now()) {
+            if needs_renewal(&keyed.job, self.queue) {
+                self.lanes.repeat(keyed);
+                return Some(End::Renew { is_old: session.is_old });
+            }
+            session.shards[keyed.job.shard.index].active += 1;
+            let delivery = OrderedDelivery::new(keyed, self.completions.0.clone());
+            let _ = output.send(Ok(Box::new(delivery))).await;
+        }
+        None
+    }
+
+    /// Runs the periodic checks. Returns `None` if they find no reason to end the subscription.
+    async fn check(&mut self) -> Option<End> {
+        let (queue, prefetch) = (self.queue, self.queue.config.prefetch.into());
+        self.set_blocked(self.session.as_ref()?.is_blocked(prefetch));
+        let is_overdue = self.lanes.delayed().any(|job| needs_renewal(job, queue));
+        let session = self.session.as_mut()?;
+        if is_overdue || session.is_stalled(prefetch).await {
+            return Some(End::Renew { is_old: session.is_old });
+        }
+        session.must_switch(&queue.config).await.then_some(End::Leave)
+    }
+
+    fn set_blocked(&self, is_blocked: bool) {
+        if self.queue.order.is_blocked.swap(is_blocked, Relaxed) != is_blocked {
+            self.queue.notify(&Observation::ShardBlocked { queue: self.queue.name, is_blocked });
+        }
+    }
+
+    /// Handles one event, or returns at `deadline`.
+    async fn step(&mut self, deadline: Option<Instant>) {
+        tokio::select! {
+            biased;
+            () = self.stop.cancelled(), if self.output.is_some() => self.output = None,
+            Some(completion) = self.completions.1.recv() => self.on_completion(completion),
+            message = next_message(self.session.as_mut()) => self.on_message(message).await,
+            Some(()) = OptionFuture::from(deadline.map(sleep_until)) => {}
+        }
+    }
+
+    fn on_completion(&mut self, Completion { key, shard, outcome }: Completion) {
+        let Some(usage) = self.session.as_mut().and_then(|session| session.usage(&shard)) else {
+            return self.lanes.release(&key);
+        };
+        usage.active -= 1;
+        match outcome {
+            Outcome::Repeat(job) => return self.lanes.repeat(job),
+            Outcome::Finished => usage.unsettled -= 1,
+            Outcome::Lost => self.on_loss("a delivery is lost"),
+        }
+        self.lanes.release(&key);
+    }
+
+    async fn on_message(&mut self, message: Option<ShardMessage>) {
+        match (message, &mut self.session) {
+            (Some((shard, Ok(delivery))), Some(session)) => match session.receive(shard, delivery).await {
+                Ok(job) => self.lanes.push(job),
+                Err(error) => self.on_loss(&format_error_chain(&error)),
+            },
+            (Some((_, Err(malformed))), _) => {
+                if let Some(output) = &self.output {
+                    let _ = output.send(Err(malformed)).await;
+                }
+            }
+            _ => self.on_loss("the consumer has ended"),
+        }
+    }
+
+    fn on_loss(&mut self, error: &str) {
+        warn!(
+            queue = self.queue.name,
+            error, "lost the subscription to the shards; the broker redelivers their jobs"
+        );
+        self.lanes.clear();
+        self.session = None;
+    }
+
+    /// Waits for the active jobs, and returns the other jobs to their shards.
+    async fn hand_over(&mut self, end: End) {
+        while self.session.as_ref().is_some_and(|session| session.shards.iter().any(|shard| shard.active > 0))
+        {
+            self.step(None).await;
+        }
+        let Some(mut session) = self.session.take() else { return };
+        if let End::Renew { is_old } = end {
+            // Subscribe first. Otherwise all shards would go to other workers, which would have to hand them back.
+            self.session =
+                self.subscribe(Session::subscribe(self.transport.clone(), self.queue, is_old)).await;
+        }
+        let waiting = self.lanes.clear();
+        waiting.iter().for_each(|keyed| keyed.job.prepare_handover());
+        let saves: Vec<_> = session.shards.iter().map(|shard| shard.state.save()).collect();
+        tokio::join!(join_all(saves), session.consumer.flush());
+        drop((waiting, session));
+    }
+}
+
+/// Returns `true` after a quarter of the ack timeout. The job may need the rest in the backlog and for its run.
+fn needs_renewal(job: &ShardJob, queue: &ConsumedQueue) -> bool {
+    job.received_at.elapsed() >= queue.max_pending_time() / 2
+}
+
+async fn next_message(session: Option<&mut Session>) -> Option<ShardMessage> {
+    let Some(session) = session else { return pending().await };
+    poll_fn(|cx| session.consumer.poll_message(cx)).await
+}

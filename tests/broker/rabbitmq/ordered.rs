@@ -1,0 +1,52 @@
+//! Order per key with worker processes, and in the command line.
+
+use std::cell::RefCell;
+
+use queuey_broker_tests::{Admin, Node, eventually, shared_broker};
+
+use crate::{
+    command_line::run,
+    ordered_fleet::{Fleet, POISON, run_with_changing_workers},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_keep_their_order_while_workers_change() {
+    let Some(url) = shared_broker() else { return };
+    run_with_changing_workers(vec![url]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_poison_job_is_the_only_dead_letter_of_an_ordered_queue() {
+    let Some(url) = shared_broker() else { return };
+    let healthy = (0..60).map(|n| (n % 12, n / 12));
+    let fleet = Fleet::new(vec![url.clone()], "poison", [(0, POISON)].into_iter().chain(healthy)).await;
+    let (worker, admin) = (RefCell::new(fleet.spawn()), Admin::new(&url));
+    let dead = format!("{}.dead", fleet.queue.name);
+    eventually("all jobs ended", async || {
+        if worker.borrow_mut().try_wait().unwrap().is_some() {
+            *worker.borrow_mut() = fleet.spawn();
+        }
+        fleet.check() + admin.ready(&dead).await as usize >= 61
+    })
+    .await;
+    worker.into_inner().wait().unwrap();
+    assert_eq!((fleet.check(), admin.ready(&dead).await), (60, 1));
+    fleet.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_count_and_protect_the_jobs_in_shards() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let fleet = Fleet::new(vec![node.url().to_owned()], "commands", (0..30).map(|key| (key, 0))).await;
+    let (api, queue) = (node.management_url(), &fleet.queue.name);
+    let command = async |line: String| {
+        let arguments: Vec<_> = line.split(' ').chain(["--json", "--yes", "--mgmt-url", &api]).collect();
+        run(node.url(), &arguments).await
+    };
+    assert_eq!(command(format!("stats {queue}")).await.objects()[0]["ready"], 30);
+    assert_eq!(command(format!("queue wait {queue} --empty --timeout 1s")).await.objects()[0]["ready"], 30);
+    assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 5);
+    let peeked = command(format!("queue peek {queue}.s8.0 --count-a-delivery")).await;
+    assert!(peeked.talk.contains("would reorder"), "{}", peeked.talk);
+    fleet.delete().await;
+}
