@@ -20,6 +20,8 @@ mod stalled;
 mod sweeps;
 mod start_up;
 mod in_place;
+#[cfg(feature = "batches")]
+mod batches;
 mod knobs;
 mod observed;
 #[cfg(feature = "outbox")]

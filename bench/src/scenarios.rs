@@ -25,7 +25,8 @@ pub(crate) enum Run {
 use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
-pub(crate) const SCENARIOS: [Scenario; 23 + cfg!(feature = "outbox") as usize] = [
+pub(crate) const SCENARIOS: [Scenario;
+    23 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("consume-defaults", "a no-op handler, with the default settings", OnABroker(consume::defaults)),
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
@@ -42,6 +43,8 @@ pub(crate) const SCENARIOS: [Scenario; 23 + cfg!(feature = "outbox") as usize] =
         OnABroker(stalled::beside_a_stalled_queue),
     ),
     scenario("start-up", "a worker on 200 queues", OnABroker(start_up::on_many_queues)),
+    #[cfg(feature = "batches")]
+    long("batches", "100,000 rows into SQLite, 500 at a time", OnABroker(crate::batches::into_sqlite)),
     long("knobs", "settings beside the defaults", OnABroker(knobs::each_beside_the_defaults)),
     scenario(
         "observed",

@@ -97,6 +97,14 @@ fn outbox_runs_only_committed_jobs_and_one_job_per_key() {
 }
 
 #[test]
+fn batches_are_full_except_the_last() {
+    assert_eq!(
+        run("batches"),
+        ["indexing 100 pages", "indexing 100 pages", "indexing 50 pages", "1 discarded"]
+    );
+}
+
+#[test]
 fn many_jobs_have_a_result_each() {
     assert_eq!(run("many"), ["2500 enqueued, 0 to be tried again", "photo 0", "photo 1000", "photo 2000"]);
 }

@@ -336,6 +336,14 @@ pub enum BuildError {
         /// The setting and its owner.
         what: String,
     },
+    /// The settings of a batch handler are invalid.
+    #[error("the batch handler of job `{job}` can't be used: {why}")]
+    InvalidBatch {
+        /// The job's name.
+        job: &'static str,
+        /// The problem and its fix.
+        why: String,
+    },
     /// The schedule of a recurring job is invalid, or this worker can't run it.
     #[error("the schedule of job `{job}` ({place}) can't be used: {why}")]
     Schedule {

@@ -44,6 +44,16 @@ pub trait HandlerArg: Sized {
     fn source(states: &States) -> Result<Source<Self>, &'static str>;
 }
 
+/// A type that a `#[handler(batch = …)]` function can take as an argument after the jobs.
+#[diagnostic::on_unimplemented(
+    message = "a batch handler can't take `{Self}`",
+    label = "expected `State<...>`",
+    note = "each job has its own context: call `jobs.context(index)`"
+)]
+pub trait BatchArg: HandlerArg {}
+
+impl<T: Clone + Send + Sync + 'static> BatchArg for State<T> {}
+
 /// A factory that creates a handler argument for each run.
 pub struct Source<A>(Box<dyn Fn(&JobContext) -> A + Send + Sync>);
 

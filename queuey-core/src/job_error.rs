@@ -1,6 +1,6 @@
 //! The errors that handlers return.
 
-use std::{error::Error as StdError, fmt, time::Duration};
+use std::{error::Error as StdError, fmt, sync::Arc, time::Duration};
 
 use crate::{
     duration::format_short,
@@ -149,6 +149,12 @@ impl JobError {
     /// Creates the timeout error for a handler that returned a requeue after `Cancelled::TimeLimit`.
     pub(crate) fn requeued_at_timeout(limit: Duration) -> Self {
         Self::retryable(TimedOut { limit, gave_up: true })
+    }
+
+    /// Returns a function that creates errors with the kind and the source chain of this error.
+    pub(crate) fn into_copier(self) -> impl Fn() -> JobError {
+        let (kind, source) = (self.kind, self.source.map(|source| SharedSource(source.into())));
+        move || JobError { kind, source: source.clone().map(BoxError::from) }
     }
 
     fn with_source(kind: JobErrorKind, error: impl Into<BoxError>) -> Self {
@@ -315,6 +321,22 @@ impl fmt::Display for FatalMark {
 impl StdError for FatalMark {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
         self.0.source()
+    }
+}
+
+/// The error of a whole batch. It is also the source, so that downcasts along the chain find its type.
+#[derive(Debug, Clone)]
+struct SharedSource(Arc<dyn StdError + Send + Sync>);
+
+impl fmt::Display for SharedSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
+    }
+}
+
+impl StdError for SharedSource {
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        Some(&*self.0)
     }
 }
 

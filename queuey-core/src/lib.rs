@@ -39,6 +39,7 @@ mod producer;
 mod job_error;
 mod context;
 mod handler;
+mod batch;
 mod extract;
 mod layer;
 mod required_layers;
@@ -52,6 +53,7 @@ pub mod __private;
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub use backend::{Backend, Delivery, DeliveryStream, Health, Reconnecting, SettleError, Settlement};
+pub use batch::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use context::{Cancelled, JobContext};
 pub use dead_letter::{DeadLetter, DeadLetterCause, DeadLetterHook, FnDeadLetterHook, Malformed};
 pub use envelope::{Envelope, EnvelopeError};

@@ -138,6 +138,14 @@ pub enum Observation<'a> {
         /// Time from when the job was due to its start. `None` if unknown.
         waited: Option<Duration>,
     },
+    /// A batch handler was called. Each job of the call also causes its own events.
+    #[non_exhaustive]
+    BatchStarted {
+        /// The first job of the call.
+        job: Subject<'a>,
+        /// Number of jobs in the call.
+        size: usize,
+    },
     /// A run finished or was aborted.
     #[non_exhaustive]
     Finished {

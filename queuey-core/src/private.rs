@@ -13,8 +13,9 @@ pub use inventory;
 use crate::BoxFuture;
 pub use crate::{
     __path as path,
+    batch::call_batch,
     clock::now_ms,
-    extract::{HandlerArg, IntoJobResult, Source, States},
+    extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
     job::{Job, JobRegistration},
     job_error::JobResult,
     queue::{OnRetry, QueueConfig, QueueKind, QueueSet},

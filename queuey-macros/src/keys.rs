@@ -331,7 +331,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
             "`retry(…)`"
         }
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
-        "concurrency" => "`#[handler(…)]`",
+        "concurrency" | "batch" | "within" => "`#[handler(…)]`",
         "queue" | "every" | "cron" | "zone" | "missed" | "catch_up" => "`#[job(…)]`",
         _ => return None,
     })

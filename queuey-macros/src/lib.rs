@@ -203,6 +203,9 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 /// The function returns `()`, `Result<(), JobError>` or `Result<(), E>`. `E` must convert to a boxed error,
 /// as `anyhow::Error` does. Such an error is retryable unless its source chain contains a `Fatal`.
 ///
+/// With `batch`, the first parameter is a `JobBatch<J>`, and only `State<T>` parameters may follow. `timeout`
+/// and `concurrency` then apply to calls, and the default concurrency is 1.
+///
 /// If the handlers are in another crate, reference it once (`use my_jobs as _;`). Otherwise the crate isn't
 /// linked.
 ///
@@ -210,6 +213,8 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 /// |---|---|---|
 /// | `concurrency = 4` | the worker's | maximum concurrent jobs of this type per worker, at least 1 |
 /// | `timeout = "30s"` | the job's, then the worker's | time limit of one attempt |
+/// | `batch = 200` | single jobs | maximum number of jobs in one call, 1 to 32767 |
+/// | `within = "2s"` | 500 ms | maximum time that a job waits for its batch to fill; needs `batch` |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// See [`Queues`] for the syntax of durations and for details of the generated code.

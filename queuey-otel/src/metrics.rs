@@ -4,7 +4,9 @@ use std::{collections::HashMap, fmt, sync::Arc};
 
 use opentelemetry::{KeyValue, metrics::Meter};
 use queuey_core::{
-    metrics::{ALL, ATTEMPTS, Instrument, Labels, Metric, MetricsObserver, NO_QUEUE_LABEL, SECONDS},
+    metrics::{
+        ALL, ATTEMPTS, BATCH_SIZES, Instrument, Labels, Metric, MetricsObserver, NO_QUEUE_LABEL, SECONDS,
+    },
     observe::{Observation, Observer, Scope},
 };
 
@@ -87,6 +89,9 @@ fn writer(meter: &Meter, metric: &Metric) -> Writer {
         Instrument::Flag => build!(meter.u64_gauge(name), record),
         Instrument::Durations => {
             build!(meter.f64_histogram(name).with_unit("s").with_boundaries(SECONDS.into()), record)
+        }
+        Instrument::BatchSizes => {
+            build!(meter.u64_histogram(name).with_unit("{job}").with_boundaries(BATCH_SIZES.into()), record)
         }
         Instrument::Attempts => {
             build!(meter.u64_histogram(name).with_unit("{attempt}").with_boundaries(ATTEMPTS.into()), record)

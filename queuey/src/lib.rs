@@ -78,6 +78,7 @@ pub use queuey_core::{
     SameSet, SettleError, Settlement, State, Stats, TraceContext, Worker, WorkerBuilder, WorkerHandle,
     WorkerHealth,
 };
+pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use queuey_core::{control, observe, operate, propagator, recurring};
 pub use queuey_macros::{Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]

@@ -15,7 +15,7 @@ use queuey_core::{
 };
 
 #[doc(inline)]
-pub use queuey_core::metrics::{ALL, ATTEMPTS, Kind, Metric, SECONDS};
+pub use queuey_core::metrics::{ALL, ATTEMPTS, BATCH_SIZES, Kind, Metric, SECONDS};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -112,7 +112,7 @@ fn register(&Metric { name, instrument, .. }: &Metric, labels: &Labels) -> Serie
             let gauge = gauge!(name, labels);
             Box::new(move |value| gauge.set(value))
         }
-        Instrument::Durations | Instrument::Attempts => {
+        Instrument::Durations | Instrument::Attempts | Instrument::BatchSizes => {
             let histogram = histogram!(name, labels);
             Box::new(move |value| histogram.record(value))
         }

@@ -10,10 +10,12 @@ use queuey_core::operate::Operate;
 use tokio::time::Instant;
 
 mod assertions;
+mod batch;
 
 #[doc(hidden)]
 pub use assertions::{AsMemory, Wanted, check};
 pub use assertions::{Settled, enqueued, settled};
+pub use batch::{run_batch, run_batch_with};
 
 use assertions::BackendDump;
 

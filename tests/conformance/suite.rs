@@ -70,6 +70,12 @@ macro_rules! suite {
                 each_delivery_is_observed_once_with_its_outcome,
                 aborted_and_requeued_deliveries_are_observed,
             }
+            cases::batches {
+                a_batch_starts_when_it_is_full_or_due,
+                each_job_of_a_batch_has_its_own_outcome,
+                the_jobs_of_a_crashed_batch_run_one_by_one,
+                a_shutdown_and_a_pause_return_a_filling_batch_for_the_next_batch,
+            }
             cases::panics {
                 a_panic_is_a_failed_attempt,
                 a_panic_in_a_layer_or_a_hook_stops_nothing,

@@ -6,6 +6,9 @@ mod readme {}
 #[doc = include_str!("../../docs/alerts.md")]
 mod alerts {}
 
+#[doc = include_str!("../../docs/batches.md")]
+mod batches {}
+
 #[doc = include_str!("../../docs/cli.md")]
 mod cli {}
 

@@ -158,10 +158,11 @@ impl InFlightSource {
             InFlightSource::Workers(fleet) => {
                 let workers = fleet.workers().await.ok()?;
                 let consuming: Vec<_> = workers.iter().filter(|one| one.queues.contains_key(queue)).collect();
-                // Workers report only running jobs. A worker with all slots busy may have prefetched more,
-                // and so may a consumer that did not reply.
+                // Workers report running jobs and filling batches. A worker with all slots busy may have
+                // prefetched more, and so may a consumer that did not reply.
                 let is_busy = consuming.iter().any(|worker| worker.running >= worker.slots as u64);
-                let in_flight = consuming.iter().map(|worker| worker.queues[queue].running).sum();
+                let reports = consuming.iter().map(|worker| &worker.queues[queue]);
+                let in_flight = reports.map(|report| report.running + report.waiting.unwrap_or(0)).sum();
                 (!is_busy && consumers <= consuming.len() as u64)
                     .then_some(UnreadyJobs { in_flight, in_place: None })
             }

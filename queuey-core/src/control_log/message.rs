@@ -115,6 +115,9 @@ pub struct WorkerReport {
 pub struct QueueReport {
     /// Number of running jobs.
     pub running: u64,
+    /// Number of received jobs that have yet to start. `None` unless the queue has a batch handler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<u64>,
     /// Number of jobs that succeeded since the worker was built.
     #[serde(default)]
     pub succeeded: u64,

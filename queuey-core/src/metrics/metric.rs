@@ -12,6 +12,9 @@ pub const SECONDS: [f64; 20] = [
 /// Bucket bounds for the histogram `queuey_job_attempts`.
 pub const ATTEMPTS: [f64; 8] = [1.0, 2.0, 3.0, 4.0, 5.0, 10.0, 20.0, 50.0];
 
+/// Bucket bounds for the histogram `queuey_batch_size`.
+pub const BATCH_SIZES: [f64; 11] = [1.0, 2.0, 5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1_000.0, 5_000.0];
+
 /// End of the help text of each metric that describes the whole process.
 pub const NO_QUEUE_LABEL: &str = "; no queue label";
 
@@ -57,6 +60,8 @@ pub enum Instrument {
     Durations,
     /// A histogram of attempt numbers.
     Attempts,
+    /// A histogram of jobs per batch.
+    BatchSizes,
 }
 
 impl Instrument {
@@ -64,7 +69,7 @@ impl Instrument {
         match self {
             Self::Count(_) | Self::Seconds => Kind::Counter,
             Self::Level | Self::Flag => Kind::Gauge,
-            Self::Durations | Self::Attempts => Kind::Histogram,
+            Self::Durations | Self::Attempts | Self::BatchSizes => Kind::Histogram,
         }
     }
 }

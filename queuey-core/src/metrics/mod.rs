@@ -5,6 +5,6 @@ mod metric;
 mod table;
 mod observer;
 
-pub use metric::{ATTEMPTS, Instrument, Kind, Metric, NO_QUEUE_LABEL, SECONDS};
+pub use metric::{ATTEMPTS, BATCH_SIZES, Instrument, Kind, Metric, NO_QUEUE_LABEL, SECONDS};
 pub use observer::{Labels, MetricsObserver, Series};
 pub use table::ALL;

@@ -7,7 +7,7 @@
 //! omits its label. A metric has the label `queue` unless its help text ends with `; no queue label`.
 
 use super::metric::{
-    Instrument::{Attempts, Count, Durations, Flag, Level, Seconds},
+    Instrument::{Attempts, BatchSizes, Count, Durations, Flag, Level, Seconds},
     Metric,
 };
 use crate::{
@@ -80,6 +80,9 @@ table! { |has_handler|
     }
     Attempts = "queuey_job_attempts", Attempts, ["job_type", "outcome"], "Attempts per finished job" {
         Settled { outcome, job, .. } if outcome.is_final() && has_handler => job.attempt, [outcome.as_str()];
+    }
+    BatchSize = "queuey_batch_size", BatchSizes, ["job_type"], "Jobs per call of a batch handler" {
+        BatchStarted { size, .. } => size as f64, [];
     }
     Jobs = "queuey_worker_jobs", Level, ["state"], "In-flight deliveries in this process" {
         Delivered { .. } => 1, ["waiting"];

@@ -13,7 +13,7 @@ use crate::{
     backend::Delivery,
     cancellation::Cancellation,
     context::{CancelSignals, CancelSource, Cancelled},
-    worker::{backlog::redelivery::Admission, prefetch::PrefetchPermit},
+    worker::{backlog::redelivery::Admission, handlers::batch::BatchPermit, prefetch::PrefetchPermit},
 };
 
 /// A delivery with the decisions that the executor made on its arrival.
@@ -38,6 +38,7 @@ pub(crate) type Pending = (Execution, PrefetchPermit);
 pub(crate) struct InFlight {
     shutdown: Arc<Cancellation>,
     attempt: Mutex<Option<RunningAttempt>>,
+    batch_permit: Mutex<Option<BatchPermit>>,
     /// Number of the runner's attempts that have ended. A context that outlives its job has a lower number.
     ended: AtomicU64,
     /// Wakes the tasks that wait for the attempt to end.
@@ -53,12 +54,23 @@ pub(crate) struct RunningAttempt {
 
 impl InFlight {
     pub(crate) fn new(shutdown: Arc<Cancellation>) -> Self {
-        InFlight { shutdown, attempt: Mutex::new(None), ended: AtomicU64::new(0), end: Notify::new() }
+        InFlight {
+            shutdown,
+            attempt: Mutex::new(None),
+            batch_permit: Mutex::new(None),
+            ended: AtomicU64::new(0),
+            end: Notify::new(),
+        }
     }
 
     /// Locks the running attempt. It is `None` between attempts, and after a shutdown has taken it.
     pub(crate) fn attempt(&self) -> MutexGuard<'_, Option<RunningAttempt>> {
         self.attempt.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the permit for a call of a batch handler. It is `None` unless a job of a batch is starting.
+    pub(crate) fn batch_permit(&self) -> MutexGuard<'_, Option<BatchPermit>> {
+        self.batch_permit.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the cancellation signals for the attempt that starts next.

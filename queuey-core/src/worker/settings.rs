@@ -1,7 +1,11 @@
 //! Settings of a worker: everything that `build()` has resolved, and that stays the same while the worker
 //! runs.
 
-use std::{path::PathBuf, sync::atomic::AtomicBool, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
 
 use crate::{
     backend::Delivery,
@@ -28,6 +32,8 @@ const MIN_HIGH_QUORUM_PRIORITY: u8 = 5;
 pub(crate) struct Settings {
     /// Consumed queues. Every queue index in the worker refers to this list.
     pub(crate) queues: Vec<ConsumedQueue>,
+    /// Indexes of the queues that have a batch handler.
+    pub(crate) batch_queues: Vec<usize>,
     pub(crate) registry: Registry,
     pub(crate) layers: Layers,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,
@@ -50,11 +56,36 @@ pub(crate) struct ConsumedQueue {
     pub(crate) name: &'static str,
     pub(crate) config: QueueConfig,
     pub(crate) counters: Counters,
+    pub(crate) batches: BatchGauges,
     /// True while the consumers are cancelled for the isolation of a suspected poison job.
     pub(crate) is_suspended: AtomicBool,
     pub(crate) order: OrderStatus,
     /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
+}
+
+/// Job counts of a queue with a batch handler. The executor writes them.
+#[derive(Default)]
+pub(crate) struct BatchGauges {
+    /// Number of jobs in the backlog.
+    pub(crate) waiting: AtomicU64,
+    /// Number of running jobs beyond the first job of each batch.
+    pub(crate) sharing_slots: AtomicU64,
+}
+
+impl Settings {
+    /// Returns the number of slots that `running` jobs take.
+    pub(crate) fn busy_slots(&self, running: u64) -> u64 {
+        running
+            .saturating_sub(self.queues.iter().map(|queue| queue.batches.sharing_slots.load(Relaxed)).sum())
+    }
+
+    /// Returns the number of jobs in a queue's backlog, or `None` if the queue has no batch handler.
+    pub(crate) fn waiting_for_batches(&self, name: &str) -> Option<u64> {
+        let queue =
+            self.batch_queues.iter().map(|index| &self.queues[*index]).find(|queue| queue.name == name)?;
+        Some(queue.batches.waiting.load(Relaxed))
+    }
 }
 
 impl ConsumedQueue {
@@ -66,6 +97,7 @@ impl ConsumedQueue {
             counters: Counters::default(),
             is_suspended: false.into(),
             order: OrderStatus::default(),
+            batches: BatchGauges::default(),
             observers,
         }
     }

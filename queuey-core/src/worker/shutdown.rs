@@ -34,10 +34,11 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) async fn drain(
     backend: &dyn Backend,
     shared: &WorkerShared,
-    consumers: Consumers,
+    mut consumers: Consumers,
     mut executor: Executor,
 ) -> RunReport {
     let deadline = clock::deadline_after(shared.settings.shutdown_timeout);
+    executor.republish_batches(&mut consumers);
     // Cancel the consumers first; otherwise they would receive the requeued deliveries again.
     drop(consumers);
     executor.requeue_pending();

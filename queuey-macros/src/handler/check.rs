@@ -14,6 +14,7 @@ impl Handler {
         self.check_generics(errors);
         self.check_job(errors);
         self.check_parameters(errors);
+        self.check_batch(errors);
         self.check_output(errors);
     }
 
@@ -63,6 +64,17 @@ impl Handler {
                 &first.ty,
                 format!("the first parameter of a handler must be its job: write `{name}(job: {job}, ...)`"),
             );
+        }
+    }
+
+    /// Rejects the usual wrong containers for the jobs of a batch. rustc reports all other types.
+    fn check_batch(&self, errors: &mut Errors) {
+        let Some(first) = self.parameters().next() else { return };
+        let Type::Path(path) = ungrouped(&first.ty) else { return };
+        let is_wrong =
+            path.path.segments.last().is_some_and(|last| last.ident == "Vec" || last.ident == "Batch");
+        if is_wrong && !self.batch.is_absent() {
+            errors.push_spanned(&first.ty, "a batch handler takes its jobs as `queuey::JobBatch<...>`");
         }
     }
 

@@ -40,16 +40,22 @@ impl Handler {
             (0..spans.len()).map(|index| hygienic_ident(&format!("__arg{index}"))).collect();
         let (wanted, job_arg, ctx) =
             (hygienic_ident("__wanted"), hygienic_ident("__job"), hygienic_ident("__ctx"));
+        let size = self.batch.value().map(|size| Literal::u16_unsuffixed(*size)).map(|size| quote!(#size,));
         // Trait errors should point at the parameter's type.
-        let extractors =
-            args.iter().zip(spans).map(|(arg, span)| quote_spanned!(span=> let #arg = #wanted.arg();));
+        let extractors = args.iter().zip(spans).map(|(arg, span)| match size {
+            Some(_) => quote_spanned!(span=> let #arg = #wanted.batch_arg();),
+            None => quote_spanned!(span=> let #arg = #wanted.arg();),
+        });
         let options = self.expand_options(rt);
         let run = self.expand_run(&job_arg, &args, rt);
-        let handler = quote_spanned!(job=> .handler);
+        let handler = match size {
+            Some(_) => quote_spanned!(job=> .batch_handler),
+            None => quote_spanned!(job=> .handler),
+        };
         quote! {
             |#wanted| {
                 #(#extractors)*
-                #wanted #options #handler(move |#job_arg, #ctx| {
+                #wanted #options #handler(#size move |#job_arg, #ctx| {
                     #(let #args = #args.get(&#ctx);)*
                     #run
                 })
@@ -57,14 +63,15 @@ impl Handler {
         }
     }
 
-    /// Generates the `.timeout(…)` and `.concurrency(…)` calls for the keys that are set.
+    /// Generates the `.timeout(…)`, `.concurrency(…)` and `.within(…)` calls for the keys that are set.
     fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
         let timeout = rt.duration_call("timeout", &self.timeout);
         let concurrency = self.concurrency.value().map(|limit| {
             let limit = Literal::u32_unsuffixed(*limit);
             quote!(.concurrency(#limit))
         });
-        quote!(#timeout #concurrency)
+        let within = rt.duration_call("within", &self.within);
+        quote!(#timeout #concurrency #within)
     }
 
     /// Generates the future that calls the function and converts its return value to a `JobResult`.

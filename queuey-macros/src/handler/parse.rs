@@ -20,6 +20,8 @@ pub(super) struct Handler {
     pub(super) signature: Signature,
     pub(super) concurrency: Key<u32>,
     pub(super) timeout: Key<Millis>,
+    pub(super) batch: Key<u16>,
+    pub(super) within: Key<Millis>,
     pub(super) runtime: Key<Path>,
 }
 
@@ -35,10 +37,15 @@ impl Handler {
         let mut keys = Keys::from_list(&list, errors);
         let concurrency = keys.take("concurrency", |value| value.integer_in(1..=u32::MAX));
         let timeout = keys.take("timeout", duration::read);
+        // The prefetch must hold two batches.
+        let batch = keys.take("batch", |value| value.integer_in(1..=u16::MAX / 2));
+        let within = keys.take("within", duration::read);
         let runtime = keys.take("crate", paths::read_crate_path);
-        keys.finish();
+        if !keys.finish().may_be_misspelled("batch") && batch.is_absent() {
+            errors.push_if(within.key_span(), "`within` needs a batch size: add `batch = 100`");
+        }
         let Function { is_deprecated, signature } = errors.ok_or_push(syn::parse2(item.clone()))?;
-        Some(Handler { is_deprecated, signature, concurrency, timeout, runtime })
+        Some(Handler { is_deprecated, signature, concurrency, timeout, batch, within, runtime })
     }
 
     /// Returns the parameters except `self`.

@@ -3,13 +3,14 @@
 //!
 //! `worker ADDRESS QUEUE work` runs jobs until it gets a signal. `worker ADDRESS QUEUE enqueue JOBS` enqueues
 //! jobs and exits immediately. `worker ADDRESS QUEUE fail` is like `work`, but retries every job for ever.
+//! `worker ADDRESS QUEUE batch SIZE` runs the jobs in batches.
 //!
 //! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
 //! redelivery limit.
 
 use std::{env, sync::LazyLock, time::Duration};
 
-use queuey::prelude::*;
+use queuey::{FnBatchHandler, prelude::*};
 
 /// One queue, named by an argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -64,6 +65,7 @@ async fn main() -> queuey::Result<()> {
     let backend = Arc::new(RabbitMqBackend::with_options(&argument(1), options).await?);
     match argument(3).as_str() {
         "work" => work(backend).await,
+        "batch" => batch(backend, argument(4).parse().expect("a size")).await,
         "fail" => fail(backend).await,
         "enqueue" => enqueue(backend, argument(4).parse().expect("a number of jobs")).await,
         other => panic!("nothing is called {other}"),
@@ -87,6 +89,21 @@ async fn work(backend: Arc<dyn Backend>) -> queuey::Result<()> {
     let report = worker.run_until_signal().await?;
     println!("left {}", report.aborted.len());
     Ok(())
+}
+
+async fn batch(backend: Arc<dyn Backend>, size: usize) -> queuey::Result<()> {
+    let handler = FnBatchHandler::<Task, _>::new(size, async |jobs| {
+        let print =
+            |event: &str| (0..jobs.len()).for_each(|at| println!("{event} {}", jobs.context(at).job_id));
+        print("began");
+        if jobs.contains(&Task::Aborts) {
+            std::process::abort();
+        }
+        print("finished");
+        Ok(())
+    });
+    let worker = Worker::<Mine>::builder(backend).batch_handler(handler.within(Duration::from_secs(60)));
+    worker.build().await?.run_until_signal().await.map(drop)
 }
 
 async fn fail(backend: Arc<dyn Backend>) -> queuey::Result<()> {

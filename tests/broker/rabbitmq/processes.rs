@@ -248,12 +248,30 @@ async fn run_a_poison_job(scene: Scene) {
     let aborting = 4;
     let how = |number| if number == aborting { "Aborts".into() } else { serde_json::json!({"IsSlow": 700}) };
     scene.enqueue(10, how).await;
+    restart_until_poison_is_dead(&scene, &["work"]).await;
+    // A job that finished just before a crash may run again.
+    println!("{} of its neighbours were done twice", scene.end().await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_aborts_the_process_costs_its_batch_one_repetition() {
+    let size = if is_long() { 200 } else { 20 };
+    for scene in [Scene::set("batch").await, Scene::in_place("batch").await].into_iter().flatten() {
+        scene.enqueue(size, |number| if number == size / 2 { "Aborts" } else { "Succeeds" }.into()).await;
+        restart_until_poison_is_dead(&scene, &["batch", &size.to_string()]).await;
+        assert_eq!(scene.ledger.runs(), 2 * (size - 1) + 5, "{}", scene.queue);
+        assert_eq!(scene.end().await, 0);
+    }
+}
+
+/// Restarts a worker after each crash until all jobs have ended. Asserts that one job is a dead letter.
+async fn restart_until_poison_is_dead(scene: &Scene, arguments: &[&str]) {
     let admin = Admin::new(&scene.url);
     let dead = queuey::topology::dead_queue_name(&scene.queue, ".dead");
     let mut crashes = 0;
     loop {
-        let mut worker = scene.start();
-        let is_over = async || admin.ready(&dead).await as usize + scene.ledger.ended() >= 10;
+        let mut worker = Process::start(scene, arguments, &scene.ledger);
+        let is_over = async || admin.ready(&dead).await as usize + scene.ledger.ended() >= scene.ledger.len();
         while worker.is_alive() && !is_over().await {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -269,8 +287,6 @@ async fn run_a_poison_job(scene: Scene) {
     // One crash for the first run, and one for each allowed redelivery.
     assert_eq!(crashes, 5);
     assert_eq!(admin.ready(&dead).await, 1, "none of its neighbours is a dead letter");
-    // A job that finished just before a crash may run again.
-    println!("{} of its neighbours were done twice", scene.end().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

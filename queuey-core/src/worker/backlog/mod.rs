@@ -7,5 +7,6 @@
 //! [`redelivery`] describes *copies* of redelivered jobs and *suspects* (suspected poison jobs).
 
 pub(crate) mod redelivery;
+pub(crate) mod batching;
 pub(crate) mod queues;
 pub(crate) mod scheduler;

@@ -11,7 +11,10 @@ use std::{
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::worker::backlog::redelivery::PoisonRisk;
+use crate::worker::backlog::{
+    batching::{BatchRole, Batching, is_ready},
+    redelivery::PoisonRisk,
+};
 
 /// Waiting deliveries of all queues. `T` is the delivery.
 pub(crate) struct Backlog<T> {
@@ -25,6 +28,9 @@ pub(crate) struct Backlog<T> {
     next_overdue: Option<Instant>,
     /// Lower bound on the `throttled_until` of all queues.
     next_throttle_end: Option<Instant>,
+    /// Time up to which batches are due. `None` until the first job of a batch handler arrives.
+    batch_clock: Option<Instant>,
+    has_batches: bool,
 }
 
 /// Waiting deliveries of one queue.
@@ -45,6 +51,7 @@ struct Lane {
     limit_index: Option<usize>,
     /// Pair of `goes_first` and `priority`. The highest rank starts first.
     rank: (bool, u8),
+    batch_role: Option<BatchRole>,
     poison_risk: PoisonRisk,
 }
 
@@ -72,6 +79,14 @@ pub(crate) struct Arrival {
     pub(crate) goes_first: bool,
     /// Time at which the delivery is requeued if it still waits.
     pub(crate) overdue_at: Instant,
+    /// `None` for a suspect, and for a job without a batch handler.
+    pub(crate) batching: Option<Batching>,
+}
+
+impl Arrival {
+    pub(crate) fn batch_role(&self) -> Option<BatchRole> {
+        self.batching.map(|batching| batching.role)
+    }
 }
 
 impl<T> Backlog<T> {
@@ -89,6 +104,8 @@ impl<T> Backlog<T> {
             next_sequence: 0,
             next_overdue: None,
             next_throttle_end: None,
+            batch_clock: None,
+            has_batches: false,
         }
     }
 
@@ -106,16 +123,22 @@ impl<T> Backlog<T> {
             self.round_robin.push_back(arrival.queue);
         }
         let Arrival { limit_index, goes_first, priority, poison_risk, .. } = arrival;
-        queue.lane(Lane { limit_index, rank: (goes_first, priority), poison_risk }).push_back(entry);
+        let batch_role = arrival.batch_role();
+        self.has_batches |= batch_role.is_some();
+        queue
+            .lane(Lane { limit_index, batch_role, rank: (goes_first, priority), poison_risk })
+            .push_back(entry);
     }
 
     /// Removes the next ordinary job that is first in its lane and that `may_start` accepts. Skips paused
-    /// and throttled queues. Returns `None` if no job qualifies.
+    /// and throttled queues, and batches that are still filling. Returns `None` if no job qualifies.
     pub(crate) fn pop(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
         for _ in 0..self.round_robin.len() {
             let index = self.round_robin.pop_front()?;
             let queue = &mut self.queues[index];
-            let taken = if queue.can_start() { queue.take(&may_start) } else { None };
+            let is_startable = |job: &Arrival| may_start(job) && queue.is_batch_ready(job, self.batch_clock);
+            let lane = if queue.can_start() { queue.next_lane(is_startable) } else { None };
+            let taken = lane.and_then(|lane| queue.lanes[lane].1.pop_front());
             if queue.heads().next().is_some() {
                 self.round_robin.push_back(index);
             }
@@ -124,6 +147,30 @@ impl<T> Backlog<T> {
             }
         }
         None
+    }
+
+    /// Removes the next job for a starting batch of the handler with `limit_index`, if one waits.
+    pub(crate) fn pop_member(&mut self, index: usize, limit_index: Option<usize>) -> Option<T> {
+        let queue = &mut self.queues[index];
+        let lane = queue.next_lane(|job| {
+            job.limit_index == limit_index && matches!(job.batch_role(), Some(BatchRole::Member { .. }))
+        })?;
+        let entry = queue.lanes[lane].1.pop_front()?;
+        if queue.heads().next().is_none() {
+            self.round_robin.retain(|other| *other != index);
+        }
+        Some(entry.item)
+    }
+
+    /// Makes the batches ready whose wait has ended.
+    pub(crate) fn expire_batch_waits(&mut self, now: Instant) {
+        self.batch_clock = self.has_batches.then_some(now);
+    }
+
+    /// Returns the number of jobs that wait in a queue.
+    pub(crate) fn count(&self, queue: usize) -> usize {
+        let lanes = self.queues[queue].lanes.iter();
+        lanes.map(|(_, entries)| entries.len()).sum::<usize>() + self.suspect_count(queue)
     }
 
     /// Removes the next suspected poison job that `may_start` accepts. Skips paused and throttled queues.
@@ -186,10 +233,14 @@ impl<T> Backlog<T> {
         taken.map(|entry| entry.item).collect()
     }
 
-    /// Returns a lower bound on the time at which a throttle ends or an entry becomes overdue. `None` if
-    /// neither can happen.
+    /// Returns a lower bound on the time at which a throttle ends, a batch becomes due or an entry becomes
+    /// overdue. `None` if none of these can happen.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.next_overdue.into_iter().chain(self.next_throttle_end).min()
+        let next_batch = self.batch_clock.and_then(|now| {
+            let heads = self.round_robin.iter().flat_map(|queue| self.queues[*queue].heads());
+            heads.filter_map(|head| Some(head.arrival.batching?.due_at)).filter(|due_at| *due_at > now).min()
+        });
+        self.next_overdue.into_iter().chain(self.next_throttle_end).chain(next_batch).min()
     }
 
     /// Empties each queue that has an overdue entry. Returns one group per queue, in order of arrival.
@@ -246,13 +297,20 @@ impl<T> QueueBacklog<T> {
         &mut self.lanes[at].1
     }
 
-    /// Removes the oldest entry of the highest rank, among the heads that `may_start` accepts.
-    fn take(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
-        let startable = self.lanes.iter_mut().filter_map(|(lane, entries)| {
+    /// Returns `false` if the job has a batch handler and must keep waiting.
+    fn is_batch_ready(&self, job: &Arrival, now: Option<Instant>) -> bool {
+        let (Some(role), Some(now)) = (job.batch_role(), now) else { return true };
+        let lanes = self.lanes.iter().filter(|(lane, _)| lane.limit_index == job.limit_index);
+        is_ready(role, lanes.filter_map(|(_, jobs)| Some((jobs.front()?.arrival.batching?, jobs.len()))), now)
+    }
+
+    /// Returns the lane with the oldest entry of the highest rank, among the heads that `may_start` accepts.
+    fn next_lane(&self, may_start: impl Fn(&Arrival) -> bool) -> Option<usize> {
+        let startable = self.lanes.iter().enumerate().filter_map(|(index, (lane, entries))| {
             let head = entries.front().filter(|head| may_start(&head.arrival))?;
-            Some(((lane.rank, Reverse(head.sequence)), entries))
+            Some(((lane.rank, Reverse(head.sequence)), index))
         });
-        startable.max_by_key(|(key, _)| *key)?.1.pop_front()
+        Some(startable.max_by_key(|(key, _)| *key)?.1)
     }
 
     /// Returns the oldest entry of each lane.
@@ -275,6 +333,7 @@ mod tests {
             poison_risk: PoisonRisk::None,
             needs_republish: false,
             goes_first: false,
+            batching: None,
             overdue_at: Instant::now() + Duration::from_secs(60),
         }
     }

@@ -32,6 +32,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::worker::backlog::{
+    batching::{BatchRole, slots_needed},
     queues::{Arrival, Backlog, Entry},
     redelivery::PoisonRisk,
 };
@@ -90,6 +91,8 @@ pub(crate) struct QueueProperties {
 pub(crate) struct Slot {
     pub(crate) job_id: Uuid,
     pub(crate) mode: StartMode,
+    /// `None` for a suspect, and for a job without a batch handler.
+    pub(crate) batch_role: Option<BatchRole>,
     limit_index: Option<usize>,
 }
 
@@ -167,7 +170,7 @@ impl<T> Scheduler<T> {
         self.on_not_republished(slot.job_id);
         self.running -= 1;
         if let Some(index) = slot.limit_index {
-            self.handler_slots[index] += 1;
+            self.handler_slots[index] += slots_needed(slot.batch_role);
         }
     }
 
@@ -210,6 +213,7 @@ impl<T> Scheduler<T> {
     /// deliveries that it comes across, because the broker redelivers them.
     pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, Slot)> {
         self.backlog.expire_throttles(now);
+        self.backlog.expire_batch_waits(now);
         while self.running < self.concurrency {
             let (entry, mode) = self.choose(now)?;
             if !is_lost(&entry.item) {
@@ -346,7 +350,7 @@ impl<T> Scheduler<T> {
     fn acquire(&mut self, job: &Arrival, mode: StartMode) -> Slot {
         self.running += 1;
         if let Some(index) = job.limit_index {
-            self.handler_slots[index] -= 1;
+            self.handler_slots[index] -= slots_needed(job.batch_role());
         }
         if job.needs_republish {
             self.republishing.insert(job.job_id);
@@ -356,13 +360,14 @@ impl<T> Scheduler<T> {
                     .insert(job.job_id, ExpectedCopy { queue: job.queue, is_suspect, deadline: None });
             }
         }
-        Slot { job_id: job.job_id, mode, limit_index: job.limit_index }
+        Slot { job_id: job.job_id, mode, batch_role: job.batch_role(), limit_index: job.limit_index }
     }
 }
 
 /// Returns `false` if the job's handler is at its limit, or if the job is a copy whose original is unsettled.
 fn can_start(job: &Arrival, handler_slots: &[usize], republishing: &BTreeSet<Uuid>) -> bool {
-    job.limit_index.is_none_or(|index| handler_slots[index] > 0) && !republishing.contains(&job.job_id)
+    job.limit_index.is_none_or(|index| handler_slots[index] >= slots_needed(job.batch_role()))
+        && !republishing.contains(&job.job_id)
 }
 
 #[cfg(test)]

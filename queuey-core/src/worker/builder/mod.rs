@@ -4,6 +4,7 @@ use std::{fmt, marker::PhantomData, panic::Location, path::PathBuf, sync::Arc, t
 
 use crate::{
     backend::{Backend, erase},
+    batch::BatchHandler,
     dead_letter::DeadLetterHook,
     error::{Origin, Result},
     handler::JobHandler,
@@ -24,6 +25,7 @@ use crate::{
 
 mod warnings;
 mod bounds;
+mod batches;
 mod prepare;
 mod options;
 
@@ -60,6 +62,21 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     {
         let origin = Origin { function: None, place: Location::caller().into() };
         self.options.handlers.push(RegisteredHandler::new(handler, origin));
+        self
+    }
+
+    /// Adds a handler that runs many jobs in one call, like [`handler`](Self::handler).
+    ///
+    /// A call takes one slot of the worker's [`concurrency`](Self::concurrency). The worker raises the queue's
+    /// prefetch, so that one more batch can fill while the handler's calls run.
+    #[track_caller]
+    pub fn batch_handler<H>(mut self, handler: H) -> Self
+    where
+        H: BatchHandler,
+        <H::Job as Job>::Queue: SameSet<Q>,
+    {
+        let origin = Origin { function: None, place: Location::caller().into() };
+        self.options.handlers.push(RegisteredHandler::for_batches(handler, origin));
         self
     }
 

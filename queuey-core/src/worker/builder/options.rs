@@ -29,6 +29,7 @@ use crate::{
     retry::RetryPolicy,
     worker::{
         builder::{
+            batches::{check_batches, raise_prefetches},
             bounds::{check_nonzero_limits, check_retry_delays},
             prepare::prepare_broker,
             warnings::warn_of_risky_settings,
@@ -157,6 +158,7 @@ impl WorkerOptions {
             }
             check_retry_delays(&queues, &registry, &mut errors);
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
+            check_batches(&queues, &registry, &mut errors);
             errors.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
             if !errors.is_empty() {
                 return Err(Error::Build(errors));
@@ -173,8 +175,9 @@ impl WorkerOptions {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
-            let settings = Settings {
+            let mut settings = Settings {
                 queues,
+                batch_queues: Vec::new(),
                 registry,
                 layers: self.layers.into(),
                 dead_letter_hook: self.hook,
@@ -187,6 +190,8 @@ impl WorkerOptions {
                 close_backend: self.close_backend,
             };
             warn_of_risky_settings(&settings, &self.queue_overrides);
+            // The default concurrency and the warnings count slots, so they use the declared prefetch.
+            raise_prefetches(&mut settings);
             Ok(WorkerShared::new(settings, schedules, control, probe))
         })
     }

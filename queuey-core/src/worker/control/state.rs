@@ -70,6 +70,7 @@ impl Control {
         let queues = stats.queues.iter().map(|(name, counts)| {
             let report = QueueReport {
                 running: counts.in_flight,
+                waiting: self.settings.waiting_for_batches(name),
                 succeeded: counts.succeeded,
                 failed: counts.retried + counts.dead_total(),
                 latency_ms: counts.latency.map(clock::millis),

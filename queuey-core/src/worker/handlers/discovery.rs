@@ -11,9 +11,10 @@ use tracing::warn;
 
 use crate::{
     BoxFuture,
+    batch::{DEFAULT_WITHIN, FnBatchHandler, JobBatch},
     context::JobContext,
     error::{BuildError, Origin, Place},
-    extract::{HandlerArg, Source, States},
+    extract::{BatchArg, HandlerArg, Source, States},
     handler::FnHandler,
     job::Job,
     job_error::JobResult,
@@ -54,6 +55,7 @@ pub struct HandlerBuilder<'a> {
     missing: Vec<&'static str>,
     timeout: Option<Duration>,
     concurrency: Option<usize>,
+    within: Duration,
 }
 
 impl HandlerBuilder<'_> {
@@ -75,6 +77,35 @@ impl HandlerBuilder<'_> {
     pub fn concurrency(&mut self, most: usize) -> &mut Self {
         self.concurrency = Some(most);
         self
+    }
+
+    /// Returns the source of an argument of a batch handler, like [`arg`](Self::arg).
+    pub fn batch_arg<A: BatchArg>(&mut self) -> Source<A> {
+        self.arg()
+    }
+
+    /// Sets the maximum time that a job waits for its batch to fill.
+    pub fn within(&mut self, within: Duration) -> &mut Self {
+        self.within = within;
+        self
+    }
+
+    /// Creates a batch handler, like [`handler`](Self::handler). `run` gets the context of the first job.
+    pub fn batch_handler<J, F>(&mut self, size: usize, run: F) -> DiscoveredHandler
+    where
+        J: Job,
+        F: Fn(JobBatch<J>, JobContext) -> BoxFuture<'static, JobResult> + Send + Sync + 'static,
+    {
+        if TypeId::of::<J::Queue>() != self.set {
+            return DiscoveredHandler(None);
+        }
+        let mut handler = FnBatchHandler::new(size, move |jobs: JobBatch<J>| {
+            let first = jobs.context(0).clone();
+            run(jobs, first)
+        });
+        handler.timeout = self.timeout;
+        handler.concurrency = self.concurrency.unwrap_or(handler.concurrency);
+        DiscoveredHandler(Some(RegisteredHandler::for_batches(handler.within(self.within), self.origin)))
     }
 
     /// Creates the handler that calls `run`. The result is empty if the job belongs to another queue set.
@@ -119,8 +150,15 @@ impl Candidate {
     /// Builds the handler of a registration. Returns `None` if its job belongs to another queue set.
     fn new(registration: &HandlerRegistration, set: TypeId, states: &States) -> Option<Self> {
         let origin = registration.origin;
-        let mut builder =
-            HandlerBuilder { set, states, origin, missing: Vec::new(), timeout: None, concurrency: None };
+        let mut builder = HandlerBuilder {
+            set,
+            states,
+            origin,
+            missing: Vec::new(),
+            timeout: None,
+            concurrency: None,
+            within: DEFAULT_WITHIN,
+        };
         let DiscoveredHandler(handler) = (registration.make)(&mut builder);
         let handler = handler?;
         let missing = builder.missing.into_iter().map(|state| BuildError::MissingState {

@@ -1,11 +1,12 @@
 //! Maps job names to their handlers and settings.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde_json::value::RawValue;
 
 use crate::{
     BoxFuture,
+    batch::JobBatch,
     context::JobContext,
     error::{BuildError, Origin},
     handler::JobHandler,
@@ -43,10 +44,23 @@ pub(crate) struct RegisteredHandler {
     /// Index of `concurrency` in [`Registry::limits`].
     pub(crate) limit_index: Option<usize>,
     pub(crate) handler: Box<dyn ErasedHandler>,
+    /// `None` for a handler of single jobs.
+    pub(crate) batch: Option<RegisteredBatch>,
     /// Observers scoped to this job type. They are resolved in `build()`, so that metrics need no lookup per
     /// job.
     pub(crate) observers: Observers,
 }
+
+/// Settings and type-erased call of a batch handler.
+pub(crate) struct RegisteredBatch {
+    pub(crate) size: usize,
+    pub(crate) within: Duration,
+    pub(crate) call: BatchCall,
+}
+
+/// Function that calls a batch handler with jobs that the same handler has decoded.
+pub(crate) type BatchCall =
+    Box<dyn Fn(JobBatch<Box<dyn DecodedJob>>) -> BoxFuture<'static, JobResult> + Send + Sync>;
 
 impl Registry {
     /// Builds the registry. A second handler for a job is skipped and reported in `errors`.
@@ -105,6 +119,7 @@ impl RegisteredHandler {
             max_deferrals: H::Job::max_deferrals().or(queue.max_deferrals),
             concurrency: handler.concurrency(),
             limit_index: None,
+            batch: None,
             handler: Box::new(TypedHandler(Arc::new(handler))),
             observers: Observers::default(),
         }
@@ -118,7 +133,7 @@ pub(crate) trait ErasedHandler: Send + Sync {
 }
 
 /// A job with its handler, ready to run.
-pub(crate) trait DecodedJob: Send {
+pub(crate) trait DecodedJob: Any + Send {
     /// Returns the handler's retry policy for this individual job. `None` if the job type's policy applies.
     fn retry_policy(&self) -> Option<RetryPolicy>;
 
@@ -134,9 +149,9 @@ impl<H: JobHandler> ErasedHandler for TypedHandler<H> {
     }
 }
 
-struct TypedJob<H: JobHandler> {
+pub(super) struct TypedJob<H: JobHandler> {
     handler: Arc<H>,
-    job: H::Job,
+    pub(super) job: H::Job,
 }
 
 impl<H: JobHandler> DecodedJob for TypedJob<H> {

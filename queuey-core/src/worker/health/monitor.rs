@@ -64,7 +64,8 @@ impl HealthMonitor {
         let (stats, now) = (read_counters(&self.settings.queues), Instant::now());
         let baseline = snapshots.baseline(&stats, now);
         let (phase, total) = (self.phase(now), self.settings.concurrency);
-        let full_for = (stats.in_flight >= total as u64).then(|| lasted(Problem::SlotsFull));
+        let full_for =
+            (self.settings.busy_slots(stats.in_flight) >= total as u64).then(|| lasted(Problem::SlotsFull));
         let queues = self.settings.queues.iter().zip(self.pauses.current()).map(|(queue, pause)| {
             let needs_consumer = pause.is_none()
                 && !queue.is_suspended.load(Relaxed)

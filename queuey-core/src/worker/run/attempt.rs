@@ -6,6 +6,7 @@ use std::{
     panic::AssertUnwindSafe,
     pin::{Pin, pin},
     sync::Arc,
+    task::{Context, Poll},
     time::Duration,
 };
 
@@ -20,7 +21,7 @@ use crate::{
     context::JobContext,
     job_error::{JobError, JobErrorKind, JobResult},
     layer::Next,
-    observe::{Failure, Observation},
+    observe::{Failure, Observation, Subject},
     retry::RetryPolicy,
     worker::{
         backlog::redelivery::redelivery_count,
@@ -29,6 +30,7 @@ use crate::{
         log::log,
         panic::{catch_panic, panic_message},
         settle::{context::DeliveryContext, judge::Outcome},
+        shared::WorkerShared,
     },
 };
 
@@ -99,6 +101,13 @@ fn prepare(
     ctx.redeliveries = redelivery_count(delivery);
     let layers = &context.shared.settings.layers;
     ctx.payload = (!layers.is_empty()).then(|| envelope.payload.get().into());
+    if registered.batch.is_some() {
+        let permit = in_flight.batch_permit().take();
+        if let Some(permit) = permit {
+            return Next::new(layers.clone(), Box::new(move |ctx| Box::pin(permit.join(job, ctx)))).run(ctx);
+        }
+        context.notify(&Observation::BatchStarted { job: context.job, size: 1 });
+    }
     match registered.timeout {
         None if layers.is_empty() => job.run(ctx),
         timeout => Next::new(layers.clone(), Box::new(move |ctx| run_handler(job, ctx, timeout))).run(ctx),
@@ -153,6 +162,15 @@ where
             "the handler blocked its thread past its limit: use `tokio::task::spawn_blocking`"
         );
     }
+    count_late_requeue(result, limit, cancellation_time)
+}
+
+/// Turns a requeue from `cancellation_time` on into a timeout.
+pub(super) fn count_late_requeue(
+    result: JobResult,
+    limit: Duration,
+    cancellation_time: Instant,
+) -> JobResult {
     match result {
         // A requeue uses up no attempt, so a job that is always too slow would repeat forever.
         Err(error) if error.kind() == JobErrorKind::Requeue && Instant::now() >= cancellation_time => {
@@ -164,7 +182,7 @@ where
 
 /// Returns the time at which `cancelled()` fires: a tenth of the timeout before its end, but at most a
 /// second.
-fn cancellation_time(timeout: Duration) -> Instant {
+pub(super) fn cancellation_time(timeout: Duration) -> Instant {
     clock::deadline_after(timeout - (timeout / 10).min(Duration::from_secs(1)))
 }
 
@@ -236,19 +254,26 @@ impl Drop for AttemptObserver<'_, '_> {
 /// A blocked runtime stops all other jobs, and the broker closes connections because their heartbeats are
 /// missing.
 async fn warn_of_blocking<T>(context: &DeliveryContext<'_>, mut run: Pin<&mut impl Future<Output = T>>) -> T {
-    poll_fn(|cx| {
-        let began = std::time::Instant::now();
-        let polled = run.as_mut().poll(cx);
-        let took = began.elapsed();
-        if took >= MAX_POLL_TIME && !context.shared.health.liveness.runtime_ran_since(began) {
-            log!(
-                warn,
-                context.job,
-                ?took,
-                "the handler blocked the runtime, so no other job could run: use `tokio::task::spawn_blocking`"
-            );
-        }
-        polled
-    })
-    .await
+    poll_fn(|cx| poll_and_warn(context.shared, &context.job, run.as_mut(), cx)).await
+}
+
+/// Polls a job once, and logs a warning if the poll has blocked the whole runtime.
+pub(super) fn poll_and_warn<T>(
+    shared: &WorkerShared,
+    job: &Subject<'_>,
+    run: Pin<&mut impl Future<Output = T>>,
+    cx: &mut Context<'_>,
+) -> Poll<T> {
+    let began = std::time::Instant::now();
+    let polled = run.poll(cx);
+    let took = began.elapsed();
+    if took >= MAX_POLL_TIME && !shared.health.liveness.runtime_ran_since(began) {
+        log!(
+            warn,
+            *job,
+            ?took,
+            "the handler blocked the runtime, so no other job could run: use `tokio::task::spawn_blocking`"
+        );
+    }
+    polled
 }

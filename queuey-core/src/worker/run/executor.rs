@@ -3,7 +3,7 @@
 //! Only the executor calls the scheduler, so scheduling needs no lock. Runners report their [`Progress`]
 //! through a [`Mailbox`], and the executor releases their slots and prefetch permits.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use slab::Slab;
 use tokio::{sync::oneshot, task::JoinSet, time::Instant};
@@ -31,9 +31,9 @@ use crate::{
         report::RunReport,
         run::{
             mailbox::Mailbox,
-            pipeline::{Disposition, Progress},
+            pipeline::{Disposition, IsolationGate, Progress},
             requeue::RequeueTasks,
-            runner::{AssignedJob, Runner},
+            runner::{AssignedJob, CallShare, Runner},
             timer::Timer,
         },
         settings::Settings,
@@ -58,11 +58,13 @@ pub(crate) struct Executor {
     /// Stack of the indexes of idle runners. The most recent one is reused first, because its memory is still
     /// cached.
     pub(super) idle_runners: Vec<usize>,
-    /// Tasks without a slot: reports of malformed messages, and requeues of aborted jobs.
+    /// Tasks without a slot: reports of malformed messages, requeues of aborted jobs, and batch calls.
     pub(super) side_tasks: JoinSet<()>,
     pub(super) requeue_tasks: RequeueTasks,
     /// Queue of an isolated job that has yet to run, and the sender whose drop lets the job run.
     pub(super) isolation_gate: Option<(usize, oneshot::Sender<()>)>,
+    /// Gate that opens when the latest call of a batch handler is settled, by handler index.
+    pub(super) last_calls: BTreeMap<usize, IsolationGate>,
     /// Report of the shutdown, filled in during the drain.
     pub(super) report: RunReport,
 }
@@ -87,6 +89,7 @@ impl Executor {
             side_tasks: JoinSet::new(),
             requeue_tasks: RequeueTasks::new(shared.clone()),
             isolation_gate: None,
+            last_calls: BTreeMap::new(),
             report: RunReport::default(),
             shared,
         }
@@ -116,7 +119,7 @@ impl Executor {
             RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
         consumed.notify_delivered(&*delivery);
         let handler = registry.index_of(&envelope.job_type);
-        let arrival = Arrival {
+        let mut arrival = Arrival {
             job_id: envelope.job_id,
             queue,
             limit_index: handler.and_then(|handler| registry.get(handler).limit_index),
@@ -125,8 +128,12 @@ impl Executor {
             poison_risk: handler.map_or(PoisonRisk::None, |_| poison_risk),
             needs_republish: handler.is_some() && admission == Admission::Republish,
             goes_first: false,
+            batching: None,
             overdue_at: now + consumed.max_pending_time(),
         };
+        if let Some(handler) = handler {
+            arrival.set_batching(registry.get(handler), &*delivery, now);
+        }
         self.scheduler.push(arrival, (Execution { delivery, queue, handler, admission }, permit));
     }
 
@@ -158,12 +165,16 @@ impl Executor {
             if execution.admission == Admission::Run {
                 self.apply_rate_limit(execution.queue, now);
             }
-            self.start(execution, permit, slot);
+            match slot.batch_role {
+                None => self.start(execution, permit, slot),
+                Some(_) => self.start_call((execution, permit), slot, now),
+            }
         }
+        self.record_waiting();
     }
 
     /// Counts a start against the queue's `rate`, and throttles the queue if the rate is used up.
-    fn apply_rate_limit(&mut self, queue: usize, now: Instant) {
+    pub(super) fn apply_rate_limit(&mut self, queue: usize, now: Instant) {
         let Some(limiter) = &mut self.rate_limiters[queue] else { return };
         limiter.record(1, now);
         if limiter.next_allowed() > now {
@@ -179,9 +190,12 @@ impl Executor {
     }
 
     fn on_progress(&mut self, runner: usize, progress: Progress, now: Instant) {
+        let frees_slot = matches!(progress, Progress::Settling | Progress::Done(_) | Progress::Died);
+        if frees_slot {
+            self.leave_call(runner);
+        }
         let Some(job) = &mut self.runners[runner].job else { return };
         let (job_id, queue) = (job.job_id, job.queue);
-        let frees_slot = matches!(progress, Progress::Settling | Progress::Done(_) | Progress::Died);
         if frees_slot && let Some(slot) = job.slot.take() {
             self.scheduler.on_released(slot);
         }
@@ -208,7 +222,7 @@ impl Executor {
         }
     }
 
-    /// Opens the span of a job, and passes the job to an idle or a new runner.
+    /// Passes a job with its own slot to a runner.
     fn start(&mut self, execution: Execution, permit: PrefetchPermit, slot: Slot) {
         let envelope = execution.delivery.envelope();
         let queue_name = self.shared.settings.queues[execution.queue].name;
@@ -219,21 +233,35 @@ impl Executor {
                 "other jobs still run after a minute; starting suspected poison jobs without isolation"
             );
         }
-        let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
+        let gate = (slot.mode == StartMode::Isolated).then(|| {
+            let (sender, gate) = oneshot::channel();
+            self.isolation_gate = Some((execution.queue, sender));
+            gate
+        });
+        let (runner, span) = self.assign(&execution, permit, Some(slot), None);
+        runner.mailbox.send((execution, gate, span));
+    }
+
+    /// Opens the span of a job, and reserves an idle or a new runner for the job.
+    pub(super) fn assign(
+        &mut self,
+        execution: &Execution,
+        permit: PrefetchPermit,
+        slot: Option<Slot>,
+        call: Option<CallShare>,
+    ) -> (&Runner, Span) {
+        let envelope = execution.delivery.envelope();
+        let queue_name = self.shared.settings.queues[execution.queue].name;
+        let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(execution));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
         let span = traced.unwrap_or_else(|| job_span(envelope, queue_name));
         let runner = self.idle_runners.pop().unwrap_or_else(|| {
             let key = self.runners.vacant_key();
             self.runners.insert(Runner::spawn(self.shared.clone(), key, self.progress.clone()))
         });
-        let (job_id, queue) = (slot.job_id, execution.queue);
-        let gate = (slot.mode == StartMode::Isolated).then(|| {
-            let (sender, gate) = oneshot::channel();
-            self.isolation_gate = Some((queue, sender));
-            gate
-        });
-        self.runners[runner].job = Some(AssignedJob { job_id, queue, slot: Some(slot), permit, trace_span });
-        self.runners[runner].mailbox.send((execution, gate, span));
+        let (job_id, queue) = (envelope.job_id, execution.queue);
+        self.runners[runner].job = Some(AssignedJob { job_id, queue, slot, call, permit, trace_span });
+        (&self.runners[runner], span)
     }
 
     /// Describes a starting job, so that the propagator can open its span.
@@ -314,7 +342,7 @@ impl Executor {
 
 /// Returns true if a waiting delivery is lost, for example with its channel. The scheduler then drops the
 /// delivery, so the observers are notified here.
-fn notify_if_lost(shared: &WorkerShared, (execution, _): &Pending) -> bool {
+pub(super) fn notify_if_lost(shared: &WorkerShared, (execution, _): &Pending) -> bool {
     let delivery = &*execution.delivery;
     let is_lost = delivery.is_lost();
     if is_lost {

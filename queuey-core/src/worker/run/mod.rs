@@ -1,6 +1,7 @@
 //! Runs jobs. The executor starts deliveries, and the pipeline takes each delivery to its settlement.
 
 pub(crate) mod attempt;
+mod batch_call;
 mod unhandled;
 mod mailbox;
 mod pipeline;
@@ -9,4 +10,5 @@ mod requeue;
 mod timer;
 pub(crate) mod executor;
 pub(crate) mod reconciler;
+mod batches;
 mod drain;

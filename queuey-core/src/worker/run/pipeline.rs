@@ -38,7 +38,8 @@ const ISOLATION_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum time that an isolated job waits for its [`IsolationGate`].
 const ISOLATION_GATE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Channel that closes once the worker has republished the suspects whose count a crash would raise.
+/// Channel that closes once the worker has republished the suspects whose count a crash would raise. For
+/// a redelivered job of a batch handler, the channel closes once the handler's previous call is settled.
 pub(super) type IsolationGate = oneshot::Receiver<()>;
 
 /// State that a runner's task uses for all its jobs.
@@ -77,7 +78,7 @@ pub(super) enum Disposition {
 }
 
 impl Pipeline {
-    /// Takes one delivery from its start to its settlement. Only an isolated job has a `gate`.
+    /// Takes one delivery from its start to its settlement. Only a possible poison job has a `gate`.
     pub(super) async fn execute(&self, execution: Execution, gate: Option<IsolationGate>) -> Disposition {
         let Execution { mut delivery, queue, handler, admission } = execution;
         let shared = &*self.shared;

@@ -183,7 +183,11 @@ impl Drop for PauseReconciler {
 }
 
 /// Cancels the consumers of a queue. Accepts their buffered messages, and republishes those in transit.
-fn cancel_consumers(queue: usize, consumers: &mut Consumers, executor: &mut Executor) -> Result<()> {
+pub(super) fn cancel_consumers(
+    queue: usize,
+    consumers: &mut Consumers,
+    executor: &mut Executor,
+) -> Result<()> {
     let (mut received, rest) = consumers.close(queue);
     rest.into_iter().for_each(|rest| executor.requeue_tasks.republish_remaining(queue, rest));
     executor.accept_all(&mut received)

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use tokio::task::JoinHandle;
+use tokio::{sync::oneshot, task::JoinHandle};
 use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
@@ -37,11 +37,22 @@ pub(super) struct Runner {
 pub(super) struct AssignedJob {
     pub(super) job_id: Uuid,
     pub(super) queue: usize,
-    /// `None` once the job settles.
+    /// `None` once the job settles, and if `call` has the slot.
     pub(super) slot: Option<Slot>,
+    /// `None` for a suspect, and for a job without a batch handler.
+    pub(super) call: Option<CallShare>,
     pub(super) permit: PrefetchPermit,
     /// Span that the settlement of an aborted job is recorded in; `Span::none()` without a propagator.
     pub(super) trace_span: Span,
+}
+
+/// Resources that the jobs in one call of a batch handler share.
+#[derive(Clone)]
+pub(super) struct CallShare {
+    /// `None` once this job settles.
+    pub(super) slot: Option<Arc<Slot>>,
+    /// Sender whose drop shows that all jobs of the call are settled.
+    pub(super) _settled: Arc<oneshot::Sender<()>>,
 }
 
 /// Guard that reports the end of a job on drop, also after an abort or a panic.

@@ -110,8 +110,8 @@ pub(crate) async fn republish_unstarted(
         _ => return requeue_unstarted(shared, queue, delivery).await,
     };
     let job_type = next.job_type.clone();
-    let verdict =
-        Verdict { settlement: Settlement::Redeliver { next }, reason: "its queue is paused".to_owned() };
+    let reason = if shared.shutdown.is_cancelled() { "the worker shuts down" } else { "its queue is paused" };
+    let verdict = Verdict { settlement: Settlement::Redeliver { next }, reason: reason.to_owned() };
     let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
     apply_verdict(&context, delivery, verdict).await;
 }

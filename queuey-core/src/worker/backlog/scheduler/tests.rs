@@ -118,6 +118,7 @@ impl Model {
                         poison_risk,
                         needs_republish,
                         goes_first: false,
+                        batching: None,
                         overdue_at,
                     },
                     false,
@@ -336,7 +337,7 @@ proptest! {
         random.shuffle(&mut kinds);
         for (poison_risk, queue) in kinds.into_iter().zip(&queues) {
             let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
-            let arrival = Arrival { job_id, queue: *queue, limit_index: None, priority: 0, poison_risk, needs_republish: false, goes_first: false, overdue_at };
+            let arrival = Arrival { job_id, queue: *queue, limit_index: None, priority: 0, poison_risk, needs_republish: false, goes_first: false, batching: None, overdue_at };
             model.arrive(arrival, false);
         }
         let mut order = VecDeque::new();
@@ -362,7 +363,7 @@ proptest! {
         for (queue, limit_index) in &arrivals {
             let (job_id, overdue_at) = (Uuid::now_v7(), model.now + Duration::from_secs(900));
             let poison_risk = PoisonRisk::None;
-            model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, goes_first: false, overdue_at }, false);
+            model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, goes_first: false, batching: None, overdue_at }, false);
         }
         let mut order = Vec::new();
         while let Some((item, slot)) = model.scheduler.next(model.now, |_| false) {
@@ -393,6 +394,7 @@ fn arrival(queue: usize, poison_risk: PoisonRisk, needs_republish: bool) -> Arri
         poison_risk,
         needs_republish,
         goes_first: false,
+        batching: None,
         overdue_at,
     }
 }
@@ -488,6 +490,7 @@ fn a_suspect_gets_its_turn_on_a_throttled_queue() {
             poison_risk,
             needs_republish: false,
             goes_first: false,
+            batching: None,
             overdue_at,
         };
         scheduler.push(arrival, poison_risk);
