@@ -15,6 +15,7 @@ mod broker;
 mod enqueue;
 mod consume;
 mod round_trip;
+mod answers;
 mod retry;
 mod stalled;
 mod sweeps;

@@ -64,6 +64,16 @@ fn the_program_of_the_readme_filters_the_client_library() {
 }
 
 #[test]
+fn chains_passes_the_width_to_the_next_job() {
+    assert_eq!(run("chains"), ["resized photo 7", "uploaded photo 7 with width 640"]);
+}
+
+#[test]
+fn answers_prints_a_price_and_a_reason() {
+    assert_eq!(run("answers"), ["item 7: 1250 cents", "item 8: it was discarded: unknown item"]);
+}
+
+#[test]
 fn delayed_runs_in_the_order_of_the_delays() {
     let lines: Vec<String> =
         run("delayed").iter().map(|line| line.replace(" (due 1 s ago)", " (due 0 s ago)")).collect();

@@ -18,6 +18,7 @@
 use std::{any::Any, sync::Arc, time::Duration, time::SystemTime};
 
 use futures_util::StreamExt;
+use uuid::Uuid;
 
 use crate::{
     BoxFuture,
@@ -29,6 +30,7 @@ use crate::{
 };
 
 mod delivery;
+mod inbox;
 mod erased;
 mod retry_pause;
 mod shards;
@@ -39,8 +41,10 @@ pub use crate::{
     error::{Difference, format_error_chain, queue_mismatch_error},
     queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},
 };
-pub use delivery::{Delivery, DeliveryStream, SettleError, Settlement};
+pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
+pub use inbox::Inbox;
+pub(crate) use inbox::Reply;
 pub use queuey_syntax::queue::{shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
 pub use shards::{ShardConsumer, ShardMessage, ShardTransport};
@@ -237,6 +241,32 @@ pub trait Backend: Send + Sync + 'static {
     /// makes `build()` refuse such queues. An implementation also publishes to [`Envelope::shard`].
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
         None
+    }
+
+    /// Returns the inbox for the replies to new questions. The backend closes an inbox whose connection is
+    /// lost, and returns a new inbox afterwards.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::AccessRefused`], or a connection error. The default always fails.
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
+        Box::pin(async { Err(Error::backend("this backend does not support answers")) })
+    }
+
+    /// Publishes the reply to a question to the [`Inbox`] with this address. Returns `false` if the asker is
+    /// known to be gone.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TooLarge`], or a connection error. The default always fails.
+    fn publish_reply<'a>(
+        &'a self,
+        address: &'a str,
+        job_id: Uuid,
+        body: Vec<u8>,
+    ) -> BoxFuture<'a, Result<bool>> {
+        let _ = (address, job_id, body);
+        Box::pin(async { Err(Error::backend("this backend does not support answers")) })
     }
 
     /// Returns the queue administration interface as a boxed `Arc<dyn Operate>`. The default returns `None`,

@@ -3,9 +3,16 @@
 //! Cancellation is lazy: [`JobContext::cancelled`] combines its causes only on demand. Most handlers never
 //! call it, so most jobs need no timer and no watch on their delivery.
 
-use std::{collections::BTreeMap, fmt, future::Future, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    future::Future,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use futures_util::future::OptionFuture;
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -91,16 +98,46 @@ pub enum Cancelled {
 pub(crate) struct CancelSignals {
     /// Time at which [`Cancelled::TimeLimit`] fires. `None` if the run has no timeout.
     pub(crate) soft_deadline: Option<Instant>,
-    /// Source of the other cancellation reasons, and its number for this run. `None` outside a worker.
+    /// Source of the other cancellation reasons, and its number for this run.
     source: Option<(Arc<dyn CancelSource>, u64)>,
     /// Reason that `cancelled()` returns immediately. Set by unit tests of handlers.
     preset_reason: Option<Cancelled>,
 }
 
-/// The worker's events that cancel one run of a job.
+/// The worker's side of one run of a job: the events that cancel the run, and the place for its output.
 pub(crate) trait CancelSource: Send + Sync {
     /// Resolves when the run with this number ends, its delivery is lost, or the worker shuts down.
     fn cancelled(&self, run: u64) -> BoxFuture<'_, Cancelled>;
+
+    /// Calls `access` with the envelope and the output of the run with this number, unless the run has ended.
+    fn access_output(&self, run: u64, access: &mut OutputAccess<'_>);
+}
+
+/// A value that a handler leaves for the settlement of its job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "an output is stored in a box")]
+pub(crate) enum RunOutput {
+    /// The changed next job of a chain.
+    NextJob(Envelope),
+    Answer(Box<RawValue>),
+}
+
+/// Function that reads the envelope of a running job, and reads or replaces its output.
+pub(crate) type OutputAccess<'a> = dyn FnMut(&Envelope, &mut Option<Box<RunOutput>>) + 'a;
+
+/// The run behind a context of a unit test. It never ends.
+#[derive(Default)]
+struct TestRun(Mutex<Option<Box<RunOutput>>>);
+
+impl CancelSource for TestRun {
+    fn cancelled(&self, _: u64) -> BoxFuture<'_, Cancelled> {
+        Box::pin(std::future::pending())
+    }
+
+    fn access_output(&self, _: u64, access: &mut OutputAccess<'_>) {
+        let mut output = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        access(&Envelope::raw("", "", Box::default()), &mut output);
+    }
 }
 
 impl CancelSignals {
@@ -145,7 +182,7 @@ impl JobContext {
             correlation_id: None,
             metadata: Arc::default(),
             payload: None,
-            signals: CancelSignals::default(),
+            signals: CancelSignals::new(Arc::new(TestRun::default()), 0),
         }
     }
 
@@ -182,6 +219,23 @@ impl JobContext {
     pub(crate) fn subject(&self) -> Subject<'static> {
         let JobContext { job_id, job_type, queue, attempt, .. } = *self;
         Subject { job_id, job_type, queue, attempt }
+    }
+
+    /// Calls `access` with the envelope and the output of this run. Returns `None` if the run has ended.
+    pub(crate) fn access_output<T>(
+        &self,
+        access: impl FnOnce(&Envelope, &mut Option<Box<RunOutput>>) -> T,
+    ) -> Option<T> {
+        let (source, run) = self.signals.source.as_ref()?;
+        let (mut access, mut result) = (Some(access), None);
+        source
+            .access_output(*run, &mut |job, output| result = access.take().map(|access| access(job, output)));
+        result
+    }
+
+    /// Replaces the output of this run, unless the run has ended.
+    pub(crate) fn set_output(&self, new: RunOutput) {
+        self.access_output(|_, output| *output = Some(Box::new(new)));
     }
 
     /// Sets the job's id.

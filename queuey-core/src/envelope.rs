@@ -16,6 +16,9 @@ use crate::{
 mod wire;
 mod round_trip;
 mod order_key;
+mod link;
+
+pub(crate) use link::{Asker, ChainStep};
 
 /// Maximum size of a correlation id, which is sent as an AMQP 0-9-1 short string.
 const MAX_CORRELATION_ID_BYTES: usize = 255;
@@ -71,8 +74,17 @@ pub struct Envelope {
     pub trace: Option<TraceContext>,
     /// The job itself, as JSON.
     pub payload: Box<RawValue>,
+    /// `None` unless the job has an asker, or later jobs in a chain. The link's field is in `unknown`.
+    pub(crate) link: Option<Link>,
     /// Fields that this version doesn't know, in their original order.
     unknown: Vec<(String, Box<RawValue>)>,
+}
+
+/// Kind of link from a job to later jobs or to an asker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Link {
+    Chain,
+    Question,
 }
 
 /// The error returned for a message body that is not a valid envelope.
@@ -127,6 +139,7 @@ impl Envelope {
             metadata: BTreeMap::new(),
             trace: None,
             payload,
+            link: None,
             unknown: Vec::new(),
         }
     }

@@ -9,6 +9,7 @@ mod details;
 mod format;
 mod kind;
 mod mismatch;
+mod unanswered;
 
 pub use details::{Body, Origin, Place};
 use format::{
@@ -17,6 +18,7 @@ use format::{
 pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::format_error_chain;
 pub(crate) use sources::{chain, fmt_with_sources, redact_values, truncate_for_log};
+pub use unanswered::Unanswered;
 
 /// A boxed error of any type, as returned by handlers and backends.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync + 'static>;
@@ -147,6 +149,22 @@ pub enum Error {
         size: usize,
         /// The limit in bytes.
         limit: usize,
+    },
+    /// The jobs of a [`Chain`](crate::Chain) together exceed the broker's size limit for one message.
+    #[error("the chain is {} bytes too large for one message of {limit} bytes: shorten it, or store its data elsewhere", .size.saturating_sub(*.limit))]
+    ChainTooLarge {
+        /// Size of the chain in bytes.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// [`Producer::ask`](crate::Producer::ask) got no answer. The job may have run.
+    #[error("job {job_id} has no answer: {why}")]
+    Unanswered {
+        /// Id of the job.
+        job_id: Uuid,
+        /// The reason.
+        why: Unanswered,
     },
     /// A delay exceeds the maximum that the queue supports. See [`MAX_DELAY`](crate::MAX_DELAY).
     #[error(

@@ -9,7 +9,9 @@ use std::{
 use crate::{
     context::JobContext,
     error::{BoxError, BuildError, Place},
+    job::Job,
     job_error::{JobError, JobResult},
+    next_job::NextJob,
 };
 
 /// An argument of a `#[handler]` function that provides shared state.
@@ -36,7 +38,7 @@ pub struct State<T>(pub T);
 /// A type that a `#[handler]` function can take as an argument after the job.
 #[diagnostic::on_unimplemented(
     message = "a handler can't take `{Self}`",
-    label = "expected `JobContext` or `State<...>`",
+    label = "expected `JobContext`, `State<...>` or `NextJob<...>`",
     note = "the job comes first; a value that handlers share is taken as `State<{Self}>` and given to `WorkerBuilder::state`"
 )]
 pub trait HandlerArg: Sized {
@@ -79,6 +81,12 @@ impl<T: Clone + Send + Sync + 'static> HandlerArg for State<T> {
     fn source(states: &States) -> Result<Source<Self>, &'static str> {
         let value = states.get::<T>().ok_or_else(type_name::<T>)?.clone();
         Ok(Source(Box::new(move |_| State(value.clone()))))
+    }
+}
+
+impl<J: Job> HandlerArg for NextJob<J> {
+    fn source(_: &States) -> Result<Source<Self>, &'static str> {
+        Ok(Source(Box::new(JobContext::next_job)))
     }
 }
 

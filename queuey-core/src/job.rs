@@ -106,6 +106,18 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     }
 }
 
+/// A job whose handler returns an answer to [`Producer::ask`](crate::Producer::ask). Usually implemented with
+/// `#[job(answer = Type)]`.
+#[diagnostic::on_unimplemented(
+    message = "the job `{Self}` has no answer",
+    label = "expected a job with an answer",
+    note = "name the type of its answer with `#[job(answer = ...)]`"
+)]
+pub trait Question: Job {
+    /// The value that the asker receives, as JSON.
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+}
+
 /// A bound that requires `Self` to be the queue set `Q`. A job of another set causes a compile error that
 /// names both sets.
 #[diagnostic::on_unimplemented(

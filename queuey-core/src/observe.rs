@@ -28,7 +28,7 @@ mod observers;
 
 pub use connection::{ConnectionState, HoldLease, Role};
 pub use observers::Observers;
-pub use outcome::{Failure, JobOutcome};
+pub use outcome::{Failure, JobOutcome, QuestionOutcome};
 
 /// A receiver of events, for metrics, audit logs or tests.
 ///
@@ -179,6 +179,20 @@ pub enum Observation<'a> {
         job: Subject<'a>,
         /// The cause of the failure.
         error: &'a Error,
+    },
+    /// A job of a chain succeeded, and the next job was enqueued.
+    #[non_exhaustive]
+    ChainContinued {
+        /// The job that succeeded.
+        job: Subject<'a>,
+    },
+    /// A worker finished a question, or its producer abandoned the question.
+    #[non_exhaustive]
+    QuestionEnded {
+        /// The queue of the question.
+        queue: &'a str,
+        /// Outcome of the question.
+        outcome: QuestionOutcome,
     },
     /// A message wasn't a valid envelope and was dead-lettered.
     #[non_exhaustive]

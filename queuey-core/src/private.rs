@@ -10,13 +10,13 @@ pub use std::{string::String, time::Duration};
 
 pub use inventory;
 
-use crate::BoxFuture;
 pub use crate::{
     __path as path,
+    answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
     batch::call_batch,
     clock::now_ms,
     extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
-    job::{Job, JobRegistration},
+    job::{Job, JobRegistration, Question},
     job_error::JobResult,
     queue::{OnRetry, QueueConfig, QueueKind, QueueSet},
     rate::{Rate, RateLimiter},
@@ -49,16 +49,6 @@ pub fn rate(text: &str) -> Rate {
 /// Returns the queue of `Q` with this name, or `None` if there is none.
 pub fn by_name<Q: QueueSet>(name: &str) -> Option<Q> {
     Q::all().iter().copied().find(|queue| queue.name() == name)
-}
-
-/// Boxes a handler's future. If the future is not `Send`, rustc reports the error at this call.
-pub fn run(run: impl Future<Output = JobResult> + Send + 'static) -> BoxFuture<'static, JobResult> {
-    Box::pin(run)
-}
-
-/// Converts a handler's return value to a [`JobResult`].
-pub fn answer<R: IntoJobResult>(result: R) -> JobResult {
-    result.into_job_result()
 }
 
 /// The queue set of a job if `#[job]` can't parse its queue. `ERROR` contains the compile error, so that the

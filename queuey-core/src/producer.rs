@@ -18,8 +18,11 @@ use crate::{
 mod options;
 mod publisher;
 mod batch;
+mod chain;
+mod ask;
 
 pub use batch::Batch;
+pub use chain::Chain;
 pub use options::EnqueueOptions;
 
 use options::PublishMode;

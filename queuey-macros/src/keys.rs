@@ -289,7 +289,15 @@ fn parse_body(key: &Ident, input: ParseStream<'_>) -> syn::Result<EntryBody> {
         if at_entry_end(&ahead) {
             return Err(syn::Error::new(equals.span, "expected a value after `=`"));
         }
-        EntryBody::Expr(ahead.parse()?)
+        // A type such as `Vec<u8>` is not an expression.
+        EntryBody::Expr(if key == "answer" {
+            let ty: syn::Type = ahead.parse().map_err(|error| {
+                syn::Error::new(error.span(), "`answer`: expected a type such as `Quote`")
+            })?;
+            Expr::Verbatim(quote::quote!(#ty))
+        } else {
+            ahead.parse()?
+        })
     } else if ahead.peek(syn::token::Paren) {
         let content;
         let paren = syn::parenthesized!(content in ahead);

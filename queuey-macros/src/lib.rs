@@ -152,6 +152,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
+/// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// See [`Queues`] for the syntax of durations and for details of the generated code.
@@ -191,6 +192,9 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 /// The first parameter is the job. Any number of `JobContext` and `State<T>` parameters may follow, in any
 /// order. Each attempt gets a clone of the value passed to `WorkerBuilder::state`. The function is unchanged,
 /// so you can still call it directly.
+///
+/// A `NextJob<J>` parameter gives access to the next job of a chain. The handler of a job with
+/// `#[job(answer = T)]` returns `T` in place of `()`.
 ///
 /// ```text
 /// #[handler(concurrency = 4, timeout = "30s")]

@@ -124,6 +124,11 @@ impl<'a> Value<'a> {
             .map_err(|_| self.expected_error("a field such as `customer`"))
     }
 
+    /// Reads the tokens of a type.
+    pub(crate) fn type_tokens(&self) -> syn::Result<proc_macro2::TokenStream> {
+        self.expr.map(ToTokens::to_token_stream).ok_or_else(|| self.expected_error("a type such as `Quote`"))
+    }
+
     /// Reads a non-empty array. Each element keeps the array's key.
     pub(crate) fn elements(&self, expected: impl Display) -> syn::Result<Vec<Value<'a>>> {
         match self.expr {

@@ -9,6 +9,7 @@ use std::{
 
 use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
+    backend::Inbox,
     backend::ShardTransport,
     control::Joining,
     operate::Operate,
@@ -16,6 +17,7 @@ use queuey_core::{
 };
 use tokio::sync::OnceCell;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use uuid::Uuid;
 
 mod declare;
 mod batch;
@@ -35,6 +37,7 @@ use crate::{
     delivery::{ConsumeTarget, SettleServices},
     error::{failure, format_error_chain},
     options::RabbitMqOptions,
+    replies::Replies,
     schedules::{schedules, take_seat},
     topology::Topology,
 };
@@ -63,6 +66,7 @@ struct Shared {
     context: BackendContext,
     dialler: Dialler,
     services: Arc<SettleServices>,
+    replies: Replies,
     /// Consume connection, opened on first use. It is separate because a broker that throttles publishers
     /// stops reading from their connections, which would also block acks.
     consuming: OnceCell<ConnectionHandle>,
@@ -122,6 +126,7 @@ impl RabbitMqBackend {
         Ok(RabbitMqBackend(Arc::new(Shared {
             context,
             dialler,
+            replies: Replies::new(services.connection.clone(), services.publisher.clone()),
             services,
             consuming,
             consume_connect_failure: Mutex::default(),
@@ -333,6 +338,19 @@ impl Backend for RabbitMqBackend {
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
         Some(Arc::new(self.clone()))
+    }
+
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
+        Box::pin(self.0.replies.inbox())
+    }
+
+    fn publish_reply<'a>(
+        &'a self,
+        address: &'a str,
+        job_id: Uuid,
+        body: Vec<u8>,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.0.replies.publish(address, job_id, body))
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

@@ -165,7 +165,9 @@ impl<DB: Database> Layer for Once<DB> {
                 let claim = keep();
                 let mut result = next.run(ctx.clone()).await;
                 if is_done(&result) {
-                    result = self.finish(&ctx, Some(&done), result).await;
+                    // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
+                    let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());
+                    result = self.finish(&ctx, may_skip.then_some(&done), result).await;
                 }
                 claim.release().await;
                 return result;
@@ -173,9 +175,9 @@ impl<DB: Database> Layer for Once<DB> {
             Ok(Admission::Done) => {
                 count_once(ctx.job_type, "duplicate");
                 keep().release().await;
-                return self
-                    .finish(&ctx, None, Err(JobError::discard_msg("duplicate of a finished job")))
-                    .await;
+                // The first run may have crashed before it published the next job of its chain.
+                let discard = JobError::discard_msg("duplicate of a finished job");
+                return self.finish(&ctx, None, if ctx.has_next_job() { Ok(()) } else { Err(discard) }).await;
             }
             Ok(Admission::Busy) => count_once(ctx.job_type, "busy"),
             Err(error) => {

@@ -79,6 +79,10 @@ pub use queuey_core::{
     WorkerHealth,
 };
 pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
+pub use queuey_core::{
+    Chain, NextJob, Question, Unanswered,
+    backend::{Continuation, Inbox},
+};
 pub use queuey_core::{control, observe, operate, propagator, recurring};
 pub use queuey_macros::{Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]

@@ -20,9 +20,9 @@ pub use batch::{run_batch, run_batch_with};
 use assertions::BackendDump;
 
 use crate::{
-    __private::{IntoJobResult, run_with_timeout},
-    Backend, Envelope, Job, JobContext, JobHandler, JobResult, MemoryBackend, QueueSet, Result, RetryPolicy,
-    Stats, Worker,
+    __private::{IntoJobResult, recorded_answer, run_with_timeout},
+    Backend, Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question, QueueSet,
+    Result, RetryPolicy, Stats, Worker,
 };
 
 /// Time limit of [`drain`] on tokio's clock. It exceeds the longest single delay.
@@ -95,6 +95,26 @@ pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: J
         Some(limit) => run_with_timeout(limit, ctx, |ctx| handler.run(job, ctx)).await,
         None => handler.run(job, ctx).await,
     }
+}
+
+/// Runs the only attempt of a question like [`run_one`], and returns the answer after a JSON round trip. Wrap
+/// a function that returns its answer in [`FnHandler::answering`](crate::FnHandler::answering).
+///
+/// # Errors
+///
+/// Returns the handler's error, or a timeout error.
+///
+/// # Panics
+///
+/// Panics like [`run_one`], and if the handler succeeds without an answer that can be deserialized.
+pub async fn ask_one<J: Question, Args>(
+    handler: &impl Runs<Args, Job = J>,
+    job: &J,
+) -> Result<J::Answer, JobError> {
+    let ctx = JobContext::new::<J>(1, 1);
+    run_one_with(handler, job, ctx.clone()).await?;
+    let answer = recorded_answer::<J>(&ctx).unwrap_or_else(|| panic!("job `{}` got no answer", J::NAME));
+    Ok(answer.unwrap_or_else(|error| panic!("cannot deserialize the answer to job `{}`: {error}", J::NAME)))
 }
 
 /// A handler or async function that [`run_one`] can run. `Args` distinguishes the impls and is always

@@ -40,6 +40,21 @@ fn failure(assertion: impl FnOnce()) -> String {
 }
 
 #[tokio::test]
+async fn answers_and_next_jobs_are_tested_without_a_worker() {
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = AppQueues::Emails, answer = bool)]
+    struct Lookup;
+    let handler = FnHandler::<Lookup, _>::answering(async |_, ctx: JobContext| {
+        Ok(ctx.next_job().change(|mail: &mut SendEmail| mail.to.push('a'))?)
+    });
+    assert!(!queuey::testing::ask_one(&handler, &Lookup).await.unwrap());
+    let ctx = JobContext::new::<Lookup>(1, 1).with_next_job(&mail("ad"));
+    run_one_with(&handler, &Lookup, ctx.clone()).await.unwrap();
+    assert_eq!(ctx.next_job::<SendEmail>().get().unwrap().unwrap().to, "ada");
+    assert!(ctx.next_job::<SendEmail>().exists() && !ctx.next_job::<Lookup>().exists());
+}
+
+#[tokio::test]
 async fn one_job_runs_against_its_handler() {
     let handler = FnHandler::<SendEmail, _>::new(send);
     assert!(run_one(&handler, &mail("ada")).await.is_ok());

@@ -107,6 +107,17 @@ macro_rules! suite {
                 renaming_a_queue_loses_no_jobs,
                 an_old_queue_declared_later_is_drained,
             }
+            cases::chains {
+                a_chain_runs_in_order_with_fixed_ids_and_changes,
+                a_replay_continues_a_chain_and_a_discard_ends_it,
+                the_delay_of_a_chained_job_counts_from_the_previous_job,
+                an_invalid_chain_is_refused_as_a_whole,
+            }
+            cases::questions {
+                a_thousand_askers_each_get_their_own_answer,
+                the_asker_learns_why_there_is_no_answer,
+                late_questions_never_run_and_late_answers_are_counted,
+            }
             cases::redelivery {
                 a_redelivery_is_counted_on_the_message_before_it_runs,
                 a_poison_job_is_dead_lettered_at_its_redelivery_limit,

@@ -12,6 +12,12 @@ mod batches {}
 #[doc = include_str!("../../docs/cli.md")]
 mod cli {}
 
+#[doc = include_str!("../../docs/answers.md")]
+mod answers {}
+
+#[doc = include_str!("../../docs/chains.md")]
+mod chains {}
+
 #[doc = include_str!("../../docs/clusters.md")]
 mod clusters {}
 

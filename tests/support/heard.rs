@@ -59,6 +59,7 @@ impl Observer for Heard {
                 }
                 "started".to_owned()
             }
+            Observation::QuestionEnded { outcome, .. } => format!("QuestionEnded {}", outcome.as_str()),
             Observation::Finished { .. } => "finished".to_owned(),
             Observation::Settled { outcome, ran, .. } => {
                 format!("settled {} {}", outcome.as_str(), if ran.is_some() { "run" } else { "not run" })

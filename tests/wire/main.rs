@@ -44,6 +44,23 @@ fn every_successor_carries_payload_and_unknown_fields_untouched() {
     }
 }
 
+#[test]
+fn a_linked_job_has_a_name_that_older_workers_do_not_know() {
+    let (chain, question) =
+        (include_str!("golden/envelope_chain.json"), include_str!("golden/envelope_question.json"));
+    let (no_prefix, no_field) = (chain.replace("chain:", ""), chain.replace(r#""chain""#, r#""other""#));
+    for (text, name, later_jobs) in [
+        (chain, "app::Resize", 1),
+        (question, "price", 0),
+        (&no_prefix, "app::Resize", 0),
+        (&no_field, "chain:app::Resize", 0),
+    ] {
+        let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
+        assert_eq!((envelope.job_type.as_str(), envelope.rest_of_chain().unwrap().len()), (name, later_jobs));
+        assert_eq!(envelope.to_bytes(), text.trim_end().as_bytes());
+    }
+}
+
 const TRACE: &str = r#""traceparent":"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01""#;
 
 #[test]

@@ -1,5 +1,6 @@
 //! `queuey dead show`.
 
+use queuey_core::Envelope;
 use queuey_ops::Letter;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -44,6 +45,11 @@ fn letter_to_json(letter: &Letter, payload: bool) -> Value {
             "correlation_id": job.correlation_id, "metadata": job.metadata,
             "traceparent": job.trace.as_ref().map(|trace| trace.traceparent()),
         });
+        match job.rest_of_chain() {
+            Ok(rest) if rest.is_empty() => {}
+            Ok(rest) => details["chain"] = rest.iter().map(|job| later_job_to_json(job, payload)).collect(),
+            Err(_) => details["chain"] = "malformed".into(),
+        }
     }
     if payload {
         // Keep the payload as a string, because parsing it could round large numbers.
@@ -52,6 +58,15 @@ fn letter_to_json(letter: &Letter, payload: bool) -> Value {
         details["payload"] = text.into();
     }
     details
+}
+
+/// Converts a job from the rest of a chain. Includes the payload only if `payload` is set.
+fn later_job_to_json(job: &Envelope, payload: bool) -> Value {
+    let mut object = json!({ "id": job.job_id, "type": job.job_type, "queue": job.queue });
+    if payload {
+        object["payload"] = job.payload.get().into();
+    }
+    object
 }
 
 /// Fields that are printed first, in this order.
@@ -66,6 +81,10 @@ fn format_details(details: &Value) -> String {
     for (name, value) in first.chain(others.filter(|(name, _)| !LEADING_FIELDS.contains(name))) {
         match value {
             Value::Null => {}
+            Value::Array(items) => lines.extend(items.iter().zip(1..).map(|(item, number)| {
+                let fields = ["type", "id", "queue", "payload"].iter().filter_map(|field| item.get(field));
+                format!("{name}.{number}: {}", fields.map(format_value).collect::<Vec<_>>().join(" "))
+            })),
             Value::Object(inner) => {
                 let is_known = |value: &Value| !value.is_null() && value != &json!({});
                 let known = inner.iter().filter(|(_, value)| is_known(value));

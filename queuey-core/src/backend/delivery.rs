@@ -9,6 +9,7 @@ use crate::{
     dead_letter::DeadLetterCause,
     envelope::Envelope,
     error::{Error, Result, fmt_with_sources},
+    queue::QueueConfig,
 };
 
 /// The deliveries of one consumer.
@@ -162,6 +163,9 @@ pub enum Settlement {
     },
     /// Have the broker requeue the message unchanged, which it may count as a redelivery.
     Requeue,
+    /// Publish the next job of a chain to its own queue, wait for the confirm, and acknowledge the job as
+    /// succeeded.
+    Continue(Box<Continuation>),
 }
 
 impl Settlement {
@@ -176,3 +180,26 @@ impl Settlement {
         }
     }
 }
+
+/// The next job of a chain, in a [`Settlement::Continue`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Continuation {
+    /// The job, with the rest of the chain.
+    pub next: Envelope,
+    /// Delay before the job enters its queue.
+    pub delay: Duration,
+    /// True if the delay is a [deferral](crate::Backend::defer).
+    pub is_deferred: bool,
+    /// The job's queue, which may be undeclared on this backend. `None` if the worker's queue set lacks it.
+    pub queue: Option<QueueConfig>,
+}
+
+/// Two continuations are equal if their jobs and delays are equal.
+impl PartialEq for Continuation {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.next, self.delay, self.is_deferred) == (&other.next, other.delay, other.is_deferred)
+    }
+}
+
+impl Eq for Continuation {}

@@ -6,9 +6,11 @@ use std::{
     time::Duration,
 };
 
+use uuid::Uuid;
+
 use crate::{
     BoxFuture,
-    backend::{Backend, DeliveryStream, Health, ShardTransport},
+    backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
     control_log::Joining,
     envelope::Envelope,
     error::Result,
@@ -114,6 +116,19 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
         self.0.shard_transport()
+    }
+
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
+        self.0.reply_inbox()
+    }
+
+    fn publish_reply<'a>(
+        &'a self,
+        address: &'a str,
+        job_id: Uuid,
+        body: Vec<u8>,
+    ) -> BoxFuture<'a, Result<bool>> {
+        self.0.publish_reply(address, job_id, body)
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

@@ -21,7 +21,12 @@ impl Serialize for Envelope {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("job_id", &self.job_id)?;
-        map.serialize_entry("job_type", &self.job_type)?;
+        match self.link {
+            None => map.serialize_entry("job_type", &self.job_type)?,
+            Some(link) => {
+                map.serialize_entry("job_type", &format_args!("{}:{}", link.field(), self.job_type))?
+            }
+        }
         map.serialize_entry("queue", &self.queue)?;
         map.serialize_entry("attempt", &self.attempt)?;
         map.serialize_entry("enqueued_at_ms", &self.enqueued_at_ms)?;
@@ -139,7 +144,7 @@ impl PartialEnvelope {
         if attempt == 0 {
             return Err(E::invalid_value(de::Unexpected::Unsigned(0), &"an attempt counted from 1"));
         }
-        Ok(Envelope {
+        let mut envelope = Envelope {
             job_id: self.job_id.ok_or_else(|| E::missing_field("job_id"))?,
             job_type: self.job_type.ok_or_else(|| E::missing_field("job_type"))?,
             queue: self.queue.ok_or_else(|| E::missing_field("queue"))?,
@@ -155,8 +160,11 @@ impl PartialEnvelope {
             metadata: self.metadata.unwrap_or_default().0,
             trace: parse_trace(self.traceparent.as_deref(), self.tracestate.as_deref()),
             payload: self.payload.ok_or_else(|| E::missing_field("payload"))?,
+            link: None,
             unknown: self.unknown,
-        })
+        };
+        envelope.read_link();
+        Ok(envelope)
     }
 }
 

@@ -23,6 +23,8 @@ impl Error {
             Error::GaveUp { .. } => "gave_up",
             Error::Blocked { .. } => "blocked",
             Error::TooLarge { .. } => "too_large",
+            Error::ChainTooLarge { .. } => "chain_too_large",
+            Error::Unanswered { .. } => "unanswered",
             Error::DelayTooLong { .. } => "delay_too_long",
             Error::InvalidSchedule { .. } => "invalid_schedule",
             Error::InvalidQueue { .. } => "invalid_queue",

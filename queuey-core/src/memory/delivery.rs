@@ -1,10 +1,11 @@
 //! Consumers and deliveries of the memory backend.
 
 use std::{
+    collections::BTreeMap,
     future::Future,
     pin::Pin,
     sync::{
-        Arc,
+        Arc, PoisonError, RwLock,
         atomic::{AtomicUsize, Ordering::SeqCst},
     },
     task::{Context, Poll, ready},
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::{
     BoxFuture,
-    backend::{Delivery, DeliveryStream, SettleError, Settlement},
+    backend::{Continuation, Delivery, DeliveryStream, SettleError, Settlement},
     cancellation::Cancellation,
     envelope::Envelope,
     error::{self, Error, Result},
@@ -32,11 +33,15 @@ use crate::{
 /// Maximum length of the body in an [`Error::Malformed`].
 const MAX_REPORTED_BODY_BYTES: usize = 64 * 1024;
 
+/// The queues of a backend, by name.
+pub(super) type AllQueues = RwLock<BTreeMap<String, Arc<MemoryQueue>>>;
+
 /// A subscription to a queue, shared by its stream and its deliveries.
 pub(super) struct Consumer {
     queue: Arc<MemoryQueue>,
     /// Target of retries, deferrals and dead letters. Differs from `queue` when an old queue is drained.
     successor_queue: Arc<MemoryQueue>,
+    all_queues: Arc<AllQueues>,
     history: Arc<AckHistory>,
     /// Fires when the backend is closed.
     closed: Arc<Cancellation>,
@@ -47,8 +52,8 @@ pub(super) struct Consumer {
 
 impl Consumer {
     pub(super) fn subscribe(
-        queue: Arc<MemoryQueue>,
-        successor_queue: Arc<MemoryQueue>,
+        (queue, successor_queue): (Arc<MemoryQueue>, Arc<MemoryQueue>),
+        all_queues: &Arc<AllQueues>,
         history: &Arc<AckHistory>,
         closed: &Arc<Cancellation>,
         prefetch: u16,
@@ -56,7 +61,16 @@ impl Consumer {
         let (unsettled, waker) = (AtomicUsize::new(0), Arc::<AtomicWaker>::default());
         queue.add_consumer(waker.clone());
         let (history, closed, prefetch) = (history.clone(), closed.clone(), prefetch.into());
-        let consumer = Consumer { queue, successor_queue, history, closed, prefetch, unsettled, waker };
+        let consumer = Consumer {
+            queue,
+            successor_queue,
+            all_queues: all_queues.clone(),
+            history,
+            closed,
+            prefetch,
+            unsettled,
+            waker,
+        };
         Box::pin(ConsumerStream { consumer: Arc::new(consumer), next_due: None })
     }
 
@@ -82,6 +96,14 @@ impl Consumer {
                 Err(Error::Malformed { queue, reason, body: error::Body(reported) })
             }
         }
+    }
+
+    /// Publishes the next job of a chain to its own queue.
+    fn continue_chain(&self, Continuation { next, delay, is_deferred, .. }: Continuation) -> Result<()> {
+        next.check()?;
+        let queue = self.all_queues.read().unwrap_or_else(PoisonError::into_inner).get(&next.queue).cloned();
+        let queue = queue.ok_or_else(|| Error::UnknownQueue(next.queue.clone()))?;
+        queue.publish(next, if is_deferred { deferral_delay(delay) } else { delay })
     }
 
     /// Counts a delivery as settled, and wakes the consumer if it was at its prefetch limit.
@@ -157,6 +179,9 @@ impl MemoryDelivery {
             Settlement::Redeliver { next } => queue.publish_at_top_priority(next).map(|()| None)?,
             Settlement::Rejoin { next } => queue.publish(next, Duration::ZERO).map(|()| None)?,
             Settlement::Ack => Some(AckKind::Succeeded),
+            Settlement::Continue(next) => {
+                self.consumer.continue_chain(*next).map(|()| Some(AckKind::Succeeded))?
+            }
             Settlement::Discard => Some(AckKind::Discarded),
             Settlement::Retry { next, delay } => {
                 queue.publish(next, delay)?;

@@ -9,10 +9,11 @@ use std::{
 };
 
 use futures_util::StreamExt;
+use uuid::Uuid;
 
 use crate::{
     BoxFuture,
-    backend::{Backend, DeliveryStream, Health, ShardTransport},
+    backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
     cancellation::Cancellation,
     control_log::Joining,
     envelope::Envelope,
@@ -39,7 +40,7 @@ mod shard_transport;
 pub use history::AckKind;
 
 use delay::deferral_delay;
-use delivery::Consumer;
+use delivery::{AllQueues, Consumer};
 use history::AckHistory;
 use queue::{MemoryQueue, Message, check_size};
 
@@ -78,7 +79,8 @@ pub struct MemoryBackend(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    queues: RwLock<BTreeMap<String, Arc<MemoryQueue>>>,
+    queues: Arc<AllQueues>,
+    inbox: Arc<Inbox>,
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
@@ -247,7 +249,7 @@ impl Shared {
     ) -> DeliveryStream {
         // The consumer of an ordered queue only moves jobs to the shards, so its acks stay out of the history.
         let history = if config.shards.is_some() { &Arc::default() } else { &self.history };
-        Consumer::subscribe(queue, successors, history, &self.closed, config.prefetch)
+        Consumer::subscribe((queue, successors), &self.queues, history, &self.closed, config.prefetch)
     }
 
     fn publish(&self, envelope: &Envelope, delay: Option<Duration>) -> Result<()> {
@@ -334,6 +336,14 @@ impl Backend for MemoryBackend {
         Some(Arc::new(self.clone()))
     }
 
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
+        Box::pin(async { self.0.ensure_open().map(|()| self.0.inbox.clone()) })
+    }
+
+    fn publish_reply<'a>(&'a self, _: &'a str, job_id: Uuid, body: Vec<u8>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { check_size(body.len()).map(|()| self.0.inbox.deliver(job_id, body)) })
+    }
+
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
         Some(Box::new(self as Arc<dyn Operate>))
     }
@@ -353,6 +363,7 @@ impl Backend for MemoryBackend {
     fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.0.closed.cancel();
+            self.0.inbox.close();
             self.0.queues().values().for_each(|queue| queue.wake_all());
             Ok(())
         })

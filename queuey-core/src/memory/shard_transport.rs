@@ -68,8 +68,8 @@ impl ShardTransport for MemoryBackend {
                 let shard = self.0.shard(name)?;
                 shard.subscribe(*priority, consumer.waker.clone());
                 let stream = Consumer::subscribe(
-                    shard.queue.clone(),
-                    owner.clone(),
+                    (shard.queue.clone(), owner.clone()),
+                    &self.0.queues,
                     &self.0.history,
                     &self.0.closed,
                     queue.prefetch,

@@ -100,6 +100,8 @@ impl Observer for MetricsObserver {
             // The series of a connection are cached, because they may hold fractions of a second.
             Published { error: None, .. }
             | Delivered { .. }
+            | Observation::ChainContinued { .. }
+            | Observation::QuestionEnded { .. }
             | Started { .. }
             | Finished { .. }
             | Settled { .. }

@@ -100,6 +100,13 @@ table! { |has_handler|
     "Deliveries that could not be settled with their intended outcome" {
         SettleFailed { error, .. } => 1, [error.kind()];
     }
+    ChainSteps = "queuey_chain_steps_total", Count("{job}"), ["job_type"],
+    "Jobs after which the next job of their chain was enqueued" {
+        ChainContinued { .. } => 1, [];
+    }
+    Questions = "queuey_questions_total", Count("{question}"), ["outcome"], "Questions, by outcome" {
+        QuestionEnded { outcome, .. } => 1, [outcome.as_str()];
+    }
     Malformed = "queuey_malformed_total", Count("{message}"), [], "Messages with an invalid envelope" {
         Malformed { .. } => 1, [];
     }

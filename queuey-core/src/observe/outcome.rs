@@ -73,3 +73,29 @@ impl Failure {
         }
     }
 }
+
+/// Outcome of a job that was enqueued with [`Producer::ask`](crate::Producer::ask).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum QuestionOutcome {
+    /// The worker published the answer or the failure to the asker.
+    Replied,
+    /// The reply was dropped, because the time limit had passed, the asker was gone or the publish failed.
+    Dropped,
+    /// The worker discarded the job, because the time limit had passed.
+    Expired,
+    /// The future of `ask` was dropped. The producer reports this in addition to the worker's outcome.
+    Abandoned,
+}
+
+impl QuestionOutcome {
+    /// Returns the metric label, such as `replied` or `dropped`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Replied => "replied",
+            Self::Dropped => "dropped",
+            Self::Expired => "expired",
+            Self::Abandoned => "abandoned",
+        }
+    }
+}

@@ -126,6 +126,11 @@ impl EnqueueOptions {
         Ok(envelope)
     }
 
+    /// Returns `true` if the job is due at a point in time, and `false` if it has a delay or none.
+    pub(super) fn has_fixed_time(&self) -> bool {
+        matches!(self.when, RequestedTime::At(_))
+    }
+
     fn priority_for<J: Job>(&self, when: PublishMode) -> Result<u8> {
         let refused = |why| Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
         match (self.priority, when) {

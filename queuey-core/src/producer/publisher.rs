@@ -24,9 +24,9 @@ use crate::{
 /// Non-generic part of a producer. It publishes envelopes, traces them and reports the results to observers.
 #[derive(Clone)]
 pub(super) struct Publisher {
-    backend: Arc<dyn Backend>,
+    pub(super) backend: Arc<dyn Backend>,
     /// Observers by queue name. Empty if the producer has no observers.
-    observers: BTreeMap<&'static str, Observers>,
+    pub(super) observers: BTreeMap<&'static str, Observers>,
     propagation: Propagation,
 }
 

@@ -12,7 +12,7 @@ use crate::{
     BoxFuture,
     backend::Delivery,
     cancellation::Cancellation,
-    context::{CancelSignals, CancelSource, Cancelled},
+    context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
     worker::{backlog::redelivery::Admission, handlers::batch::BatchPermit, prefetch::PrefetchPermit},
 };
 
@@ -50,6 +50,8 @@ pub(crate) struct RunningAttempt {
     pub(crate) delivery: Box<dyn Delivery>,
     /// `None` unless the worker has an observer or follows control messages.
     pub(crate) started_at: Option<Instant>,
+    /// `None` unless the handler has set an answer or changed the next job.
+    pub(crate) output: Option<Box<RunOutput>>,
 }
 
 impl InFlight {
@@ -86,6 +88,12 @@ impl InFlight {
 }
 
 impl CancelSource for InFlight {
+    fn access_output(&self, run: u64, access: &mut OutputAccess<'_>) {
+        if let Some(attempt) = self.attempt().as_mut().filter(|_| self.ended.load(SeqCst) == run) {
+            access(attempt.delivery.envelope(), &mut attempt.output);
+        }
+    }
+
     fn cancelled(&self, run: u64) -> BoxFuture<'_, Cancelled> {
         let lost = OptionFuture::from(self.attempt().as_ref().map(|attempt| attempt.delivery.lost()));
         let ended = async move {

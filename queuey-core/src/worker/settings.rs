@@ -34,6 +34,8 @@ pub(crate) struct Settings {
     pub(crate) queues: Vec<ConsumedQueue>,
     /// Indexes of the queues that have a batch handler.
     pub(crate) batch_queues: Vec<usize>,
+    /// Finds any queue of the set, by its name or by the name that it drains.
+    pub(crate) find_queue: fn(&str) -> Option<QueueConfig>,
     pub(crate) registry: Registry,
     pub(crate) layers: Layers,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,

@@ -81,12 +81,15 @@ impl Handler {
             ReturnType::Default => Span::call_site(),
             ReturnType::Type(_, output) => generated_span(output.span()),
         };
-        let in_output = rt.with_span(output);
-        let answer = quote_spanned!(output=> #in_output::answer(#function(#job #(, #args)*).await));
+        let (kind, ctx) =
+            (Ident::new("__kind", Span::mixed_site().located_at(output)), hygienic_ident("__ctx"));
+        let converter = quote_spanned!(output=> #kind.converter(&#ctx));
         // A `Send` error should point at the function, because the cause is in its body.
         let span = generated_span(function.span());
         let in_name = rt.with_span(span);
-        quote_spanned!(span=> #in_name::run(async move { #answer }))
+        // The call comes before the converter, whose lookup needs the inferred type of the job.
+        let run = quote_spanned!(span=> #in_name::run_then(#function(#job #(, #args)*), #converter));
+        quote!(let #kind = #rt::JobKind::of(&#job); #run)
     }
 }
 

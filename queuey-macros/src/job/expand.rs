@@ -19,6 +19,7 @@ impl Job<'_> {
         // Copy the type's `#[allow]` attributes, so that they also cover a deprecated queue.
         let allowed = self.item.attrs.iter().filter(|attribute| attribute.path().is_ident("allow"));
         let name = self.expand_name(rt);
+        let question = self.expand_question(rt);
         let queue = self.queue.value().map(|queue| queue.expand());
         let options = self.expand_options(rt);
         let location = rt.location(self.item.ident.span());
@@ -38,11 +39,24 @@ impl Job<'_> {
                 const NAME: &'static #rt::str = #name;
                 #options
             }
+            #question
             const _: () = {
                 #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) }
                 #schedules
             };
         }
+    }
+
+    /// Generates the `Question` impl, or `None` if the job has no answer.
+    fn expand_question(&self, rt: &RuntimePath) -> Option<TokenStream> {
+        let (answer, ident) = (self.answer.value()?, generated_ident(&self.item.ident));
+        let where_clause = &self.item.generics.where_clause;
+        Some(quote! {
+            #[automatically_derived]
+            impl #rt::Question for #ident #where_clause {
+                type Answer = #answer;
+            }
+        })
     }
 
     fn expand_name(&self, rt: &RuntimePath) -> TokenStream {
@@ -76,7 +90,8 @@ impl Job<'_> {
     pub(super) fn stub(&self, rt: &RuntimePath, errors: TokenStream) -> TokenStream {
         if let Some(queue) = self.queue.value() {
             let stub = fallback::job(self.item, &queue.expand(), rt);
-            return quote!(#errors #stub);
+            let question = stub.as_ref().and_then(|_| self.expand_question(rt));
+            return quote!(#errors #stub #question);
         }
         // The errors are part of the type, so the compiler accepts the job for each queue set.
         let unknown = quote! {

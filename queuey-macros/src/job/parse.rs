@@ -1,5 +1,6 @@
 //! Parsing of `#[job(…)]` attributes.
 
+use proc_macro2::TokenStream;
 use syn::{DeriveInput, Member, Path, PathSegment};
 
 use super::schedule::{self, Schedule};
@@ -17,6 +18,7 @@ pub(super) struct Job<'a> {
     pub(super) item: &'a DeriveInput,
     pub(super) queue: Key<QueuePath>,
     pub(super) name: Key<String>,
+    pub(super) answer: Key<TokenStream>,
     pub(super) retry: Key<Retry>,
     pub(super) timeout: Key<Millis>,
     pub(super) max_deferrals: Key<u32>,
@@ -39,6 +41,7 @@ impl<'a> Job<'a> {
             item,
             queue: keys.take("queue", read_queue),
             name: keys.take("name", |value| value.string()),
+            answer: keys.take("answer", |value| value.type_tokens()),
             retry: keys.take_list("retry", Retry::parse),
             timeout: keys.take("timeout", duration::read),
             max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),

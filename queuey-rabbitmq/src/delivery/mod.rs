@@ -38,6 +38,7 @@ mod services;
 mod source;
 mod ack_handle;
 mod malformed;
+mod chain;
 mod in_place;
 
 pub(crate) use ack_handle::{AckHandle, SettleFailure};
@@ -111,6 +112,11 @@ impl RabbitMqDelivery {
             }
             Settlement::DeadLetter { cause, reason } => {
                 self.publish_dead_letter(cause.as_str(), &reason).await
+            }
+            Settlement::Continue(continuation) => {
+                let next =
+                    chain::next_in_chain(*continuation, &self.ack_handle.source().services.context.options);
+                self.ack_handle.publish_then_ack(next.map_err(SettleFailure::Permanent)?).await
             }
             other => Err(SettleFailure::Permanent(failure(format!(
                 "this version of the backend does not support the settlement: {other:?}"

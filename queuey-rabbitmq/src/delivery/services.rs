@@ -8,7 +8,7 @@ use std::{
 };
 
 use lapin::BasicProperties;
-use queuey_core::{Error, Result};
+use queuey_core::{Error, QueueConfig, Result};
 use tracing::warn;
 use uuid::Uuid;
 
@@ -23,7 +23,7 @@ use crate::{
     blocked_settlements::BlockedSettlements,
     context::BackendContext,
     delay::{DelayQueues, DelayRequest},
-    topology::dead_queue_name,
+    topology::{StartupDeclare, dead_queue_name},
 };
 
 /// Interval between checks of the connection while the copy of a redelivery is being published.
@@ -54,6 +54,8 @@ pub(crate) struct SettleServices {
     pub(crate) parse_error_probe: tokio::sync::Mutex<()>,
     /// End time of the last probe for a broker alarm. `None` before the first probe.
     pub(crate) last_alarm_probe: tokio::sync::Mutex<Option<Instant>>,
+    /// Lock that keeps concurrent settlements from declaring the same queue.
+    declaring: tokio::sync::Mutex<()>,
 }
 
 impl SettleServices {
@@ -78,6 +80,7 @@ impl SettleServices {
             recently_settled,
             parse_error_probe,
             last_alarm_probe,
+            declaring: tokio::sync::Mutex::default(),
         }
     }
 
@@ -140,7 +143,29 @@ impl SettleServices {
             Successor::Delayed(message, delay_request) => {
                 self.delay_queues.publish(message, delay_request, cancel).await
             }
+            Successor::DelayedElsewhere(message, delay_request) => {
+                Box::pin(self.declare_once(&delay_request.config)).await?;
+                self.delay_queues.publish(message, delay_request, cancel).await
+            }
         }
+    }
+
+    /// Declares a queue that is new to this backend, because a hold queue drops the jobs of a missing queue.
+    async fn declare_once(&self, config: &QueueConfig) -> Result<()> {
+        let (connection, topology) = (&self.connection, &self.context.topology);
+        let _one_at_a_time = self.declaring.lock().await;
+        if topology.declared_config(&config.name).is_none() {
+            let declare = StartupDeclare { connection, topology, configs: std::slice::from_ref(config) };
+            declare.declare(connection.ready()).await.map_err(|error| match error {
+                // A lost connection or a timeout is transient.
+                Error::Backend(why) => {
+                    Error::Unavailable { queue: config.name.clone(), why: why.to_string() }
+                }
+                refused => refused,
+            })?;
+            topology.remember(config);
+        }
+        Ok(())
     }
 
     /// Redeclares the missing dead-letter queue of `queue`, if the options allow it. Logs failures.
@@ -167,6 +192,8 @@ impl SettleServices {
 pub(crate) enum Successor {
     Immediate(Message),
     Delayed(Message, DelayRequest),
+    /// A delayed job for a queue that this backend may have yet to declare.
+    DelayedElsewhere(Message, DelayRequest),
     DeadLetter(Message),
 }
 
@@ -175,6 +202,7 @@ impl Successor {
         match self {
             Successor::Immediate(message)
             | Successor::Delayed(message, _)
+            | Successor::DelayedElsewhere(message, _)
             | Successor::DeadLetter(message) => message,
         }
     }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use queuey::{Envelope, prelude::*};
+use queuey::{Chain, Envelope, prelude::*};
 use queuey_broker_tests::{Running, captured, eventually, until};
 use queuey_sqlx::{Begun, Once, Outbox};
 
@@ -19,6 +19,7 @@ use crate::{
 on_each_database!(shared:
     only_a_success_or_a_discard_stops_later_deliveries,
     fields_can_identify_a_job,
+    a_duplicate_in_a_chain_has_the_outcome_of_the_first_run,
     a_duplicate_waits_while_the_lease_is_renewed,
     a_worker_with_an_expired_lease_leaves_the_next_claim_alone,
     a_failing_store_neither_runs_nor_loses_a_job,
@@ -48,6 +49,30 @@ async fn gated<DB: Db>(
         }
     });
     (backend, Running::start(worker.layer(once)).await, gate)
+}
+
+async fn a_duplicate_in_a_chain_has_the_outcome_of_the_first_run<DB: Db>(store: Store<DB>) {
+    let (backend, runs) = (memory().await, Arc::new([const { AtomicUsize::new(0) }; 5]));
+    let counted = runs.clone();
+    let worker = worker(backend.clone(), move |Order(case), ctx| {
+        counted[case].fetch_add(1, SeqCst);
+        std::future::ready(match case {
+            1 => ctx.next_job::<Order>().change(|next| next.0 = 4).map(drop).map_err(JobError::from),
+            2 => Err(JobError::discard_msg("unwanted")),
+            _ => Ok(()),
+        })
+    });
+    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    let producer = Producer::<Work, _>::new_undeclared(backend.clone());
+    for case in 0..3 {
+        let same_id = EnqueueOptions::now().job_id(envelope(case).job_id);
+        for _ in 0..2 {
+            Chain::of_with(&Order(case), same_id.clone()).then(&Order(3)).enqueue(&producer).await.unwrap();
+            until("the chain has ended", || backend.is_idle(&[Work])).await;
+        }
+    }
+    running.stop().await;
+    assert_eq!(runs.each_ref().map(|runs| runs.load(SeqCst)), [1, 2, 2, 2, 2]);
 }
 
 async fn only_a_success_or_a_discard_stops_later_deliveries<DB: Db>(store: Store<DB>) {

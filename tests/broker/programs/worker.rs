@@ -4,13 +4,19 @@
 //! `worker ADDRESS QUEUE work` runs jobs until it gets a signal. `worker ADDRESS QUEUE enqueue JOBS` enqueues
 //! jobs and exits immediately. `worker ADDRESS QUEUE fail` is like `work`, but retries every job for ever.
 //! `worker ADDRESS QUEUE batch SIZE` runs the jobs in batches.
+//! `worker ADDRESS QUEUE chain CHAINS` enqueues chains of five jobs.
 //!
 //! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
 //! redelivery limit.
 
-use std::{env, sync::LazyLock, time::Duration};
+use std::{
+    env,
+    sync::LazyLock,
+    time::{Duration, UNIX_EPOCH},
+};
 
-use queuey::{FnBatchHandler, prelude::*};
+use futures_util::{StreamExt, stream};
+use queuey::{Chain, FnBatchHandler, prelude::*};
 
 /// One queue, named by an argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -53,6 +59,9 @@ enum Task {
     IsSlow(u64),
     /// Aborts the process.
     Aborts,
+    /// Prints the time, and succeeds.
+    IsTimed,
+    IsFatal,
 }
 
 fn argument(at: usize) -> String {
@@ -66,6 +75,7 @@ async fn main() -> queuey::Result<()> {
     match argument(3).as_str() {
         "work" => work(backend).await,
         "batch" => batch(backend, argument(4).parse().expect("a size")).await,
+        "chain" => chain(backend, argument(4).parse().expect("a number of chains")).await,
         "fail" => fail(backend).await,
         "enqueue" => enqueue(backend, argument(4).parse().expect("a number of jobs")).await,
         other => panic!("nothing is called {other}"),
@@ -78,6 +88,8 @@ async fn work(backend: Arc<dyn Backend>) -> queuey::Result<()> {
         match job {
             Task::FailsOnce if ctx.attempt == 1 => return Err(JobError::retryable_msg("at first")),
             Task::IsSlow(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Task::IsTimed => println!("at {} {}", ctx.job_id, UNIX_EPOCH.elapsed()?.as_nanos()),
+            Task::IsFatal => return Err(JobError::fatal_msg("on purpose")),
             Task::Aborts => std::process::abort(),
             Task::Succeeds | Task::FailsOnce => {}
         }
@@ -114,6 +126,19 @@ async fn fail(backend: Arc<dyn Backend>) -> queuey::Result<()> {
     let policy = RetryPolicy::fixed(1_000_000, Duration::from_millis(10));
     let worker = Worker::<Mine>::builder(backend).handler(handler).job_retry_override::<Task>(policy);
     worker.build().await?.run_until_signal().await.map(drop)
+}
+
+async fn chain(backend: Arc<dyn Backend>, chains: usize) -> queuey::Result<()> {
+    let (producer, step) = (Producer::<Mine>::new(backend).await?, &Task::IsTimed);
+    let enqueue = |number| {
+        let third = if number % 50 == 7 { &Task::IsFatal } else { step };
+        Chain::of(step).then(step).then(third).then(step).then(step).enqueue(&producer)
+    };
+    let mut enqueued = stream::iter(0..chains).map(enqueue).buffer_unordered(100);
+    while let Some(ids) = enqueued.next().await {
+        println!("{}", serde_json::json!(ids?));
+    }
+    Ok(())
 }
 
 async fn enqueue(backend: Arc<dyn Backend>, jobs: usize) -> queuey::Result<()> {

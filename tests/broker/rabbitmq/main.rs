@@ -21,6 +21,7 @@ mod in_place;
 mod in_place_commands;
 mod leases;
 mod levels;
+mod linked;
 mod losses;
 mod matrix;
 mod mixed;

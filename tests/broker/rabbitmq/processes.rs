@@ -165,6 +165,52 @@ async fn workers_that_retry_in_place_and_are_killed_lose_no_job() {
     kill_workers_under_load(scene).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn chains_stay_complete_and_in_order_despite_kills() {
+    // Only the long variant kills the broker, because a restart takes long.
+    let (count, kills, node) = if is_long() { (10_000, 20, Node::start().await) } else { (200, 4, None) };
+    let Some(url) = node.as_ref().map(|node| node.url().to_owned()).or_else(shared_broker) else { return };
+    let scene = Scene::on(&url, "chains", None).await;
+    let (_, lines) = Process::start(&scene, &["chain", &count.to_string()], &scene.ledger).end().await;
+    let chains: Vec<[Uuid; 5]> = lines.iter().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!(chains.len(), count);
+    chains.iter().flatten().for_each(|job| scene.ledger.enqueued(*job));
+    let (steady, mut lines) = (scene.start(), Vec::new());
+    for kill in 1..=kills {
+        let victim = scene.start();
+        until("more jobs have run", || scene.ledger.runs() >= kill * count * 4 / kills).await;
+        if let Some(node) = node.as_ref().filter(|_| kill % 8 == 7) {
+            node.flush().await;
+            node.kill9().await;
+            node.restart().await;
+        }
+        victim.signal("-KILL");
+        lines.extend(victim.end().await.1);
+    }
+    let admin = Admin::new(&url);
+    eventually("each job has run or is in a dead letter", async || {
+        for message in admin.take_all(&dead(&scene.queue)).await {
+            let job = Envelope::from_bytes(&message.body).unwrap();
+            job.rest_of_chain().unwrap().iter().chain([&job]).for_each(|job| scene.ledger.dead(job.job_id));
+        }
+        chains.iter().flatten().all(|job| scene.ledger.has_ended(*job))
+    })
+    .await;
+    steady.signal("-TERM");
+    lines.extend(steady.end().await.1);
+    let mut first_runs = HashMap::<Uuid, u128>::new();
+    for (job, time) in lines.iter().filter_map(|line| line.strip_prefix("at ")?.split_once(' ')) {
+        let first = first_runs.entry(job.parse().unwrap()).or_insert(u128::MAX);
+        *first = (*first).min(time.parse().unwrap());
+    }
+    assert!(first_runs.len() > count * 4);
+    for chain in &chains {
+        assert!(chain.map(|job| first_runs.get(&job).unwrap_or(&u128::MAX)).is_sorted(), "{chain:?}");
+    }
+    scene.backend.close().await.unwrap();
+    admin.delete_all(&scene.queue, &[Duration::from_secs(1)]).await;
+}
+
 async fn kill_workers_under_load(scene: Scene) {
     let kills = if is_long() { 100 } else { 6 };
     // Enough jobs to keep every worker busy until its kill. 30 % fail on the first attempt.

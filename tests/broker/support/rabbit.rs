@@ -13,11 +13,12 @@ use lapin::{
     types::AMQPValue,
 };
 use queuey::{
-    Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, RabbitMqBackend, RabbitMqOptions,
-    Result, topology,
+    Backend, BoxFuture, DeliveryStream, Envelope, Health, Inbox, QueueConfig, RabbitMqBackend,
+    RabbitMqOptions, Result, topology,
 };
 
 use queuey_tests::{DeadBody, Operator, World};
+use uuid::Uuid;
 
 /// Delays of all hold queues that the suite may use, in milliseconds. AMQP cannot list queues.
 const HOLDS: [u32; 11] =
@@ -109,6 +110,19 @@ impl Backend for Recorded {
 
     fn shard_transport(&self) -> Option<Arc<dyn queuey::ShardTransport>> {
         self.backend.shard_transport()
+    }
+
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
+        self.backend.reply_inbox()
+    }
+
+    fn publish_reply<'a>(
+        &'a self,
+        address: &'a str,
+        job_id: Uuid,
+        body: Vec<u8>,
+    ) -> BoxFuture<'a, Result<bool>> {
+        self.backend.publish_reply(address, job_id, body)
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

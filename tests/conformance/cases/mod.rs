@@ -3,6 +3,8 @@
 pub(crate) mod attempts;
 pub(crate) mod batches;
 pub(crate) mod deploys;
+pub(crate) mod chains;
+pub(crate) mod questions;
 pub(crate) mod observing;
 pub(crate) mod starts;
 pub(crate) mod keys;

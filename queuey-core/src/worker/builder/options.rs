@@ -59,6 +59,7 @@ pub(super) struct ErasedQueueSet {
     /// All queues of the set, consumed or not.
     names: Vec<&'static str>,
     has_queue: fn(&str) -> bool,
+    find_queue: fn(&str) -> Option<QueueConfig>,
     consumed: Vec<(&'static str, QueueConfig)>,
 }
 
@@ -70,6 +71,12 @@ impl ErasedQueueSet {
             id: TypeId::of::<Q>(),
             names: Q::all().iter().map(QueueSet::name).collect(),
             has_queue: |name| Q::from_name(name).is_some(),
+            find_queue: |name| match Q::from_name(name) {
+                Some(queue) => Some(queue.config()),
+                None => {
+                    Q::all().iter().map(QueueSet::config).find(|queue| queue.drains.as_deref() == Some(name))
+                }
+            },
             consumed: consumed.map(|queue| (queue.name(), queue.config())).collect(),
         }
     }
@@ -178,6 +185,7 @@ impl WorkerOptions {
             let mut settings = Settings {
                 queues,
                 batch_queues: Vec::new(),
+                find_queue: set.find_queue,
                 registry,
                 layers: self.layers.into(),
                 dead_letter_hook: self.hook,

@@ -70,7 +70,8 @@ pub(super) async fn run_attempt(
     let run = pin!(AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind());
     let outcome = warn_of_blocking(observer.context, run).await;
     let outcome = outcome.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
-    let RunningAttempt { delivery, .. } = in_flight.attempt().take()?;
+    let RunningAttempt { delivery, output, .. } = in_flight.attempt().take()?;
+    let outcome = output.filter(|_| outcome == Outcome::Succeeded).map_or(outcome, Outcome::Produced);
     Some(Attempt { delivery, outcome, own_policy })
 }
 
@@ -234,7 +235,7 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
             (!context.observers.is_empty() || context.shared.control.is_some()).then(Instant::now);
         let waited = started_at.and_then(|_| start_latency(&*delivery));
         context.notify(&Observation::Started { job: context.job, waited });
-        *in_flight.attempt() = Some(RunningAttempt { delivery, started_at });
+        *in_flight.attempt() = Some(RunningAttempt { delivery, started_at, output: None });
         AttemptObserver { context, in_flight, started_at }
     }
 }

@@ -107,7 +107,7 @@ impl Drop for Executor {
         self.shared.shutdown.cancel();
         for (runner, job) in self.assigned() {
             runner.abort();
-            let Some(RunningAttempt { delivery, started_at }) = runner.in_flight.attempt().take() else {
+            let Some(RunningAttempt { delivery, started_at, .. }) = runner.in_flight.attempt().take() else {
                 continue;
             };
             let (_span, job_type) = (job.trace_span.enter(), &delivery.envelope().job_type);

@@ -26,7 +26,10 @@ use crate::{
         settle::{
             context::DeliveryContext,
             judge::{Case, Outcome, Verdict, judge},
-            operations::{acknowledge, apply_verdict, requeue, requeue_unstarted},
+            operations::{
+                acknowledge, acknowledge_linked, apply_verdict, discard_expired, requeue, requeue_unstarted,
+            },
+            reply::is_expired_question,
         },
         shared::WorkerShared,
     },
@@ -95,7 +98,12 @@ impl Pipeline {
             return Disposition::Returned;
         }
 
-        // 3. Find the handler.
+        // 3. Discard an expired question, and find the handler.
+        if is_expired_question(delivery.envelope()) {
+            self.report(Progress::Settling);
+            Box::pin(discard_expired(shared, queue, delivery)).await;
+            return Disposition::Finished;
+        }
         let Some(registered) = handler.map(|index| shared.settings.registry.get(index)) else {
             self.report(Progress::Settling);
             Box::pin(defer_unhandled(shared, queue, delivery)).await;
@@ -137,6 +145,9 @@ impl Pipeline {
         // 7. Judge the outcome, and settle the delivery.
         match attempt.outcome {
             Outcome::Succeeded => acknowledge(context, attempt.delivery).await,
+            Outcome::Produced(output) => {
+                Box::pin(acknowledge_linked(context, attempt.delivery, Some(output))).await
+            }
             _ => Box::pin(settle_failure(context, registered, attempt)).await,
         }
         Disposition::Finished

@@ -163,6 +163,11 @@ impl SettlementObserver<'_> {
         }
     }
 
+    /// Ends the guard without a report, because another guard takes over.
+    pub(crate) fn dismiss(mut self) {
+        self.is_finished = true;
+    }
+
     fn elapsed(&self) -> Duration {
         self.started_at.map_or(Duration::ZERO, |started_at| started_at.elapsed())
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::{
     backend::Settlement,
+    context::RunOutput,
     dead_letter::DeadLetterCause,
     duration::format_short,
     envelope::Envelope,
@@ -16,6 +17,8 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Succeeded,
+    /// The job succeeded, and its handler has set an answer or changed the next job.
+    Produced(Box<RunOutput>),
     /// The handler or a layer returned an error or panicked, or the handler timed out.
     Failed {
         kind: JobErrorKind,
@@ -33,7 +36,7 @@ impl Outcome {
     /// Returns the kind of failure, or `None` if the attempt succeeded.
     pub(crate) fn failure(&self) -> Option<Failure> {
         match self {
-            Outcome::Succeeded => None,
+            Outcome::Succeeded | Outcome::Produced(_) => None,
             Outcome::Failed { failure, .. } => Some(*failure),
             Outcome::Undecodable { .. } => Some(Failure::Decode),
         }
@@ -73,7 +76,9 @@ impl Verdict {
 /// Chooses the settlement for an outcome. `case` is lazy, because most jobs succeed and don't need it.
 pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Verdict {
     let (kind, reason) = match outcome {
-        Outcome::Succeeded => return Verdict { settlement: Settlement::Ack, reason: String::new() },
+        Outcome::Succeeded | Outcome::Produced(_) => {
+            return Verdict { settlement: Settlement::Ack, reason: String::new() };
+        }
         Outcome::Undecodable { reason, location } => {
             let settlement = Settlement::DeadLetter { cause: DeadLetterCause::Decode, reason };
             return Verdict { settlement, reason: location };

@@ -2,4 +2,6 @@
 
 pub(crate) mod judge;
 pub(crate) mod context;
+mod chain;
+pub(crate) mod reply;
 pub(crate) mod operations;

@@ -8,14 +8,21 @@ use tracing::{error, info};
 use crate::{
     BoxFuture,
     backend::{Delivery, SettleError, Settlement},
+    clock,
+    context::RunOutput,
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
     error::{Error, format_error_chain, truncate_for_log},
-    observe::{JobOutcome, Observation, Operation, Subject},
+    observe::{JobOutcome, Observation, Operation, QuestionOutcome, Subject},
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         log::log,
         panic::panic_message,
-        settle::{context::DeliveryContext, judge::Verdict},
+        settle::{
+            chain::continue_chain,
+            context::DeliveryContext,
+            judge::Verdict,
+            reply::{failure_reply, reply_to, report_question, success_reply},
+        },
         shared::WorkerShared,
     },
 };
@@ -32,6 +39,9 @@ const DEFERRALS_PER_WARNING: u32 = 100;
 /// Acks the delivery of a successful job. This common case is separate from [`apply_verdict`] to keep its
 /// future small.
 pub(crate) async fn acknowledge(context: &DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
+    if delivery.envelope().link.is_some() {
+        return Box::pin(acknowledge_linked(context, delivery, None)).await;
+    }
     if !check_not_lost(context, &*delivery) {
         return;
     }
@@ -44,6 +54,38 @@ pub(crate) async fn acknowledge(context: &DeliveryContext<'_>, delivery: Box<dyn
     {
         Box::pin(dead_letter_undeliverable(context, delivery, error)).await;
     }
+}
+
+/// Acks a successful job after publishing its answer or the next job of its chain, if it has either.
+pub(crate) async fn acknowledge_linked(
+    context: &DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    output: Option<Box<RunOutput>>,
+) {
+    let (changed, answer) = match output.map(|output| *output) {
+        Some(RunOutput::NextJob(changed)) => (Some(changed), None),
+        Some(RunOutput::Answer(answer)) => (None, Some(answer)),
+        None => (None, None),
+    };
+    let asker = delivery.envelope().asker();
+    if let Some(asker) = asker {
+        // The guard reports the job as aborted if a shutdown drops this future.
+        let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
+        reply_to(context, &asker, &success_reply(answer)).await;
+        settling.dismiss();
+    }
+    let find_queue = context.shared.settings.find_queue;
+    let verdict = continue_chain(delivery.envelope(), changed, find_queue, clock::now_ms_floor());
+    apply_verdict(context, delivery, verdict).await;
+}
+
+/// Discards a question whose time limit has passed.
+pub(crate) async fn discard_expired(shared: &WorkerShared, queue: usize, delivery: Box<dyn Delivery>) {
+    let job_type = delivery.envelope().job_type.clone();
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    report_question(&context, QuestionOutcome::Expired);
+    let reason = "the time limit of the question has passed".to_owned();
+    apply_verdict(&context, delivery, Verdict { settlement: Settlement::Discard, reason }).await;
 }
 
 /// Settles a delivery by its verdict. If that fails permanently, a republish falls back to a plain requeue,
@@ -175,8 +217,17 @@ async fn try_settle(
         call_dead_letter_hook(context, dead).await;
     }
     settling.on_backend_call(&verdict.settlement);
+    let reply = failure_reply(delivery.envelope(), &verdict.settlement, &verdict.reason);
+    let continues_chain = matches!(verdict.settlement, Settlement::Continue(_));
     let settled = delivery.settle(verdict.settlement).await;
+    if continues_chain && settled.is_ok() {
+        context.observers.tell(&Observation::ChainContinued { job: context.job });
+    }
     settling.finish(&settled);
+    // The asker learns of a failure only after the settlement has made the failure final.
+    if let Some(reply) = reply.filter(|_| settled.is_ok()) {
+        Box::pin(reply_to(context, &reply.0, &reply.1)).await;
+    }
     into_retriable(context, settled)
 }
 
@@ -209,7 +260,7 @@ fn warn_of_lost(context: &DeliveryContext<'_>, error: &str) {
 /// Returns the outcome to report for a settlement, and the kind of publish that it makes, if any.
 fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
     match settlement {
-        Settlement::Ack => (JobOutcome::Succeeded, None),
+        Settlement::Ack | Settlement::Continue(_) => (JobOutcome::Succeeded, None),
         Settlement::Discard => (JobOutcome::Discarded, None),
         Settlement::Retry { .. } => (JobOutcome::Retried, Some(Operation::Retry)),
         Settlement::Defer { .. } => (JobOutcome::Deferred, Some(Operation::Defer)),
@@ -225,6 +276,7 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
     let reason = &*truncate_for_log(reason);
     match settlement {
         Settlement::Ack => info!("job succeeded"),
+        Settlement::Continue(chain) => info!(next_job_id = %chain.next.job_id, "job succeeded"),
         Settlement::Discard => info!(reason, "job discarded"),
         Settlement::Retry { delay, .. } => {
             log!(warn, subject, reason, ?delay, "attempt failed, job will be retried");

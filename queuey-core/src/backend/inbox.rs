@@ -1,0 +1,95 @@
+//! The message that answers a question, and the inbox that passes it to the waiting producer.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+/// The open questions whose replies arrive at one address. See
+/// [`Backend::reply_inbox`](crate::Backend::reply_inbox).
+#[derive(Debug)]
+pub struct Inbox {
+    address: String,
+    /// One entry for each running `ask`. `None` after the inbox was closed.
+    waiting: Mutex<Option<Waiting>>,
+}
+
+type Waiting = HashMap<Uuid, oneshot::Sender<Vec<u8>>>;
+
+/// Body of the message that a worker publishes to an asker.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Reply {
+    Answer(Box<RawValue>),
+    Dead { cause: String, reason: String },
+    Discarded { reason: String },
+    Unusable { reason: String },
+}
+
+/// Registration of a question in an inbox. Dropping it removes the question.
+pub(crate) struct ExpectedReply<'a> {
+    inbox: &'a Inbox,
+    job_id: Uuid,
+    /// Receiver of the reply. It fails if the inbox is closed.
+    pub(crate) body: oneshot::Receiver<Vec<u8>>,
+}
+
+impl Inbox {
+    /// Creates an inbox. Workers pass `address` to [`Backend::publish_reply`](crate::Backend::publish_reply).
+    pub fn new(address: impl Into<String>) -> Self {
+        Inbox { address: address.into(), waiting: Mutex::new(Some(Waiting::new())) }
+    }
+
+    /// Passes a reply to its asker. Returns `false` if the asker has stopped waiting.
+    pub fn deliver(&self, job_id: Uuid, body: Vec<u8>) -> bool {
+        self.remove(job_id).is_some_and(|asker| asker.send(body).is_ok())
+    }
+
+    /// Fails all open and future questions, because replies to this address can no longer arrive.
+    pub fn close(&self) {
+        *self.lock() = None;
+    }
+
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Registers a question. Returns `None` if the inbox is closed.
+    pub(crate) fn expect_reply(&self, job_id: Uuid) -> Option<ExpectedReply<'_>> {
+        let (sender, body) = oneshot::channel();
+        self.lock().as_mut()?.insert(job_id, sender);
+        Some(ExpectedReply { inbox: self, job_id, body })
+    }
+
+    fn remove(&self, job_id: Uuid) -> Option<oneshot::Sender<Vec<u8>>> {
+        self.lock().as_mut()?.remove(&job_id)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Waiting>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// An inbox with an empty address, for a backend within one process.
+impl Default for Inbox {
+    fn default() -> Self {
+        Inbox::new("")
+    }
+}
+
+impl Reply {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).unwrap_or_else(|error| unreachable!("a reply is always JSON: {error}"))
+    }
+}
+
+impl Drop for ExpectedReply<'_> {
+    fn drop(&mut self) {
+        self.inbox.remove(self.job_id);
+    }
+}

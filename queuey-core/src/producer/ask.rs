@@ -1,0 +1,135 @@
+//! Enqueues a question and waits for its answer.
+
+use std::{sync::Arc, time::Duration};
+
+use serde::de::DeserializeOwned;
+use tokio::time::{sleep_until, timeout_at};
+
+use crate::{
+    BoxFuture,
+    backend::{Backend, Reply},
+    clock,
+    envelope::{Asker, Envelope},
+    error::{Error, Result, Unanswered, redact_values},
+    job::{Question, SameSet},
+    observe::{Observation, QuestionOutcome},
+    producer::{Producer, options::PublishMode, publisher::Publisher},
+    queue::QueueSet,
+};
+
+impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
+    /// Enqueues a job, and returns the answer of its handler. `limit` counts from the first poll, and covers
+    /// the enqueue and all attempts. A worker discards the job if it would start later.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unanswered`] with the [reason](Unanswered), or an [error of the enqueue](Producer#errors).
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the job may still start within `limit`. Its answer is dropped.
+    pub fn ask<J>(&self, job: &J, limit: Duration) -> BoxFuture<'static, Result<J::Answer>>
+    where
+        J: Question,
+        J::Queue: SameSet<Q>,
+    {
+        let (publisher, envelope) = (self.publisher.clone(), Envelope::new(job));
+        Box::pin(async move {
+            let envelope = envelope?;
+            let job_id = envelope.job_id;
+            let mut guard = AbandonGuard { publisher: &publisher, queue: Some(J::QUEUE.name()) };
+            let reply = request(&publisher, envelope, limit).await;
+            guard.disarm();
+            decode(&reply?).map_err(|why| Error::Unanswered { job_id, why })
+        })
+    }
+}
+
+/// Publishes the question, and returns the body of its reply.
+async fn request(publisher: &Arc<Publisher>, mut envelope: Envelope, limit: Duration) -> Result<Vec<u8>> {
+    let deadline_ms = clock::now_ms_floor() + clock::millis(limit.min(clock::FAR_FUTURE));
+    let (job_id, deadline) = (envelope.job_id, clock::deadline_after(limit));
+    let unanswered = |why| Error::Unanswered { job_id, why };
+    let opened = timeout_at(deadline, publisher.backend.reply_inbox()).await;
+    let inbox = opened.map_err(|_| unanswered(Unanswered::TimedOut))??;
+    let mut expected = inbox.expect_reply(job_id).ok_or(Error::NotConnected)?;
+    envelope.set_asker(&Asker { reply_to: inbox.address().to_owned(), deadline_ms });
+    let mut publishing = publisher.clone().publish(Ok(envelope), PublishMode::Now);
+    let mut is_published = false;
+    let refusal = async {
+        let published = (&mut publishing).await;
+        is_published = true;
+        // An unconfirmed job may still be answered.
+        published.err().filter(|error| !matches!(error, Error::Unconfirmed { .. }))
+    };
+    let body = tokio::select! {
+        biased;
+        Some(error) = refusal => return Err(error),
+        body = &mut expected.body => body.map_err(|_| unanswered(Unanswered::ConnectionLost))?,
+        () = sleep_until(deadline) => return Err(unanswered(Unanswered::TimedOut)),
+    };
+    // A reply can overtake the confirm, which waits for the disk. The observers still need that confirm.
+    if !is_published && !publisher.observers.is_empty() {
+        tokio::spawn(timeout_at(deadline, publishing));
+    }
+    Ok(body)
+}
+
+fn decode<A: DeserializeOwned>(body: &[u8]) -> Result<A, Unanswered> {
+    let undecodable = |error: serde_json::Error| Unanswered::Unusable {
+        reason: format!("its answer can't be decoded: {}", redact_values(&error.to_string())),
+    };
+    match serde_json::from_slice(body).map_err(undecodable)? {
+        Reply::Answer(answer) => serde_json::from_str(answer.get()).map_err(undecodable),
+        Reply::Dead { cause, reason } => Err(Unanswered::DeadLetter { cause, reason }),
+        Reply::Discarded { reason } => Err(Unanswered::Discarded { reason }),
+        Reply::Unusable { reason } => Err(Unanswered::Unusable { reason }),
+    }
+}
+
+/// Guard that reports a question as abandoned if its future is dropped.
+struct AbandonGuard<'a> {
+    publisher: &'a Publisher,
+    /// `None` after the question has ended.
+    queue: Option<&'static str>,
+}
+
+impl AbandonGuard<'_> {
+    fn disarm(&mut self) {
+        self.queue = None;
+    }
+}
+
+impl Drop for AbandonGuard<'_> {
+    fn drop(&mut self) {
+        if let Some(queue) = self.queue
+            && let Some(observers) = self.publisher.observers.get(queue)
+        {
+            observers.tell(&Observation::QuestionEnded { queue, outcome: QuestionOutcome::Abandoned });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_of_replies_is_fixed() {
+        let reason = || "r".to_owned();
+        for (body, expected) in [
+            (r#"{"answer":7}"#, Ok(Some(7))),
+            (r#"{"answer":null}"#, Ok(None)),
+            (
+                r#"{"dead":{"cause":"c","reason":"r"}}"#,
+                Err(Unanswered::DeadLetter { cause: "c".into(), reason: reason() }),
+            ),
+            (r#"{"discarded":{"reason":"r"}}"#, Err(Unanswered::Discarded { reason: reason() })),
+            (r#"{"unusable":{"reason":"r"}}"#, Err(Unanswered::Unusable { reason: reason() })),
+        ] {
+            assert_eq!(decode::<Option<u8>>(body.as_bytes()), expected);
+        }
+        let text = decode::<u8>(br#"{"answer":"secret"}"#).unwrap_err().to_string();
+        assert!(text.contains("can't be decoded") && !text.contains("secret"), "{text}");
+    }
+}

@@ -1,0 +1,117 @@
+//! Jobs that run one after the other.
+
+use std::{fmt, iter, marker::PhantomData, time::Duration};
+
+use uuid::Uuid;
+
+use crate::{
+    BoxFuture,
+    backend::Backend,
+    clock,
+    envelope::{ChainStep, Envelope},
+    error::{Error, Result},
+    job::{Job, SameSet},
+    producer::{
+        Producer,
+        options::{EnqueueOptions, PublishMode},
+    },
+    queue::{MAX_DELAY, QueueSet},
+};
+
+/// Jobs of a queue set, each of which is enqueued when the previous job has succeeded:
+/// `Chain::of(&resize).then(&upload).enqueue(&producer)`.
+///
+/// Each job carries the rest of the chain in its message. A dead letter keeps that rest, and a replay
+/// continues the chain. A discarded job ends the chain. A handler can change the following job through
+/// [`NextJob`](crate::NextJob).
+#[must_use = "a chain is enqueued by `enqueue()`"]
+pub struct Chain<Q> {
+    first: (Result<Envelope>, PublishMode),
+    rest: Vec<Result<ChainStep>>,
+    set: PhantomData<fn() -> Q>,
+}
+
+impl<Q: QueueSet> Chain<Q> {
+    /// Starts a chain with its first job.
+    pub fn of<J: Job<Queue = Q>>(job: &J) -> Self {
+        Self::of_with(job, EnqueueOptions::now())
+    }
+
+    /// Starts a chain with its first job and that job's options.
+    pub fn of_with<J: Job<Queue = Q>>(job: &J, options: EnqueueOptions) -> Self {
+        Chain { first: options.apply(job), rest: Vec::new(), set: PhantomData }
+    }
+
+    /// Appends a job.
+    pub fn then<J>(self, job: &J) -> Self
+    where
+        J: Job,
+        J::Queue: SameSet<Q>,
+    {
+        self.then_with(job, EnqueueOptions::now())
+    }
+
+    /// Appends a job with options. A delay counts from the success of the previous job, and can last up to
+    /// [`MAX_DELAY`].
+    pub fn then_with<J>(mut self, job: &J, options: EnqueueOptions) -> Self
+    where
+        J: Job,
+        J::Queue: SameSet<Q>,
+    {
+        let has_fixed_time = options.has_fixed_time();
+        let (envelope, mode) = options.apply(job);
+        self.rest.push(envelope.and_then(|job| step(job, mode, has_fixed_time)));
+        self
+    }
+
+    /// Enqueues the chain as one message, and returns the ids of its jobs in order.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Producer::enqueue_with`] for any of the jobs, and [`Error::ChainTooLarge`]. The chain
+    /// is enqueued completely or not at all.
+    ///
+    /// # Cancel safety
+    ///
+    /// See [`Producer`].
+    pub fn enqueue<B: Backend + ?Sized>(
+        self,
+        producer: &Producer<Q, B>,
+    ) -> BoxFuture<'static, Result<Vec<Uuid>>> {
+        let (Chain { first: (first, mode), rest, .. }, publisher) = (self, producer.publisher.clone());
+        Box::pin(async move {
+            let (mut first, rest) = (first?, rest.into_iter().collect::<Result<Vec<_>>>()?);
+            let ids = iter::once(first.job_id).chain(rest.iter().map(|step| step.job.job_id)).collect();
+            first.set_chain(&rest);
+            match publisher.publish(Ok(first), mode).await {
+                Err(Error::TooLarge { size, limit }) => Err(Error::ChainTooLarge { size, limit }),
+                published => published.map(|_| ids),
+            }
+        })
+    }
+}
+
+/// Checks a later job now, because its publish happens in a worker.
+fn step(mut job: Envelope, mode: PublishMode, has_fixed_time: bool) -> Result<ChainStep> {
+    job.check()?;
+    let (delay, deferred) = match mode {
+        PublishMode::Now => (Duration::ZERO, false),
+        PublishMode::After(delay) => (delay, false),
+        PublishMode::Deferred(delay) => (delay, true),
+    };
+    if delay > MAX_DELAY {
+        return Err(Error::DelayTooLong { delay, max: MAX_DELAY });
+    }
+    if has_fixed_time {
+        return Ok(ChainStep { job, delay_ms: 0, deferred });
+    }
+    job.due_at_ms = None;
+    // Round up, so that the job is never early.
+    Ok(ChainStep { job, delay_ms: clock::millis(delay + Duration::from_nanos(999_999)), deferred })
+}
+
+impl<Q> fmt::Debug for Chain<Q> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Chain").field("jobs", &(self.rest.len() + 1)).finish_non_exhaustive()
+    }
+}

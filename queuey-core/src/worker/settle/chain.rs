@@ -1,0 +1,71 @@
+//! Chooses the settlement of a successful job in a chain. Pure: the time is an argument.
+
+use crate::{
+    backend::{Continuation, Settlement},
+    clock,
+    dead_letter::DeadLetterCause,
+    envelope::Envelope,
+    queue::QueueConfig,
+    worker::settle::judge::Verdict,
+};
+
+/// Returns the verdict that publishes the job after `done`, or a plain ack if no job follows. `changed` is the
+/// next job if the handler has changed it.
+pub(crate) fn continue_chain(
+    done: &Envelope,
+    changed: Option<Envelope>,
+    find_queue: fn(&str) -> Option<QueueConfig>,
+    now_ms: u64,
+) -> Verdict {
+    let Ok(mut steps) = done.chain_steps() else {
+        let reason = "the job succeeded, but the rest of its chain is malformed";
+        return Verdict::dead(DeadLetterCause::Undeliverable, reason.to_owned());
+    };
+    if steps.is_empty() {
+        return Verdict { settlement: Settlement::Ack, reason: String::new() };
+    }
+    let step = steps.remove(0);
+    let delay = step.delay(now_ms);
+    let mut next = changed.unwrap_or(step.job);
+    next.set_chain(&steps);
+    // The job's age, and so its `give_up_after`, excludes the time of the earlier jobs.
+    next.due_at_ms = Some(now_ms.saturating_add(clock::millis(delay)));
+    next.trace.clone_from(&done.trace);
+    let queue = find_queue(&next.queue);
+    if let Some(queue) = &queue {
+        next.queue.clone_from(&queue.name);
+    }
+    let continuation = Continuation { next, delay, is_deferred: step.deferred, queue };
+    Verdict { settlement: Settlement::Continue(Box::new(continuation)), reason: String::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{envelope::ChainStep, trace_context::TraceContext};
+
+    #[test]
+    fn the_next_job_gets_its_due_time_the_trace_and_the_current_queue_name() {
+        for (due_at_ms, delay_ms, expected) in
+            [(None, 0, 0), (None, 7, 7), (Some(130), 0, 30), (Some(90), 0, 0)]
+        {
+            let [mut done, mut job] = ["a", "b"].map(|name| Envelope::raw(name, "old", Default::default()));
+            job.due_at_ms = due_at_ms;
+            done.trace = TraceContext::new("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", None);
+            done.set_chain(&[ChainStep { job, delay_ms, deferred: false }]);
+            let verdict = continue_chain(&done, None, |_| Some(QueueConfig::new("new")), 100);
+            let Settlement::Continue(continuation) = verdict.settlement else { panic!("no next job") };
+            let Continuation { next, delay, .. } = *continuation;
+            assert_eq!((clock::millis(delay), next.due_at_ms), (expected, Some(100 + expected)));
+            assert_eq!((next.queue.as_str(), next.link, next.trace), ("new", None, done.trace));
+        }
+    }
+
+    #[test]
+    fn a_malformed_chain_is_kept_as_a_dead_letter() {
+        let body = br#"{"job_id":"0190b2c0-0000-7000-8000-000000000000","job_type":"chain:a","queue":"q",
+            "attempt":1,"enqueued_at_ms":1,"payload":1,"chain":[7]}"#;
+        let verdict = continue_chain(&Envelope::from_bytes(body).unwrap(), None, |_| None, 0);
+        assert!(matches!(verdict.settlement, Settlement::DeadLetter { .. }));
+    }
+}

@@ -1,0 +1,231 @@
+//! Replies to questions, through RabbitMQ's direct reply-to, which needs no queue.
+//!
+//! The broker writes the address of a channel's reply consumer into each message that the channel publishes.
+//! The backend reads that address once, from a returned message, and questions carry it in their envelope.
+//! So a question is an ordinary job for the publisher, and its address survives retries and both protocols.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
+
+use futures_util::StreamExt;
+use lapin::{
+    BasicProperties, Consumer,
+    options::{BasicConsumeOptions, QueueDeclareOptions},
+    types::{FieldTable, ShortString},
+};
+use queuey_core::{Error, Result, backend::Inbox};
+use tokio::{runtime::Handle, sync::Mutex, time::timeout};
+use uuid::Uuid;
+
+use crate::{
+    amqp::{
+        channels::Channel,
+        connection::{ConnectionHandle, LiveConnection},
+        message::{Message, job_id},
+        publisher::Publisher,
+    },
+    error::{NOT_FOUND, Refusal, failure},
+};
+
+/// RabbitMQ's pseudo-queue for replies. Each reply address begins with this name.
+const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
+
+/// Pause before the next try after opening an inbox has failed with its connection.
+const REOPEN_PAUSE: Duration = Duration::from_millis(50);
+
+/// Interval for checking whether the inbox of a replaced connection is still in use.
+const UNUSED_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Minimum time between two checks whether an asker is still connected.
+const PRESENCE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Longest time by which such a check delays a reply.
+const PRESENCE_CHECK_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Maximum number of addresses whose last check is remembered.
+const MAX_CHECKED_ADDRESSES: usize = 4_096;
+
+/// Both ends of replies: the inbox of an asker, and the publishes of a worker.
+pub(crate) struct Replies {
+    connection: ConnectionHandle,
+    publisher: Publisher,
+    /// The backend's runtime, which receives the replies. A caller's runtime may end earlier.
+    runtime: Handle,
+    /// The newest subscription. Its task owns it.
+    current: Arc<Mutex<Weak<Subscription>>>,
+    presence: Mutex<Presence>,
+}
+
+/// An inbox with the channel on which its replies arrive. Dropping it closes both.
+struct Subscription {
+    inbox: Arc<Inbox>,
+    channel: Channel,
+    live: Arc<LiveConnection>,
+}
+
+/// Results of the checks whether askers are connected.
+#[derive(Default)]
+struct Presence {
+    channel: Option<Channel>,
+    /// Time of the last check by address, or `None` if the asker is gone. An address is never reused.
+    checked: HashMap<ShortString, Option<Instant>>,
+}
+
+impl Replies {
+    pub(crate) fn new(connection: ConnectionHandle, publisher: Publisher) -> Self {
+        Replies {
+            connection,
+            publisher,
+            runtime: Handle::current(),
+            current: Arc::default(),
+            presence: Mutex::default(),
+        }
+    }
+
+    /// Returns the inbox of the current connection, and opens it on first use.
+    pub(crate) async fn inbox(&self) -> Result<Arc<Inbox>> {
+        let mut current = self.current.clone().lock_owned().await;
+        if let Some(subscription) = current.upgrade().filter(|subscription| subscription.is_current()) {
+            return Ok(subscription.inbox.clone());
+        }
+        // The task outlives a caller that times out. Otherwise each such caller would use up a channel.
+        let connection = self.connection.clone();
+        let opening = self.runtime.spawn(async move {
+            let (subscription, consumer) = tokio::select! {
+                opened = Subscription::open(&connection) => opened?,
+                late = connection.caller_timeout() => return Err(late),
+            };
+            *current = Arc::downgrade(&subscription);
+            tokio::spawn(subscription.clone().receive(consumer));
+            Ok(subscription.inbox.clone())
+        });
+        opening.await.unwrap_or(Err(Error::ShutDown))
+    }
+
+    /// Publishes a reply. Returns `false` if the asker is known to be gone.
+    pub(crate) async fn publish(&self, address: &str, job_id: Uuid, body: Vec<u8>) -> Result<bool> {
+        // The address comes from a message, and must not make the worker publish to a queue.
+        if !address.starts_with(DIRECT_REPLY_TO) {
+            return Err(failure(format!("the reply address does not begin with `{DIRECT_REPLY_TO}`")));
+        }
+        let properties = BasicProperties::default().with_message_id(job_id.to_string().into());
+        let message = Message::raw(address, properties, body)?;
+        let is_gone = timeout(PRESENCE_CHECK_TIMEOUT, self.is_gone(&message.key)).await == Ok(true);
+        // The reply is published in any case, because the check also fails during a network partition.
+        match self.publisher.publish(message).await {
+            // Older brokers return a reply although they have delivered it.
+            Ok(()) | Err(Error::Unroutable { .. }) => Ok(!is_gone),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns `true` if the broker reports the address as missing. Only a declare reveals that, because the
+    /// broker silently drops a reply for a closed channel.
+    async fn is_gone(&self, address: &ShortString) -> bool {
+        let mut presence = self.presence.lock().await;
+        match presence.checked.get(address).copied() {
+            Some(None) => return true,
+            Some(Some(at)) if at.elapsed() < PRESENCE_CHECK_INTERVAL => return false,
+            None if presence.checked.len() >= MAX_CHECKED_ADDRESSES => presence.checked.clear(),
+            _ => {}
+        }
+        presence.checked.insert(address.clone(), Some(Instant::now()));
+        let Some(channel) = self.usable_channel(presence.channel.take()).await else { return false };
+        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
+        let declared = channel.queue_declare(address.clone(), passive, FieldTable::default()).await;
+        presence.channel = Some(channel);
+        let is_gone =
+            declared.is_err_and(|error| Refusal::of(&error).is_some_and(|why| why.code == NOT_FOUND));
+        if is_gone {
+            presence.checked.insert(address.clone(), None);
+        }
+        is_gone
+    }
+
+    /// Returns `last` if it is open, otherwise a new channel. `None` if the connection is broken.
+    async fn usable_channel(&self, last: Option<Channel>) -> Option<Channel> {
+        let live = self.connection.ready().await.ok()?;
+        match last.filter(|channel| channel.status().connected()) {
+            Some(channel) => Some(channel),
+            None => live.channel().await.ok(),
+        }
+    }
+}
+
+impl Subscription {
+    /// Subscribes to replies, and tries again if the connection breaks meanwhile.
+    async fn open(connection: &ConnectionHandle) -> Result<(Arc<Self>, Consumer)> {
+        // No queue has an empty name, so the broker returns this message.
+        let probe =
+            Message::raw("", BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into()), Vec::new())?;
+        loop {
+            let live = connection.ready().await?;
+            match live.lost.run_until_cancelled(subscribe(&live, &probe)).await {
+                Some(Ok((channel, consumer, address))) => {
+                    let address =
+                        address.ok_or_else(|| failure("the broker does not support direct reply-to"))?;
+                    let inbox = Arc::new(Inbox::new(address.as_str()));
+                    return Ok((Arc::new(Subscription { inbox, channel, live: live.clone() }), consumer));
+                }
+                Some(Err(error)) if error.is_amqp_soft_error() => {
+                    let forbidden = Refusal::of(&error).filter(Refusal::is_forbidden);
+                    let other = || failure(format!("the broker refuses direct reply-to: {error}"));
+                    return Err(forbidden.map_or_else(other, |refusal| refusal.access_refused()));
+                }
+                _ => {}
+            }
+            tokio::time::sleep(REOPEN_PAUSE).await;
+        }
+    }
+
+    /// Returns `true` if new questions can use this subscription.
+    fn is_current(&self) -> bool {
+        self.channel.status().connected()
+            && !self.live.lost.is_cancelled()
+            && !self.live.replaced.is_cancelled()
+    }
+
+    /// Passes replies to the inbox until the connection is lost, or is replaced and has no open questions.
+    async fn receive(self: Arc<Self>, mut consumer: Consumer) {
+        let receiving = async {
+            while let Some(Ok(reply)) = consumer.next().await {
+                self.inbox.deliver(job_id(&reply.properties), reply.data);
+            }
+        };
+        let unused = async {
+            self.live.replaced.cancelled().await;
+            while Arc::strong_count(&self) > 1 || Arc::strong_count(&self.inbox) > 1 {
+                tokio::time::sleep(UNUSED_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = receiving => {}
+            () = self.live.lost.cancelled() => {}
+            () = unused => {}
+        }
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.inbox.close();
+    }
+}
+
+/// Opens a channel with a reply consumer. Also returns the consumer's address, if the broker reveals it.
+async fn subscribe(
+    live: &LiveConnection,
+    probe: &Message,
+) -> lapin::Result<(Channel, Consumer, Option<ShortString>)> {
+    let channel = live.confirm_channel().await?;
+    let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
+    let consumer =
+        channel.basic_consume(DIRECT_REPLY_TO.into(), "".into(), options, FieldTable::default()).await?;
+    let returned = channel.publish(probe, true).await?.take_message();
+    let address = returned.and_then(|message| message.properties.reply_to().clone());
+    Ok((channel, consumer, address.filter(|address| address.as_str() != DIRECT_REPLY_TO)))
+}
