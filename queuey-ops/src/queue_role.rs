@@ -59,7 +59,7 @@ impl QueuesByRole {
                 Some((_, QueueRole::Hold)) => hold.push(name.clone()),
                 _ if existing.contains(&*format!("{name}{dead_suffix}")) => work.push(name.clone()),
                 _ if shard_owner(name).is_some_and(|owner| existing.contains(owner)) => {
-                    work.push(name.clone())
+                    work.push(name.clone());
                 }
                 _ => {}
             }

@@ -95,7 +95,7 @@ impl DeliverySource {
             Acks::Link(link) => link.flush().await,
             // The broker replies only after all earlier frames.
             Acks::Shard(channel, _) => {
-                drop(channel.basic_qos(self.config.prefetch, BasicQosOptions::default()).await)
+                drop(channel.basic_qos(self.config.prefetch, BasicQosOptions::default()).await);
             }
         }
     }
