@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Maximum number of permits, unless the option `publish_channels` is higher.
-const MAX_CHANNELS: u16 = 32;
+const MAX_CHANNELS: u16 = 128;
 
 /// Minimum age at which a channel is replaced after a nack. RabbitMQ 3.10 may nack forever on a channel whose
 /// first publish to a queue happened while that queue lost its leader.
