@@ -114,7 +114,7 @@ pub(crate) trait CancelSource: Send + Sync {
 }
 
 /// A value that a handler leaves for the settlement of its job.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "an output is stored in a box")]
 pub(crate) enum RunOutput {
     /// The changed next job of a chain.

@@ -1,12 +1,13 @@
 //! Errors of producers, workers and backends.
 
-use std::{fmt, io, path::PathBuf, time::Duration};
+use std::{io, path::PathBuf, time::Duration};
 
 use uuid::Uuid;
 
 mod sources;
 mod details;
 mod format;
+mod debug;
 mod kind;
 mod mismatch;
 mod unanswered;
@@ -262,18 +263,6 @@ impl Error {
     }
 }
 
-impl fmt::Debug for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Error::Serde { source: Some(source), .. } => {
-                write!(f, "{self}\ncaused by: {}", redact_values(&source.to_string()))
-            }
-            Error::Malformed { .. } => f.write_str(&redact_values(&self.to_string())),
-            _ => fmt_with_sources(self, f),
-        }
-    }
-}
-
 /// A problem in a worker's configuration. [`Error::Build`] contains all of them.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
@@ -394,12 +383,6 @@ pub enum BuildError {
         /// The layer's name.
         layer: &'static str,
     },
-}
-
-impl fmt::Debug for BuildError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt_with_sources(self, f)
-    }
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ impl Serialize for Envelope {
         match self.link {
             None => map.serialize_entry("job_type", &self.job_type)?,
             Some(link) => {
-                map.serialize_entry("job_type", &format_args!("{}:{}", link.field(), self.job_type))?
+                map.serialize_entry("job_type", &format_args!("{}:{}", link.field(), self.job_type))?;
             }
         }
         map.serialize_entry("queue", &self.queue)?;

@@ -71,7 +71,7 @@ pub(super) async fn run_attempt(
     let outcome = warn_of_blocking(observer.context, run).await;
     let outcome = outcome.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
     let RunningAttempt { delivery, output, .. } = in_flight.attempt().take()?;
-    let outcome = output.filter(|_| outcome == Outcome::Succeeded).map_or(outcome, Outcome::Produced);
+    let outcome = output.filter(|_| outcome.failure().is_none()).map_or(outcome, Outcome::Produced);
     Some(Attempt { delivery, outcome, own_policy })
 }
 

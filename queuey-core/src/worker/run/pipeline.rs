@@ -146,7 +146,7 @@ impl Pipeline {
         match attempt.outcome {
             Outcome::Succeeded => acknowledge(context, attempt.delivery).await,
             Outcome::Produced(output) => {
-                Box::pin(acknowledge_linked(context, attempt.delivery, Some(output))).await
+                Box::pin(acknowledge_linked(context, attempt.delivery, Some(output))).await;
             }
             _ => Box::pin(settle_failure(context, registered, attempt)).await,
         }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Result of an attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Outcome {
     Succeeded,
     /// The job succeeded, and its handler has set an answer or changed the next job.
