@@ -6,7 +6,7 @@
 use std::{future::pending, io, time::Duration};
 
 use queuey_core::BoxFuture;
-use sqlx::Pool;
+use sqlx::{Pool, Transaction};
 use tokio::sync::Notify;
 
 use crate::error::Result;
@@ -92,6 +92,14 @@ pub enum Value<'a> {
 /// gets one more millisecond, because `NOW_MS` is rounded.
 pub(crate) fn millis(duration: Duration) -> i64 {
     duration.min(MAX_DURATION).as_nanos().div_ceil(1_000_000) as i64 + i64::from(!duration.is_zero())
+}
+
+/// Begins a transaction of the relay. If the call is cancelled, the transaction is rolled back.
+pub(crate) async fn begin<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<Transaction<'static, DB>> {
+    // After a cancelled begin on MySQL, sqlx 0.9 returns the connection to the pool with the transaction open.
+    // The application's next writes would stay uncommitted, so a task completes the call.
+    let pool = pool.clone();
+    tokio::spawn(async move { pool.begin_with(DB::BEGIN).await }).await.map_err(io::Error::from)?
 }
 
 /// Runs `work` with a time limit, because sqlx waits forever for a server that has vanished.

@@ -14,7 +14,7 @@ use tracing::{error, warn};
 
 use crate::{
     counters::{count_error, count_published, describe, set_gauges},
-    database::{Database, within},
+    database::{Database, begin, within},
     error::{Error, Result},
     keys::delete_expired,
     rows::{self, DueRow, OutboxStats, SetAside},
@@ -123,7 +123,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Returns the lag of the outbox, and the number of rows that are set aside.
     pub async fn stats(&self) -> Result<OutboxStats> {
-        let mut tx = self.pool.begin_with(DB::BEGIN).await?;
+        let mut tx = begin(&self.pool).await?;
         let stats = rows::stats::<DB>(&mut tx).await?;
         tx.commit().await?;
         Ok(stats)
@@ -161,7 +161,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 
     async fn move_batch(&self) -> Result<Outcomes> {
-        let mut tx = self.pool.begin_with(DB::BEGIN).await?;
+        let mut tx = begin(&self.pool).await?;
         let due = rows::take_due::<DB>(&mut tx, self.batch_size).await?;
         let mut outcomes;
         if due.is_empty() {
@@ -172,7 +172,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             // An open transaction on SQLite could block all writers while the relay waits for the broker.
             tx.commit().await?;
             outcomes = self.publish(due).await;
-            tx = self.pool.begin_with(DB::BEGIN).await?;
+            tx = begin(&self.pool).await?;
         }
         self.record(&mut tx, &outcomes).await?;
         tx.commit().await?;
@@ -239,7 +239,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     async fn maintain_once(&self) -> Result<bool> {
         let stats = self.stats().await?;
         set_gauges(stats.lag, stats.set_aside);
-        let mut tx = self.pool.begin_with(DB::BEGIN).await?;
+        let mut tx = begin(&self.pool).await?;
         let has_more = delete_expired::<DB>(&mut tx).await?;
         tx.commit().await?;
         Ok(has_more)

@@ -1,6 +1,10 @@
 //! The outbox and the relay.
 
-use std::time::{Duration, Instant};
+use std::{
+    future::poll_fn,
+    task::Poll,
+    time::{Duration, Instant},
+};
 
 use queuey::{
     Envelope, TraceContext,
@@ -16,7 +20,7 @@ use tracing::Span;
 use crate::{
     gate::Gate,
     jobs::{HOUR, MOMENT, Order, Work, memory, rabbit},
-    store::{Db, Store},
+    store::{Db, Store, add_fact},
 };
 
 on_each_database!(shared:
@@ -26,6 +30,7 @@ on_each_database!(shared:
     a_stalled_broker_costs_no_try_and_keeps_no_lock,
     a_batch_neither_deletes_nor_blocks_other_rows,
     the_relay_deletes_only_expired_keys,
+    a_cancelled_relay_leaves_no_open_transaction_in_the_pool,
 );
 
 const TRACE: &str = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01";
@@ -178,6 +183,27 @@ async fn the_relay_deletes_only_expired_keys<DB: Db>(store: Store<DB>) {
     eventually("one key is left", || async { store.count("queuey_once").await <= 1 }).await;
     relay.stop().await;
     assert_eq!(store.sql("select name from queuey_once").await, ["live"]);
+}
+
+async fn a_cancelled_relay_leaves_no_open_transaction_in_the_pool<DB: Db>(store: Store<DB>) {
+    let pool = PoolOptions::<DB>::new().max_connections(1).connect_lazy(&store.url).unwrap();
+    let relay = Relay::new(pool.clone(), memory().await);
+    relay.stats().await.unwrap();
+    // `stop()` can cancel the relay's own call of `stats` after any poll.
+    for round in 1..=100 {
+        let (mut stats, mut polls) = (Box::pin(relay.stats()), 0);
+        poll_fn(move |context| {
+            polls += 1;
+            if stats.as_mut().poll(context).is_ready() || polls > round % 5 {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+        add_fact::<DB>(&mut pool.acquire().await.unwrap(), "write", "").await.unwrap();
+        assert_eq!(store.count("facts").await, round);
+    }
 }
 
 #[tokio::test]
