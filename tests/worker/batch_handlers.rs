@@ -164,3 +164,43 @@ async fn run_batch_returns_the_result_of_each_job() {
     let errors: Vec<_> = results.into_iter().map(|result| result.unwrap_err().to_string()).collect();
     assert_eq!(errors, ["fatal: full", "requeued"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_jobs_of_a_batch_keep_their_order_answers_and_chains() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    enum Bank {
+        #[queue(kind = "quorum", shards = 2)]
+        Ledger,
+        Prices,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Bank::Ledger, key = customer)]
+    struct Book {
+        customer: u8,
+        step: u8,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Bank::Prices, answer = u8)]
+    struct Price(u8);
+    #[handler(batch = 10)]
+    async fn book(jobs: JobBatch<Book>, State(calls): State<Log<Vec<u8>>>) {
+        note(&calls, jobs.iter().map(|job| job.step).collect());
+    }
+    #[handler(batch = 3)]
+    async fn price(jobs: JobBatch<Price>) -> BatchResult {
+        (0..jobs.len()).try_for_each(|at| jobs.context(at).set_answer::<Price>(&(jobs[at].0 * 2)))
+    }
+    let (backend, calls) = (Arc::new(MemoryBackend::new()), Log::<Vec<u8>>::default());
+    let producer = Producer::<Bank>::new(backend.clone()).await.unwrap();
+    for number in 0..6 {
+        producer.enqueue(&Book { customer: number / 2, step: number % 2 }).await.unwrap();
+    }
+    queuey::Chain::of(&Price(0)).then(&Book { customer: 0, step: 2 }).enqueue(&producer).await.unwrap();
+    let worker =
+        Running::start(Worker::<Bank>::builder(backend).discover_handlers().state(calls.clone())).await;
+    let (one, two) = tokio::join!(producer.ask(&Price(1), SECOND), producer.ask(&Price(2), SECOND));
+    assert_eq!((one.unwrap(), two.unwrap()), (2, 4));
+    worker.until_ended(10).await;
+    assert_eq!(noted(&calls), [vec![0; 3], vec![1; 3], vec![2]]);
+    worker.stop().await;
+}
