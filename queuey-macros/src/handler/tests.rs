@@ -138,9 +138,8 @@ fn the_expansion_contains_only_the_given_keys() {
                 q::__private::inventory::submit! {
                     q::__private::HandlerRegistration::new(q::__private::path!("type"), q::__private::file!(), q::__private::line!(), |__wanted| {
                         __wanted.handler(move|__job, __ctx| {
-                            q::__private::run(async move {
-                                q::__private::answer(r#type(__job).await)
-                            })
+                            let __kind = q::__private::JobKind::of(&__job);
+                            q::__private::run_then(r#type(__job), __kind.converter(&__ctx))
                         })
                     })
                 }
@@ -159,9 +158,8 @@ fn the_expansion_contains_only_the_given_keys() {
                         __wanted.timeout(q::__private::ms(30000u64)).concurrency(4).handler(move|__job, __ctx| {
                             let __arg0 = __arg0.get(&__ctx);
                             let __arg1 = __arg1.get(&__ctx);
-                            q::__private::run(async move {
-                                q::__private::answer(send(__job, __arg0, __arg1).await)
-                            })
+                            let __kind = q::__private::JobKind::of(&__job);
+                            q::__private::run_then(send(__job, __arg0, __arg1), __kind.converter(&__ctx))
                         })
                     })
                 }
