@@ -22,7 +22,6 @@ mod shards;
 pub use name::QueueName;
 pub use queuey_syntax::queue::{PAUSE_MARKER_SUFFIX, SCHEDULE_QUEUE_SUFFIX};
 pub use sets::QueueSets;
-pub use shards::OnRetry;
 pub use validate::{QueueSuffixes, validate_queues};
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
@@ -57,6 +56,18 @@ pub enum QueueKind {
     Classic,
     /// A replicated queue. It is always durable, and the broker determines its priority levels.
     Quorum,
+}
+
+/// Behaviour of a key's later jobs while an earlier job waits for its retry or deferral.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum OnRetry {
+    /// The later jobs wait, so the key keeps its order.
+    #[default]
+    Wait,
+    /// The later jobs run, still one at a time.
+    Overtake,
 }
 
 /// The settings of a queue and the defaults for its jobs.

@@ -10,8 +10,7 @@ use crate::{BoxFuture, error::Result, queue::QueueConfig};
 /// A shard delivers to one consumer at a time, in order. It also stores a *state*: bytes that a consumer
 /// leaves for its successor.
 pub trait ShardTransport: Send + Sync {
-    /// Subscribes to all shards of `queue`, with one priority for each shard. A consumer with a higher
-    /// priority may take a shard over once all its deliveries are settled.
+    /// Subscribes to all shards of `queue`. Each shard delivers to its oldest consumer.
     ///
     /// # Errors
     ///
@@ -19,7 +18,6 @@ pub trait ShardTransport: Send + Sync {
     fn subscribe_shards<'a>(
         &'a self,
         queue: &'a QueueConfig,
-        priorities: &'a [i32],
     ) -> BoxFuture<'a, Result<Box<dyn ShardConsumer>>>;
 
     /// Replaces the state of a shard. `Ok` means that the broker confirmed the state.
@@ -53,8 +51,16 @@ pub trait ShardConsumer: Send {
     /// The broker's refusal, or a connection error.
     fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
 
-    /// Returns `true` if the shard is known to have undelivered messages.
-    fn has_ready(&mut self, shard: usize) -> BoxFuture<'_, bool>;
+    /// Returns the number of consumers of the queue itself, or `None` if the broker fails to report it.
+    fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>>;
+
+    /// Hands one shard over, and subscribes to it again behind its other consumers. Afterwards the caller must
+    /// drop the shard's unsettled deliveries.
+    ///
+    /// # Errors
+    ///
+    /// The broker's refusal, or a connection error. The whole subscription is then lost.
+    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>>;
 
     /// Waits until all acks have reached the broker, or the subscription is lost.
     fn flush(&mut self) -> BoxFuture<'_, ()>;

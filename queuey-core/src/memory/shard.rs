@@ -1,9 +1,6 @@
 //! A shard of an ordered queue: its messages, its state and its single active consumer.
 
-use std::{
-    cmp::Reverse,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::SeqCst},
-};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::SeqCst};
 
 use futures_util::task::AtomicWaker;
 
@@ -17,8 +14,8 @@ pub(super) struct Shard {
 
 #[derive(Default)]
 struct Inner {
-    /// Priorities and wakers of the consumers, the oldest first. A waker also identifies its consumer.
-    consumers: Vec<(i32, Arc<AtomicWaker>)>,
+    /// Wakers of the consumers, the oldest first. A waker also identifies its consumer.
+    consumers: Vec<Arc<AtomicWaker>>,
     active: Option<Arc<AtomicWaker>>,
     state: Vec<u8>,
 }
@@ -29,22 +26,25 @@ impl Shard {
         Shard { queue: Arc::new(MemoryQueue::new(config)), inner: Mutex::default() }
     }
 
-    pub(super) fn subscribe(&self, priority: i32, consumer: Arc<AtomicWaker>) {
-        self.lock().consumers.push((priority, consumer));
+    /// Adds a consumer behind the others, or moves it there.
+    pub(super) fn subscribe(&self, consumer: Arc<AtomicWaker>) {
+        let mut inner = self.lock();
+        inner.consumers.retain(|other| !Arc::ptr_eq(other, &consumer));
+        inner.consumers.push(consumer);
     }
 
     pub(super) fn unsubscribe(&self, consumer: &Arc<AtomicWaker>) {
         let mut inner = self.lock();
-        inner.consumers.retain(|(_, other)| !Arc::ptr_eq(other, consumer));
+        inner.consumers.retain(|other| !Arc::ptr_eq(other, consumer));
         inner.active.take_if(|active| Arc::ptr_eq(active, consumer));
-        inner.consumers.iter().for_each(|(_, other)| other.wake());
+        inner.consumers.iter().for_each(|other| other.wake());
     }
 
-    /// Calls `receive` if `consumer` may receive a message, and otherwise returns `None`. As on RabbitMQ 4,
-    /// the highest priority takes over once all deliveries are settled, and deliveries stop until then.
+    /// Calls `receive` if `consumer` may receive a message, and otherwise returns `None`. The first consumer
+    /// takes over once the deliveries of the previous consumer are gone.
     pub(super) fn if_active<T>(&self, consumer: &Arc<AtomicWaker>, receive: impl FnOnce() -> T) -> Option<T> {
         let mut inner = self.lock();
-        let best = inner.consumers.iter().min_by_key(|(priority, _)| Reverse(*priority))?.1.clone();
+        let best = inner.consumers.first()?.clone();
         match &inner.active {
             Some(active) if Arc::ptr_eq(active, &best) => {}
             Some(_) if self.queue.unsettled.load(SeqCst) > 0 => return None,

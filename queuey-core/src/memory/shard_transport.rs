@@ -60,13 +60,18 @@ impl ShardTransport for MemoryBackend {
     fn subscribe_shards<'a>(
         &'a self,
         queue: &'a QueueConfig,
-        priorities: &'a [i32],
     ) -> BoxFuture<'a, Result<Box<dyn ShardConsumer>>> {
         Box::pin(async move {
-            let (owner, mut consumer) = (self.0.get_queue(&queue.name)?, MemoryShardConsumer::default());
-            for (name, priority) in queue.shard_names().iter().zip(priorities) {
+            let owner = self.0.get_queue(&queue.name)?;
+            let mut consumer = MemoryShardConsumer {
+                owner: owner.clone(),
+                shards: Vec::new(),
+                waker: Arc::default(),
+                last: 0,
+            };
+            for name in &queue.shard_names() {
                 let shard = self.0.shard(name)?;
-                shard.subscribe(*priority, consumer.waker.clone());
+                shard.subscribe(consumer.waker.clone());
                 let stream = Consumer::subscribe(
                     (shard.queue.clone(), owner.clone()),
                     &self.0.queues,
@@ -94,8 +99,8 @@ impl ShardTransport for MemoryBackend {
     }
 }
 
-#[derive(Default)]
 struct MemoryShardConsumer {
+    owner: Arc<MemoryQueue>,
     shards: Vec<(Arc<Shard>, DeliveryStream)>,
     waker: Arc<AtomicWaker>,
     /// Index of the shard that was polled last.
@@ -120,8 +125,13 @@ impl ShardConsumer for MemoryShardConsumer {
         Box::pin(std::future::ready(Ok(self.shards[shard].0.state())))
     }
 
-    fn has_ready(&mut self, shard: usize) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(!self.shards[shard].0.queue.ready().is_empty()))
+    fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {
+        Box::pin(std::future::ready(Some(self.owner.consumers())))
+    }
+
+    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
+        self.shards[shard].0.subscribe(self.waker.clone());
+        Box::pin(async { Ok(()) })
     }
 
     fn flush(&mut self) -> BoxFuture<'_, ()> {

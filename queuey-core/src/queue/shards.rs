@@ -1,21 +1,8 @@
 //! Settings of an ordered queue, and the names of its shards.
 
 use queuey_syntax::queue::{MAX_SHARDS, shard_name};
-use serde::{Deserialize, Serialize};
 
-use super::{QueueConfig, QueueKind};
-
-/// Behaviour of a key's later jobs while an earlier job waits for its retry or deferral.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-#[non_exhaustive]
-pub enum OnRetry {
-    /// The later jobs wait, so the key keeps its order.
-    #[default]
-    Wait,
-    /// The later jobs run, still one at a time.
-    Overtake,
-}
+use super::{OnRetry, QueueConfig, QueueKind};
 
 impl QueueConfig {
     /// Makes jobs with the same [key](crate::Job::order_key) run one at a time, in order. The keys are spread

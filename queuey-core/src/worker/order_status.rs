@@ -6,8 +6,6 @@ use tokio::sync::watch;
 
 /// Health and running tasks of one ordered queue in a worker.
 pub(crate) struct OrderStatus {
-    /// Seed of the consumer priorities, so that the worker gets the same shards after each subscribe.
-    pub(crate) seed: u64,
     /// Error of the last subscribe. `None` if the subscribe succeeded.
     pub(crate) subscribe_error: watch::Sender<Option<String>>,
     /// True while waiting jobs fill the prefetch of a shard.
@@ -19,7 +17,6 @@ pub(crate) struct OrderStatus {
 impl Default for OrderStatus {
     fn default() -> Self {
         OrderStatus {
-            seed: fastrand::u64(..),
             subscribe_error: watch::Sender::new(None),
             is_blocked: AtomicBool::new(false),
             tasks: watch::Sender::new(()),

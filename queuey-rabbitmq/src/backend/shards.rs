@@ -15,12 +15,11 @@ impl ShardTransport for RabbitMqBackend {
     fn subscribe_shards<'a>(
         &'a self,
         queue: &'a QueueConfig,
-        priorities: &'a [i32],
     ) -> BoxFuture<'a, Result<Box<dyn ShardConsumer>>> {
         Box::pin(async move {
             self.0.ensure_open()?;
             let live = self.0.dialler.named("shards").dial_unsupervised("shards").await?;
-            let opening = ShardSubscription::open(live, self.0.services.clone(), queue, priorities);
+            let opening = ShardSubscription::open(live, self.0.services.clone(), queue);
             match tokio::time::timeout(self.0.context.options.publish_timeout, opening).await {
                 Ok(Ok(subscription)) => Ok(Box::new(subscription) as Box<dyn ShardConsumer>),
                 Ok(Err(error)) => Err(failure(error.why())),

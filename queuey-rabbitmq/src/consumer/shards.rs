@@ -1,8 +1,10 @@
 //! Consumes all shards of an ordered queue on a dedicated connection.
 //!
-//! After a cancel or an orderly close, the broker activates the next consumer before it requeues the
-//! unacknowledged messages, so later jobs overtake them. After a lost connection, it does both in one step.
-//! The subscription therefore always ends by shutting down its socket.
+//! After a cancel, the broker activates the next consumer before it requeues the unacknowledged messages, so
+//! later jobs overtake them. A consumer therefore ends only with its channel or its socket.
+//!
+//! Consumers have no priorities. If a consumer dies while a higher priority waits for its acks, RabbitMQ 4.3
+//! keeps the dead consumer. The shard stalls when that consumer becomes active again.
 
 use std::{
     sync::Arc,
@@ -17,7 +19,7 @@ use futures_util::{
 };
 use lapin::{
     options::{BasicConsumeOptions, BasicGetOptions, BasicNackOptions, BasicQosOptions, QueueDeclareOptions},
-    types::{AMQPValue, FieldTable, ShortString},
+    types::{FieldTable, ShortString},
 };
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
@@ -36,17 +38,25 @@ use crate::{
     topology::{DeclareError, job_consumer_arguments},
 };
 
-/// Time limit for counting the ready messages of a shard. No job of the queue starts meanwhile.
+/// Time limit for counting the workers. No job of the queue starts meanwhile.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The consumers of all shards of one queue.
 pub(crate) struct ShardSubscription {
     live: Arc<LiveConnection>,
     services: Arc<SettleServices>,
-    shards: Vec<(ShortString, Arc<DeliverySource>)>,
+    shards: Vec<ShardChannel>,
+    target: ConsumeTarget,
     events: SelectAll<BoxStream<'static, Event>>,
-    /// Idle channel for reading states and counts. An error on a shard's channel would break the order.
+    /// Idle channel for reading states and counts. An error on a shard's channel would end its consumer.
     query_channel: Option<Channel>,
+}
+
+#[derive(Clone)]
+struct ShardChannel {
+    name: ShortString,
+    channel: Channel,
+    source: Arc<DeliverySource>,
 }
 
 enum Event {
@@ -62,11 +72,17 @@ impl ShardSubscription {
         live: Arc<LiveConnection>,
         services: Arc<SettleServices>,
         config: &QueueConfig,
-        priorities: &[i32],
     ) -> Result<Self, DeclareError> {
         let (lost, closed) = (live.lost.clone(), services.context.closed.clone());
-        let mut new =
-            Self { live, services, shards: Vec::new(), events: SelectAll::new(), query_channel: None };
+        let target = ConsumeTarget { config: Arc::new(config.clone()), old_queue: None };
+        let mut new = Self {
+            target,
+            live,
+            services,
+            shards: Vec::new(),
+            events: SelectAll::new(),
+            query_channel: None,
+        };
         new.expect(async move {
             lost.run_until_cancelled(closed.cancelled()).await;
             Event::Lost
@@ -76,39 +92,31 @@ impl ShardSubscription {
             .topology
             .redeclare_queue(&mut new.query_channel, &new.live.channels, config)
             .await?;
-        let target = ConsumeTarget { config: Arc::new(config.clone()), old_queue: None };
-        for (name, priority) in config.shard_names().iter().zip(priorities) {
-            let subscribed = new.subscribe(&target, name.as_str().into(), *priority).await;
-            subscribed.map_err(|error| DeclareError::of(error, name))?;
+        for (index, name) in config.shard_names().iter().enumerate() {
+            let shard = new.subscribe(index, name.as_str().into()).await;
+            new.shards.push(shard.map_err(|error| DeclareError::of(error, name))?);
         }
         Ok(new)
     }
 
-    async fn subscribe(
-        &mut self,
-        target: &ConsumeTarget,
-        name: ShortString,
-        priority: i32,
-    ) -> lapin::Result<()> {
-        let (index, channel) = (self.shards.len(), self.live.channel().await?);
+    async fn subscribe(&mut self, index: usize, name: ShortString) -> lapin::Result<ShardChannel> {
+        let (channel, lost) = (self.live.channel().await?, self.live.lost.child_token());
         let acks = Acks::Shard(channel.clone(), self.live.clone());
-        let source =
-            DeliverySource::new(self.services.clone(), target, acks, &self.live, self.live.lost.clone());
-        self.shards.push((name.clone(), Arc::new(source)));
-        channel.basic_qos(target.config.prefetch, BasicQosOptions::default()).await?;
-        let mut arguments = job_consumer_arguments(&target.config);
-        arguments.insert("x-priority".into(), AMQPValue::LongInt(priority));
-        let mut consumer =
-            channel.basic_consume(name.clone(), name, BasicConsumeOptions::default(), arguments).await?;
-        // This stream never ends, because lapin cancels a consumer that is dropped.
+        let source = DeliverySource::new(self.services.clone(), &self.target, acks, &self.live, lost.clone());
+        channel.basic_qos(self.target.config.prefetch, BasicQosOptions::default()).await?;
+        let arguments = job_consumer_arguments(&self.target.config);
+        let mut consumer = channel
+            .basic_consume(name.clone(), name.clone(), BasicConsumeOptions::default(), arguments)
+            .await?;
+        // This stream outlives the channel, because lapin cancels a consumer that is dropped.
         let events = stream::poll_fn(move |cx| {
             Poll::Ready(Some(match ready!(consumer.poll_next_unpin(cx)) {
                 Some(Ok(delivery)) => Event::Received(index, Box::new(delivery.into())),
                 _ => Event::Lost,
             }))
         });
-        self.events.push(events.boxed());
-        Ok(())
+        self.events.push(events.take_until(lost.cancelled_owned()).boxed());
+        Ok(ShardChannel { name, channel, source: Arc::new(source) })
     }
 
     /// Adds a single future event.
@@ -137,12 +145,12 @@ impl ShardSubscription {
         Ok(message.map(|message| message.delivery.data).unwrap_or_default())
     }
 
-    async fn count_ready(&mut self, shard: usize) -> lapin::Result<u32> {
-        let (name, channel) = (self.shards[shard].0.clone(), self.take_query_channel().await?);
+    async fn count_consumers(&mut self) -> lapin::Result<usize> {
+        let (name, channel) = (ShortString::from(self.target.queue()), self.take_query_channel().await?);
         let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
         let queue = channel.queue_declare(name, passive, FieldTable::default()).await?;
         self.query_channel = Some(channel);
-        Ok(queue.message_count())
+        Ok(queue.consumer_count() as usize)
     }
 }
 
@@ -155,7 +163,7 @@ impl ShardConsumer for ShardSubscription {
                 Some(Event::Lost) | None => return Poll::Ready(None),
             };
             // Duplicates run again: skipping one could leave an earlier job as the last run of its key.
-            let ack_handle = AckHandle::new(self.shards[shard].1.clone(), tag, None);
+            let ack_handle = AckHandle::new(self.shards[shard].source.clone(), tag, None);
             match content {
                 Ok(envelope) => {
                     let delivery = RabbitMqDelivery::new(ack_handle, envelope, headers);
@@ -171,7 +179,7 @@ impl ShardConsumer for ShardSubscription {
 
     fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
         Box::pin(async move {
-            let queue = shard_state_name(self.shards[shard].0.as_str());
+            let queue = shard_state_name(self.shards[shard].name.as_str());
             let why =
                 match timeout(self.services.context.options.publish_timeout, self.read_state(&queue)).await {
                     Ok(Ok(state)) => return Ok(state),
@@ -182,12 +190,29 @@ impl ShardConsumer for ShardSubscription {
         })
     }
 
-    fn has_ready(&mut self, shard: usize) -> BoxFuture<'_, bool> {
-        Box::pin(async move { matches!(timeout(COUNT_TIMEOUT, self.count_ready(shard)).await, Ok(Ok(1..))) })
+    fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {
+        Box::pin(async move { timeout(COUNT_TIMEOUT, self.count_consumers()).await.ok()?.ok() })
+    }
+
+    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let ShardChannel { name, channel, source } = self.shards[shard].clone();
+            let limit = self.services.context.options.publish_timeout;
+            let replacing = async {
+                channel.close().await;
+                source.lost.cancel();
+                self.subscribe(shard, name.clone()).await
+            };
+            let Ok(Ok(replaced)) = timeout(limit, replacing).await else {
+                return Err(failure(format!("could not resubscribe to queue `{name}`")));
+            };
+            self.shards[shard] = replaced;
+            Ok(())
+        })
     }
 
     fn flush(&mut self) -> BoxFuture<'_, ()> {
-        let flushes = join_all(self.shards.iter().map(|(_, source)| source.flush()));
+        let flushes = join_all(self.shards.iter().map(|shard| shard.source.flush()));
         let flushing = timeout(self.services.context.options.publish_timeout, flushes);
         Box::pin(async { drop(flushing.await) })
     }

@@ -136,7 +136,7 @@ impl Acks {
     }
 }
 
-/// Queues an ack or a reject. A requeue drops the connection, because only that keeps the order of the shard.
+/// Queues an ack or a reject. A requeue drops the connection, because a nack would reorder the shard.
 /// Returns false if the connection is lost.
 fn settle_on_shard(channel: &Channel, live: &LiveConnection, tag: u64, method: AckMethod) -> bool {
     // lapin queues the frame in the first poll.
@@ -144,7 +144,10 @@ fn settle_on_shard(channel: &Channel, live: &LiveConnection, tag: u64, method: A
         AckMethod::Ack => channel.basic_ack(tag, BasicAckOptions::default()).now_or_never(),
         AckMethod::Reject => channel.basic_reject(tag, BasicRejectOptions { requeue: false }).now_or_never(),
         AckMethod::NackRequeue | AckMethod::RejectRequeue => {
-            live.abort();
+            // A closed channel has requeued its messages already.
+            if channel.status().connected() {
+                live.abort();
+            }
             return false;
         }
     };

@@ -130,26 +130,22 @@ pub(crate) async fn a_deferral_may_outlast_the_ack_timeout(world: World) {
 }
 
 pub(crate) async fn a_new_worker_gets_a_share_although_keys_wait(world: World) {
-    if !world.slack.is_zero()
-        && std::env::var("QUEUEY_BROKER_VERSION").is_ok_and(|version| version.starts_with('3'))
-    {
-        return;
-    }
     ordered!(Set, Book, |queue| queue.shards(4));
     let defer_first =
         |run: Run, _: &JobContext| if run.1 == 0 { Err(JobError::deferred(100 * HOUR)) } else { Ok(()) };
     let (old_runs, new_runs) = (Log::default(), Log::default());
     enqueue(&world, (100..120).map(|key| Book(key, 0))).await;
-    let mut workers = vec![start::<Book>(&world, &old_runs, defer_first).await];
-    until("a job waits in each shard", || workers[0].stats().deferred == 20).await;
-    // The priorities are random, so one new worker may get no shard.
-    while noted(&new_runs).is_empty() {
-        assert!(workers.len() < 30, "no new worker got a shard");
-        workers.push(start::<Book>(&world, &new_runs, defer_first).await);
+    let old = start::<Book>(&world, &old_runs, defer_first).await;
+    until("a job waits in each shard", || old.stats().deferred == 20).await;
+    let new = start::<Book>(&world, &new_runs, defer_first).await;
+    queuey_tests::eventually("both workers run jobs", async || {
+        let before = (old.ended(), new.ended());
         enqueue(&world, (0..20).map(|key| Book(key, 1))).await;
-        until("all ran", || noted(&old_runs).len() + noted(&new_runs).len() >= 20 * workers.len()).await;
-    }
-    futures_util::future::join_all(workers.into_iter().map(Running::stop)).await;
+        until("all ran", || old.ended() + new.ended() >= before.0 + before.1 + 20).await;
+        old.ended() > before.0 && new.ended() > before.1
+    })
+    .await;
+    tokio::join!(old.stop(), new.stop());
     assert!(noted(&new_runs).iter().all(|run| run.1 == 1), "a waiting job ran early");
 }
 

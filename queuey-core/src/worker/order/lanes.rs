@@ -85,15 +85,22 @@ impl<T> Lanes<T> {
         self.delayed.values().map(|keyed| &keyed.job)
     }
 
-    /// Removes and returns all waiting jobs. Running jobs keep their keys.
-    pub(super) fn clear(&mut self) -> Vec<Keyed<T>> {
-        let mut all: Vec<_> = self.followers.values_mut().flat_map(std::mem::take).collect();
-        let delayed_owners = self.delayed.values().filter(|_| self.on_retry == OnRetry::Wait);
-        for owner in self.ready.iter().chain(delayed_owners) {
-            self.followers.remove(&owner.key);
-        }
-        all.extend(self.ready.drain(..).chain(std::mem::take(&mut self.delayed).into_values()));
-        all
+    /// Removes and returns the waiting jobs that `selects` accepts. Running jobs keep their keys.
+    pub(super) fn take(&mut self, selects: impl Fn(&T) -> bool) -> Vec<Keyed<T>> {
+        let extract = |jobs: &mut VecDeque<Keyed<T>>| {
+            let (taken, kept) = jobs.drain(..).partition(|keyed| selects(&keyed.job));
+            *jobs = kept;
+            taken
+        };
+        let mut others: VecDeque<_> = self.followers.values_mut().flat_map(extract).collect();
+        let mut owners = extract(&mut self.ready);
+        let (delayed, kept) =
+            std::mem::take(&mut self.delayed).into_iter().partition(|(_, keyed)| selects(&keyed.job));
+        self.delayed = kept;
+        let group = if self.on_retry == OnRetry::Wait { &mut owners } else { &mut others };
+        group.extend(delayed.into_values());
+        owners.iter().for_each(|owner| self.release(&owner.key));
+        owners.into_iter().chain(others).collect()
     }
 }
 
@@ -133,7 +140,7 @@ mod tests {
             lanes.push(job("a", 2));
             lanes.push(Keyed { due: Some(now + Duration::from_secs(1)), ..job("b", 3) });
             assert_eq!(pop_all(&mut lanes, now), [1]);
-            assert_eq!(lanes.clear().len(), 2);
+            assert_eq!(lanes.take(|_| true).len(), 2);
             lanes.push(job("a", 1));
             lanes.push(job("b", 3));
             assert_eq!(pop_all(&mut lanes, now), [3]);

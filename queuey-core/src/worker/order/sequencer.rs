@@ -2,7 +2,7 @@
 //!
 //! Every subscription ends with a *handover*: the task stops passing on jobs, waits for the active jobs,
 //! saves the state, and drops the subscription. This serves shutdowns and pauses. It also restarts the ack
-//! timeout of waiting jobs, and frees a shard that another worker is waiting for.
+//! timeout of waiting jobs. A worker with more than its share hands single shards over in the same way.
 
 use std::{
     future::{pending, poll_fn},
@@ -84,12 +84,8 @@ struct Sequencer<'a> {
 /// Reason to end a subscription.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// The worker stops consuming, or changes between the former and the current shards.
+    /// The worker stops consuming, or needs a new subscription.
     Leave,
-    /// The worker needs a new subscription to the same shards.
-    Renew {
-        is_old: bool,
-    },
     Lost,
 }
 
@@ -99,12 +95,10 @@ impl Sequencer<'_> {
     async fn run(mut self) {
         let (stop, mut pause) = (self.stop.clone(), RETRY_PAUSE);
         while !stop.is_cancelled() {
-            if self.session.is_none() {
-                self.session = self.subscribe(Session::open(self.transport.clone(), self.queue)).await;
-            }
+            self.session = self.subscribe().await;
             let since = Instant::now();
             let end = self.serve().await;
-            self.hand_over(end).await;
+            self.hand_over().await;
             if since.elapsed() >= MIN_HEALTHY_UPTIME {
                 pause = RETRY_PAUSE;
             }
@@ -115,9 +109,9 @@ impl Sequencer<'_> {
         self.set_blocked(false);
     }
 
-    /// Awaits a subscribe, and records its result for health checks. Returns `None` after an error or a stop.
-    async fn subscribe(&mut self, subscribing: impl Future<Output = Result<Session>>) -> Option<Session> {
-        let result = self.stop.run_until_cancelled(subscribing).await?;
+    /// Subscribes, and records the result for health checks. Returns `None` after an error or a stop.
+    async fn subscribe(&mut self) -> Option<Session> {
+        let result = self.stop.run_until_cancelled(Session::open(self.transport.clone(), self.queue)).await?;
         let error = result.as_ref().err().map(|error| format_error_chain(error));
         if self.queue.order.subscribe_error.send_replace(error.clone()) != error && error.is_some() {
             warn!(queue = self.queue.name, error, "cannot subscribe to the shards; retrying");
@@ -150,7 +144,7 @@ impl Sequencer<'_> {
         while let Some(keyed) = self.lanes.pop(Instant::now()) {
             if needs_renewal(&keyed.job, self.queue) {
                 self.lanes.repeat(keyed);
-                return Some(End::Renew { is_old: session.is_old });
+                return Some(End::Leave);
             }
             session.shards[keyed.job.shard.index].active += 1;
             let delivery = OrderedDelivery::new(keyed, self.completions.0.clone());
@@ -165,10 +159,36 @@ impl Sequencer<'_> {
         self.set_blocked(self.session.as_ref()?.is_blocked(prefetch));
         let is_overdue = self.lanes.delayed().any(|job| needs_renewal(job, queue));
         let session = self.session.as_mut()?;
-        if is_overdue || session.is_stalled(prefetch).await {
-            return Some(End::Renew { is_old: session.is_old });
+        if is_overdue || session.must_switch(&queue.config).await {
+            return Some(End::Leave);
         }
-        session.must_switch(&queue.config).await.then_some(End::Leave)
+        let surplus = session.surplus().await;
+        self.release(&surplus).await;
+        None
+    }
+
+    /// Hands some shards over to other workers.
+    async fn release(&mut self, shards: &[usize]) {
+        self.wait_for_active(|index| shards.contains(&index)).await;
+        for &index in shards {
+            let Some(session) = &mut self.session else { return };
+            let waiting = self.lanes.take(|job| job.shard.index == index);
+            waiting.iter().for_each(|keyed| keyed.job.prepare_handover());
+            let released = session.release(index).await;
+            drop(waiting);
+            if let Err(error) = released {
+                self.on_loss(&format_error_chain(&error));
+            }
+        }
+    }
+
+    /// Handles events until the shards that `selects` accepts have no active job, or the subscription is lost.
+    async fn wait_for_active(&mut self, selects: impl Fn(usize) -> bool) {
+        while self.session.as_ref().is_some_and(|session| {
+            session.shards.iter().any(|shard| shard.active > 0 && selects(shard.state.index))
+        }) {
+            self.step(None).await;
+        }
     }
 
     fn set_blocked(&self, is_blocked: bool) {
@@ -221,23 +241,15 @@ impl Sequencer<'_> {
             queue = self.queue.name,
             error, "lost the subscription to the shards; the broker redelivers their jobs"
         );
-        self.lanes.clear();
+        self.lanes.take(|_| true);
         self.session = None;
     }
 
     /// Waits for the active jobs, and returns the other jobs to their shards.
-    async fn hand_over(&mut self, end: End) {
-        while self.session.as_ref().is_some_and(|session| session.shards.iter().any(|shard| shard.active > 0))
-        {
-            self.step(None).await;
-        }
+    async fn hand_over(&mut self) {
+        self.wait_for_active(|_| true).await;
         let Some(mut session) = self.session.take() else { return };
-        if let End::Renew { is_old } = end {
-            // Subscribe first. Otherwise all shards would go to other workers, which would have to hand them back.
-            self.session =
-                self.subscribe(Session::subscribe(self.transport.clone(), self.queue, is_old)).await;
-        }
-        let waiting = self.lanes.clear();
+        let waiting = self.lanes.take(|_| true);
         waiting.iter().for_each(|keyed| keyed.job.prepare_handover());
         let saves: Vec<_> = session.shards.iter().map(|shard| shard.state.save()).collect();
         tokio::join!(join_all(saves), session.consumer.flush());

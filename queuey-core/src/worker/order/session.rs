@@ -7,7 +7,7 @@ use tracing::info;
 
 use super::{delivery::ShardJob, lanes::Keyed, state::ShardState};
 use crate::{
-    backend::{Delivery, ShardConsumer, ShardTransport},
+    backend::{Delivery, RetryPause, ShardConsumer, ShardTransport},
     clock,
     error::{Error, Result},
     queue::QueueConfig,
@@ -20,8 +20,8 @@ const OLD_CONSUMERS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a worker on the current shards checks the former shards for late jobs.
 const LATE_JOBS_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Number of checks without a delivery after which a shard with ready jobs counts as stalled.
-const MAX_STALLED_CHECKS: u8 = 2;
+/// Pauses between handovers for balance. They grow, because a shard comes back if no other worker takes it.
+const BALANCE_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(500), Duration::from_secs(600));
 
 /// A subscription with the counts of each shard.
 pub(super) struct Session {
@@ -29,8 +29,12 @@ pub(super) struct Session {
     pub(super) shards: Vec<ShardUsage>,
     transport: Arc<dyn ShardTransport>,
     /// True if the shards are those of `drains_shards`.
-    pub(super) is_old: bool,
+    is_old: bool,
     old_checked_at: Instant,
+    /// Number of workers at the last count.
+    workers: usize,
+    balance_pause: RetryPause,
+    next_balance: Instant,
 }
 
 /// State and job counts of one shard.
@@ -39,7 +43,8 @@ pub(super) struct ShardUsage {
     pub(super) unsettled: usize,
     /// Number of jobs that the sequencer has passed to the worker.
     pub(super) active: usize,
-    stalled_checks: u8,
+    /// True once the shard has delivered a job to this consumer.
+    is_owned: bool,
 }
 
 impl Session {
@@ -59,20 +64,27 @@ impl Session {
         }
     }
 
-    pub(super) async fn subscribe(
+    async fn subscribe(
         transport: Arc<dyn ShardTransport>,
         queue: &ConsumedQueue,
         is_old: bool,
     ) -> Result<Self> {
         let config = if is_old { old_config(&queue.config) } else { queue.config.clone() };
-        let (names, mut random) = (config.shard_names(), fastrand::Rng::with_seed(queue.order.seed));
-        let priorities: Vec<i32> = names.iter().map(|_| random.i32(1..)).collect();
-        let consumer = transport.subscribe_shards(&config, &priorities).await?;
-        let shards = names.into_iter().enumerate().map(|(index, name)| {
+        let consumer = transport.subscribe_shards(&config).await?;
+        let shards = config.shard_names().into_iter().enumerate().map(|(index, name)| {
             let state = Arc::new(ShardState::new(index, name, transport.clone()));
-            ShardUsage { state, unsettled: 0, active: 0, stalled_checks: 0 }
+            ShardUsage { state, unsettled: 0, active: 0, is_owned: false }
         });
-        Ok(Session { consumer, shards: shards.collect(), transport, is_old, old_checked_at: Instant::now() })
+        Ok(Session {
+            consumer,
+            shards: shards.collect(),
+            transport,
+            is_old,
+            old_checked_at: Instant::now(),
+            workers: 0,
+            balance_pause: BALANCE_PAUSE,
+            next_balance: Instant::now(),
+        })
     }
 
     /// Counts a delivery, and applies its saved state. Fails if the state can't be loaded.
@@ -87,7 +99,7 @@ impl Session {
             shard.state.load(&self.consumer.load_state(index).await?);
         }
         shard.unsettled += 1;
-        shard.stalled_checks = 0;
+        shard.is_owned = true;
         Ok(ShardJob::receive(delivery, shard.state.clone()))
     }
 
@@ -101,17 +113,33 @@ impl Session {
         self.shards.iter().any(|shard| shard.active == 0 && shard.unsettled >= prefetch)
     }
 
-    /// Returns `true` if the broker withholds ready jobs although the prefetch has room. Another worker is
-    /// then waiting to take the shard over, and a delayed job would block all its keys.
-    pub(super) async fn is_stalled(&mut self, prefetch: usize) -> bool {
-        for shard in &mut self.shards {
-            if shard.active == 0 {
-                let has_room = (1..prefetch).contains(&shard.unsettled);
-                let is_stalled = has_room && self.consumer.has_ready(shard.state.index).await;
-                shard.stalled_checks = if is_stalled { shard.stalled_checks + 1 } else { 0 };
-            }
+    /// Returns a random choice of the shards by which this worker exceeds an even share.
+    pub(super) async fn surplus(&mut self) -> Vec<usize> {
+        let mut owned: Vec<usize> =
+            (0..self.shards.len()).filter(|index| self.shards[*index].is_owned).collect();
+        if self.is_old || owned.len() < 2 {
+            return Vec::new();
         }
-        self.shards.iter().any(|shard| shard.stalled_checks >= MAX_STALLED_CHECKS)
+        let Some(workers @ 1..) = self.consumer.count_workers().await else { return Vec::new() };
+        let (share, now) = (self.shards.len().div_ceil(workers), Instant::now());
+        if std::mem::replace(&mut self.workers, workers) != workers {
+            (self.balance_pause, self.next_balance) = (BALANCE_PAUSE, now);
+        }
+        if owned.len() <= share || now < self.next_balance {
+            return Vec::new();
+        }
+        self.next_balance = now + self.balance_pause.next_pause();
+        fastrand::shuffle(&mut owned);
+        owned.split_off(share)
+    }
+
+    /// Saves the state of a shard without active jobs, and passes the shard to its next consumer.
+    pub(super) async fn release(&mut self, index: usize) -> Result<()> {
+        let shard = &mut self.shards[index];
+        shard.state.save().await;
+        shard.state.clear();
+        (shard.unsettled, shard.is_owned) = (0, false);
+        self.consumer.resubscribe(index).await
     }
 
     /// Returns `true` if the worker is done with the former shards, or must return to them for late jobs.

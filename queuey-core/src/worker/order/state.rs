@@ -75,6 +75,11 @@ impl ShardState {
         ShardState { index, name, transport, jobs: Mutex::default(), save_lock: Default::default() }
     }
 
+    /// Forgets all jobs, after the shard was handed over.
+    pub(super) fn clear(&self) {
+        *self.lock() = Jobs::default();
+    }
+
     /// Adopts the state that the previous consumer saved. Ignores an invalid state.
     pub(super) fn load(&self, saved: &[u8]) {
         let jobs: Vec<JobState> = serde_json::from_slice(saved).unwrap_or_default();
