@@ -95,6 +95,14 @@ impl Backend for Recorded {
         self.backend.consume(queue)
     }
 
+    fn consume_until<'a>(
+        &'a self,
+        queue: &'a QueueConfig,
+        stop: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'a, Result<DeliveryStream>> {
+        self.backend.consume_until(queue, stop)
+    }
+
     fn consume_old<'a>(
         &'a self,
         queue: &'a QueueConfig,
