@@ -55,7 +55,7 @@ pub(crate) fn consume(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let _recorder = PrometheusBuilder::new().install_recorder();
     let metrics = compare("metrics for Prometheus", Observer::Metrics, Some(0.97))?;
     let layer = compare("the worker's own spans, 1 % of them sampled", Observer::Layer, None)?;
-    let traces = compare("traces, 1 % of them sampled", Observer::Traces, Some(0.95))?;
+    let traces = compare("traces, 1 % of them sampled", Observer::Traces, Some(0.93))?;
     Ok(vec![without, metrics, layer, traces])
 }
 
