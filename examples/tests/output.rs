@@ -182,6 +182,11 @@ fn pausing_keeps_the_jobs_of_one_queue() {
 }
 
 #[test]
+fn rates_let_another_customer_overtake() {
+    assert_eq!(run("rates"), ["export for ada", "export for bob", "export for ada"]);
+}
+
+#[test]
 fn recurring_goes_on_with_another_worker() {
     assert_eq!(
         run("recurring"),

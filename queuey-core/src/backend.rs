@@ -25,6 +25,7 @@ use crate::{
     control_log::Joining,
     envelope::Envelope,
     error::{Error, Result},
+    permits::PermitTransport,
     queue::QueueConfig,
     recurring::{Listing, TakingSeat},
 };
@@ -275,6 +276,12 @@ pub trait Backend: Send + Sync + 'static {
     /// An implementation of [`Operate`](crate::operate::Operate) returns `Some(Box::new(self as Arc<dyn
     /// Operate>))`, so that operators can use the backend that `queuey::connect` returns.
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
+        None
+    }
+
+    /// Returns the access to [permit queues](crate::permits). The default returns `None`, which means that
+    /// workers on this backend can't share a rate.
+    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
         None
     }
 

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{error::Place, queue::QueueSet, retry::RetryPolicy};
+use crate::{error::Place, queue::QueueSet, rate::Rate, retry::RetryPolicy};
 
 /// A serializable unit of work with a name and a queue. Usually implemented with `#[derive(Job)]`.
 ///
@@ -95,6 +95,19 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
 
     /// Returns the maximum number of deferrals of a job. Default: `None`, which uses the queue's limit.
     fn max_deferrals() -> Option<u32> {
+        None
+    }
+
+    /// Returns the maximum rate at which all workers together start jobs of this type that have the same
+    /// [key](Self::job_rate_key). Default: `None`, no limit.
+    fn job_rate() -> Option<Rate> {
+        None
+    }
+
+    /// Returns the key under which a job counts towards [`job_rate`](Self::job_rate), such as its customer.
+    /// Default: `None`. All jobs without a key share one limit.
+    fn job_rate_key(job: &Self) -> Option<String> {
+        let _ = job;
         None
     }
 

@@ -27,6 +27,7 @@ mod job_span;
 mod dead_letter;
 pub mod recurring;
 mod control_log;
+pub mod permits;
 pub mod backend;
 pub mod control;
 mod health;
@@ -73,7 +74,7 @@ pub use producer::{Batch, Chain, EnqueueOptions, Producer};
 pub use queue::{
     DEFAULT_MAX_PRIORITY, MAX_DELAY, OnRetry, QueueConfig, QueueKind, QueueName, QueueSet, QueueSets,
 };
-pub use rate::Rate;
+pub use rate::{Rate, RateOver};
 pub use required_layers::require_layer;
 pub use retry::{Backoff, Jitter, RetryDecision, RetryPolicy};
 pub use trace_context::TraceContext;

@@ -248,6 +248,14 @@ pub enum Observation<'a> {
         /// True if the queue is now paused.
         is_paused: bool,
     },
+    /// A rate that all workers share made a queue or a job wait.
+    #[non_exhaustive]
+    RateLimited {
+        /// The queue.
+        queue: &'a str,
+        /// `queue` or `job` for the limit that was reached, or `no_leader` if a request for permits timed out.
+        reason: &'a str,
+    },
     /// Waiting jobs began or ceased to fill the prefetch of a shard, which blocks the shard's other keys.
     #[non_exhaustive]
     ShardBlocked {

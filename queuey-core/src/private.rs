@@ -19,7 +19,7 @@ pub use crate::{
     job::{Job, JobRegistration, Question},
     job_error::JobResult,
     queue::{OnRetry, QueueConfig, QueueKind, QueueSet},
-    rate::{Rate, RateLimiter},
+    rate::{Rate, RateLimiter, RateOver},
     recurring::{Missed, Schedule, ScheduleRegistration},
     retry::{RetryKeys, RetryPolicy},
     unraw::Unraw,

@@ -4,7 +4,10 @@ use std::{fmt::Debug, hash::Hash, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{rate::Rate, retry::RetryPolicy};
+use crate::{
+    rate::{Rate, RateOver},
+    retry::RetryPolicy,
+};
 
 /// Default `max_priority` of a classic queue.
 pub const DEFAULT_MAX_PRIORITY: u8 = 10;
@@ -110,8 +113,10 @@ pub struct QueueConfig {
     pub ack_timeout: Option<Duration>,
     /// Maximum number of deferrals before a job is dead-lettered. Default: `None`, no limit.
     pub max_deferrals: Option<u32>,
-    /// Maximum rate at which each worker starts jobs of this queue. Default: `None`, no limit.
+    /// Maximum rate at which jobs of this queue start. Default: `None`, no limit.
     pub rate: Option<Rate>,
+    /// The workers whose starts count towards `rate`. Default: each worker separately.
+    pub rate_over: RateOver,
     /// Retry policy for jobs without their own. Default: no retries.
     pub retry: RetryPolicy,
     /// Name of an old queue that this queue replaces. Workers consume both while the old queue exists.
@@ -140,6 +145,7 @@ impl QueueConfig {
             ack_timeout: None,
             max_deferrals: None,
             rate: None,
+            rate_over: RateOver::EachWorker,
             retry: RetryPolicy::none(),
             drains: None,
             shards: None,
@@ -205,11 +211,23 @@ impl QueueConfig {
         Self { max_deferrals: Some(max), ..self }
     }
 
-    /// Sets the maximum rate at which each worker starts jobs. The quota of 100 ms may start in one burst.
+    /// Sets the maximum rate at which jobs start. The quota of 100 ms may start in one burst.
     /// Default: no limit.
     #[must_use]
     pub fn rate(self, rate: Rate) -> Self {
         Self { rate: Some(rate), ..self }
+    }
+
+    /// Sets whether the [`rate`](Self::rate()) applies to each worker or to all workers together. Default: each
+    /// worker.
+    #[must_use]
+    pub fn rate_over(self, rate_over: RateOver) -> Self {
+        Self { rate_over, ..self }
+    }
+
+    /// Returns the rate if all workers share it, otherwise `None`.
+    pub(crate) fn shared_rate(&self) -> Option<Rate> {
+        self.rate.filter(|_| self.rate_over == RateOver::AllWorkers)
     }
 
     /// Sets the retry policy for jobs without their own. Default: no retries.
@@ -267,6 +285,7 @@ mod tests {
             .dead_letter_expired(true)
             .max_deferrals(7)
             .rate("100/m".parse().unwrap())
+            .rate_over(RateOver::AllWorkers)
             .retry(RetryPolicy::exponential(4));
         let text = serde_json::to_string(&config).unwrap();
         assert!(text.contains(r#""message_ttl":"1s 500ms""#), "{text}");

@@ -19,8 +19,21 @@ use tokio::time::Instant;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Rate {
-    count: NonZeroU32,
-    seconds: u64,
+    pub(crate) count: NonZeroU32,
+    pub(crate) seconds: u64,
+}
+
+/// The workers whose starts count towards a queue's [`rate`](crate::QueueConfig::rate()).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RateOver {
+    /// Each worker may start jobs at the whole rate.
+    #[default]
+    #[serde(rename = "each worker")]
+    EachWorker,
+    /// All workers of the queue share the rate.
+    #[serde(rename = "all workers")]
+    AllWorkers,
 }
 
 impl Rate {
@@ -40,7 +53,7 @@ impl Rate {
     }
 
     /// Returns the time that `count` jobs take at this rate.
-    fn duration_of(self, count: usize) -> Duration {
+    pub(crate) fn duration_of(self, count: usize) -> Duration {
         Duration::from_secs(self.seconds).mul_f64(count as f64 / f64::from(self.count.get()))
     }
 }

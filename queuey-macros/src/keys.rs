@@ -332,15 +332,15 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         | "redelivery_limit"
         | "dead_letter_expired"
         | "ack_timeout"
-        | "rate"
+        | "rate_over"
         | "drains" => "`#[queue(…)]`",
-        "retry" | "max_deferrals" => "`#[job(…)]` or `#[queue(…)]`",
+        "retry" | "max_deferrals" | "rate" => "`#[job(…)]` or `#[queue(…)]`",
         "max_attempts" | "backoff" | "delay" | "delays" | "base" | "factor" | "jitter" | "give_up_after" => {
             "`retry(…)`"
         }
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
         "concurrency" | "batch" | "within" => "`#[handler(…)]`",
-        "queue" | "every" | "cron" | "zone" | "missed" | "catch_up" => "`#[job(…)]`",
+        "queue" | "every" | "cron" | "zone" | "missed" | "catch_up" | "rate_by" => "`#[job(…)]`",
         _ => return None,
     })
 }

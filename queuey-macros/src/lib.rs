@@ -64,7 +64,8 @@ use syn::DeriveInput;
 /// | `shards = 8` | no order | number of shards of a quorum queue whose jobs run in order per `key` |
 /// | `on_retry = "overtake"` | `"wait"` | lets later jobs of a key run while a job waits for its retry |
 /// | `drains_shards = 4` | none | former number of shards, whose jobs run first |
-/// | `rate = "100/s"` | no limit | limit on job starts in each worker: `/s`, `/m` or `/h` |
+/// | `rate = "100/s"` | no limit | limit on job starts: `/s`, `/m` or `/h` |
+/// | `rate_over = "all workers"` | `"each worker"` | the workers whose starts count towards `rate` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
 ///
@@ -151,6 +152,8 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
+/// | `rate = "10/m"` | no limit | limit on starts of this job type, over all workers |
+/// | `rate_by = customer` | none | field with `Display`; `rate` applies to each of its values |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |

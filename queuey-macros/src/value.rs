@@ -68,6 +68,12 @@ impl<'a> Value<'a> {
         })
     }
 
+    /// Reads the text of a valid rate.
+    pub(crate) fn rate(&self) -> syn::Result<String> {
+        let expected = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
+        self.text(expected, |text| queuey_syntax::rate::parse(&text).and(Some(text)))
+    }
+
     pub(crate) fn boolean(&self) -> syn::Result<bool> {
         self.convert("`true` or `false`", |literal| match literal {
             Lit::Bool(flag) => Some(flag.value),

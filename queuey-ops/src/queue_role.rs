@@ -13,15 +13,20 @@ pub(crate) enum QueueRole {
     Hold,
     /// Stores the state of schedules.
     Schedules,
+    /// Carries the permits of shared rates.
+    Permits,
     /// Acts as a lock, so that only one scan reads a queue at a time: `q.scan`.
     Scan,
 }
 
 /// Returns the queue that `name` belongs to, and the role of `name`. `None` if it has no known suffix.
 pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'a str, QueueRole)> {
-    for (suffix, role) in
-        [(dead_suffix, QueueRole::Dead), (".cron", QueueRole::Schedules), (".scan", QueueRole::Scan)]
-    {
+    for (suffix, role) in [
+        (dead_suffix, QueueRole::Dead),
+        (".cron", QueueRole::Schedules),
+        (".rate-permits", QueueRole::Permits),
+        (".scan", QueueRole::Scan),
+    ] {
         if let Some(owner) = name.strip_suffix(suffix).filter(|owner| !owner.is_empty()) {
             return Some((owner, role));
         }
@@ -83,6 +88,7 @@ mod tests {
             ("app.mails.deferred.1000", Some(("app.mails", QueueRole::Hold))),
             ("app.mails.delay.07", Some(("app.mails", QueueRole::Hold))),
             ("app.mails.cron", Some(("app.mails", QueueRole::Schedules))),
+            ("app.mails.rate-permits", Some(("app.mails", QueueRole::Permits))),
             ("app.deferred.soon", None),
             (".dead", None),
             ("app.mails.7", None),

@@ -13,6 +13,7 @@ use queuey_core::{
     backend::ShardTransport,
     control::Joining,
     operate::Operate,
+    permits::PermitTransport,
     recurring::{Listing, Seated, TakingSeat},
 };
 use tokio::sync::OnceCell;
@@ -23,6 +24,7 @@ mod declare;
 mod batch;
 mod health;
 mod operate;
+mod permits;
 mod shards;
 
 use crate::{
@@ -355,6 +357,10 @@ impl Backend for RabbitMqBackend {
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
         Some(Box::new(self as Arc<dyn Operate>))
+    }
+
+    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
+        Some(self)
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

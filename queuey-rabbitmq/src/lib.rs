@@ -21,6 +21,7 @@ mod delivery;
 mod consumer;
 mod schedules;
 mod control;
+mod permits;
 mod replies;
 mod browse;
 mod backend;

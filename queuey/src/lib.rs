@@ -74,16 +74,16 @@ pub use queuey_core::{
     DeliveryStream, EnqueueOptions, Envelope, EnvelopeError, Error, Fatal, FnDeadLetterHook, FnHandler,
     Health, Jitter, Job, JobContext, JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY,
     Malformed, MemoryBackend, Next, OnRetry, Origin, Pause, Place, Producer, QueueConfig, QueueKind,
-    QueueName, QueueSet, QueueSets, Rate, Reconnecting, Result, RetryDecision, RetryPolicy, RunReport,
-    SameSet, SettleError, Settlement, State, Stats, TraceContext, Worker, WorkerBuilder, WorkerHandle,
-    WorkerHealth,
+    QueueName, QueueSet, QueueSets, Rate, RateOver, Reconnecting, Result, RetryDecision, RetryPolicy,
+    RunReport, SameSet, SettleError, Settlement, State, Stats, TraceContext, Worker, WorkerBuilder,
+    WorkerHandle, WorkerHealth,
 };
 pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use queuey_core::{
     Chain, NextJob, Question, Unanswered,
     backend::{Continuation, Inbox},
 };
-pub use queuey_core::{control, observe, operate, propagator, recurring};
+pub use queuey_core::{control, observe, operate, permits, propagator, recurring};
 pub use queuey_macros::{Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{

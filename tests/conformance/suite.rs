@@ -101,6 +101,11 @@ macro_rules! suite {
                 new_shards_start_when_the_former_shards_are_empty,
                 a_key_without_shards_and_a_long_retry_are_refused,
             }
+            cases::rates {
+                workers_share_the_rate_of_a_queue,
+                a_key_at_its_rate_spends_nothing_and_lets_other_keys_pass,
+                the_rate_of_a_job_holds_through_a_restart_of_all_workers,
+            }
             cases::deploys {
                 a_job_this_worker_does_not_know_is_kept,
                 a_payload_of_another_release_runs_or_is_kept_undamaged,

@@ -93,6 +93,9 @@ mod performance {}
 #[doc = include_str!("../../docs/rabbitmq.md")]
 mod rabbitmq {}
 
+#[doc = include_str!("../../docs/rate-limits.md")]
+mod rate_limits {}
+
 #[doc = include_str!("../../docs/recurring.md")]
 mod recurring {}
 

@@ -10,6 +10,7 @@ mod log;
 mod queues;
 mod running;
 mod scraped;
+mod starts;
 mod world;
 
 use std::{
@@ -26,6 +27,7 @@ pub use log::{Captured, captured, captured_at, line_that_shows};
 pub use queues::{configure, default_kind, set_default_kind, unique};
 pub use running::Running;
 pub use scraped::Scraped;
+pub use starts::{Starts, shared_rate};
 pub use world::{DeadBody, Operator, World};
 
 /// Returns true if `QUEUEY_TEST_LONG` is set, which selects the long variants of tests.

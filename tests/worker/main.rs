@@ -22,6 +22,7 @@ mod order;
 mod pausing;
 mod probes;
 mod random_shutdowns;
+mod rates;
 mod recurring;
 mod requeues;
 mod subscribing;

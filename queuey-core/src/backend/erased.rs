@@ -14,6 +14,7 @@ use crate::{
     control_log::Joining,
     envelope::Envelope,
     error::Result,
+    permits::PermitTransport,
     queue::QueueConfig,
     recurring::{Listing, TakingSeat},
 };
@@ -133,6 +134,10 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
         self.0.clone().operator()
+    }
+
+    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
+        self.0.permit_transport()
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

@@ -19,6 +19,7 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result},
     operate::Operate,
+    permits::PermitTransport,
     queue::{QueueConfig, QueueName, QueueSuffixes, validate_queues},
     recurring::{Listing, TakingSeat},
 };
@@ -26,6 +27,7 @@ use crate::{
 mod delay;
 mod schedule_queue;
 mod control;
+mod permits;
 mod body;
 mod dead_letters;
 mod queue;
@@ -84,6 +86,7 @@ struct Shared {
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
+    permits: permits::PermitQueues,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Cancellation>,
 }
@@ -346,6 +349,10 @@ impl Backend for MemoryBackend {
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
         Some(Box::new(self as Arc<dyn Operate>))
+    }
+
+    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
+        Some(&self.0.permits)
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

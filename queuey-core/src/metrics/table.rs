@@ -131,6 +131,10 @@ table! { |has_handler|
     ShardBlocked = "queuey_shard_blocked", Flag, [], "1 if waiting jobs fill the prefetch of a shard, otherwise 0" {
         ShardBlocked { is_blocked, .. } => is_blocked, [];
     }
+    RateLimited = "queuey_rate_limited_total", Count("{wait}"), ["reason"],
+    "Waits for a rate that all workers share" {
+        RateLimited { reason, .. } => 1, [reason];
+    }
     Up = "queuey_connection_up", Flag, ["role"], "1 if connected to the broker, otherwise 0; no queue label" {
         Connection { role, state: Up { .. } } => 1, [role.as_str()];
         Connection { role, state: Down { .. } | Closed } => 0, [role.as_str()];

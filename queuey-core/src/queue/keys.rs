@@ -3,7 +3,12 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{OnRetry, QueueConfig, QueueKind};
-use crate::{config_keys::config_keys, duration::ConfigDuration, rate::Rate, retry::RetryPolicy};
+use crate::{
+    config_keys::config_keys,
+    duration::ConfigDuration,
+    rate::{Rate, RateOver},
+    retry::RetryPolicy,
+};
 
 config_keys! {
     "the keys of a queue",
@@ -20,6 +25,7 @@ config_keys! {
         ack_timeout: Option<ConfigDuration>,
         max_deferrals: Option<u32>,
         rate: Option<Rate>,
+        rate_over: Option<RateOver>,
         retry: Option<RetryPolicy>,
         drains: Option<String>,
         shards: Option<u16>,
@@ -49,6 +55,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
             ack_timeout: keys.ack_timeout.map(|key| key.0),
             max_deferrals: keys.max_deferrals,
             rate: keys.rate,
+            rate_over: keys.rate_over.unwrap_or_default(),
             retry: keys.retry.unwrap_or_default(),
             drains: keys.drains,
             shards: keys.shards,
@@ -74,6 +81,7 @@ impl Serialize for QueueConfig {
             ack_timeout: config.ack_timeout.map(ConfigDuration),
             max_deferrals: config.max_deferrals,
             rate: config.rate,
+            rate_over: Some(config.rate_over).filter(|over| *over != RateOver::EachWorker),
             retry: Some(config.retry),
             drains: config.drains,
             shards: config.shards,

@@ -5,7 +5,10 @@ use std::{collections::HashMap, time::Duration};
 use queuey_syntax::queue::{companion_role, shard_owner};
 
 use super::{QueueConfig, QueueKind};
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    rate::RateOver,
+};
 
 /// Maximum `x-message-ttl` that queuey accepts: 2^32 - 1 ms.
 const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);
@@ -37,6 +40,9 @@ impl QueueConfig {
                 );
             }
             validate_name(old, suffixes).map_err(|why| format!("`drains`: {why}"))?;
+        }
+        if self.rate_over == RateOver::AllWorkers && self.rate.is_none() {
+            return Err("`rate_over` needs a `rate`".to_owned());
         }
         if self.prefetch == 0 {
             return Err("a prefetch of 0 would mean no limit; use 1 to 65535".to_owned());
@@ -167,6 +173,7 @@ mod tests {
             (QueueConfig::new("amq.q"), "amq."),
             (QueueConfig::new("q".repeat(236)), "235 is the maximum"),
             (QueueConfig::new("q").prefetch(0), "prefetch"),
+            (QueueConfig::new("q").rate_over(RateOver::AllWorkers), "needs a `rate`"),
             (QueueConfig::new("q").message_ttl(Duration::ZERO), "message_ttl"),
             (QueueConfig::new("q").message_ttl(hour * 24 * 50), "message_ttl"),
             (QueueConfig::new("q").ack_timeout(hour), "ack_timeout"),

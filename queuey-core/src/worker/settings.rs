@@ -120,6 +120,12 @@ impl ConsumedQueue {
         self.notify(&Observation::Delivered { queue: self.name, late });
     }
 
+    /// Returns `true` if the queue or one of its handlers has a rate that all workers share.
+    pub(crate) fn needs_permits(&self, registry: &Registry) -> bool {
+        self.config.shared_rate().is_some()
+            || registry.iter().any(|handler| handler.queue == self.name && handler.rate.is_some())
+    }
+
     /// Returns the maximum time that a delivery may wait in the backlog: half of the ack timeout.
     pub(crate) fn max_pending_time(&self) -> Duration {
         self.config.ack_timeout.map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout.min(FAR_FUTURE)) / 2

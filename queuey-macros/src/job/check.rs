@@ -1,8 +1,11 @@
 //! Validation of job types and their keys.
 
-use syn::{Attribute, Data, Fields, ext::IdentExt};
+use syn::{Attribute, Data, Fields, Member, ext::IdentExt};
 
-use crate::{errors::Errors, keys::reject_attribute};
+use crate::{
+    errors::Errors,
+    keys::{Key, reject_attribute},
+};
 
 use super::parse::Job;
 
@@ -15,7 +18,11 @@ impl Job<'_> {
             self.check_queue(errors);
         }
         self.check_name(errors);
-        self.check_key(errors);
+        self.check_field("key", &self.key, errors);
+        self.check_field("rate_by", &self.rate_by, errors);
+        if self.rate.is_absent() && !self.unknown.may_be_misspelled("rate") {
+            errors.push_if(self.rate_by.span_if(|_| true), "`rate_by` needs a rate: add `rate = \"10/m\"`");
+        }
         self.schedules.iter().for_each(|schedule| schedule.check(errors));
         if let Some(retry) = self.retry.given() {
             retry.value.check(retry.key, errors);
@@ -69,15 +76,17 @@ impl Job<'_> {
         }
     }
 
-    /// Rejects a `key` that names no field of a struct.
-    fn check_key(&self, errors: &mut Errors) {
-        let Some(key) = self.key.given() else { return };
+    /// Rejects a key that names no field of a struct.
+    fn check_field(&self, name: &str, key: &Key<Member>, errors: &mut Errors) {
+        let Some(key) = key.given() else { return };
         let Data::Struct(data) = &self.item.data else {
-            return errors
-                .push_at(key.span, "`key` needs a struct: wrap the enum, or implement `Job` by hand");
+            return errors.push_at(
+                key.span,
+                format!("`{name}` needs a struct: wrap the enum, or implement `Job` by hand"),
+            );
         };
         if data.fields.members().all(|field| field != key.value) {
-            errors.push_at(key.span, format!("`key`: `{}` has no such field", self.item.ident.unraw()));
+            errors.push_at(key.span, format!("`{name}`: `{}` has no such field", self.item.ident.unraw()));
         }
     }
 

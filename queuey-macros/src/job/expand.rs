@@ -75,6 +75,7 @@ impl Job<'_> {
             (quote!(retry_policy), quote!(RetryPolicy), self.retry.value().map(|retry| retry.expand(rt))),
             (quote!(timeout), quote!(Duration), self.timeout.value().map(|limit| rt.duration_expr(*limit))),
             (quote!(max_deferrals), quote!(u32), self.max_deferrals.value().map(|limit| quote!(#limit))),
+            (quote!(job_rate), quote!(Rate), self.rate.value().map(|rate| quote!(#rt::rate(#rate)))),
         ];
         let methods = methods.into_iter().filter_map(|(name, output, value)| {
             value.map(|value| quote!(fn #name() -> #rt::Option<#rt::#output> { #rt::Option::Some(#value) }))
@@ -82,7 +83,11 @@ impl Job<'_> {
         let key = self.key.value().map(|field| {
     quote!(fn order_key(__job: &Self) -> #rt::Option<#rt::String> { #rt::order_key(&__job.#field) })
 });
-        methods.chain(key).collect()
+        let rate_key = self.rate_by.value().map(|field| {
+            let key = quote!(#rt::order_key(&__job.#field));
+            quote!(fn job_rate_key(__job: &Self) -> #rt::Option<#rt::String> { #key })
+        });
+        methods.chain(key).chain(rate_key).collect()
     }
 
     /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at

@@ -27,6 +27,9 @@ fn each_mistake_is_one_error() {
     for (source, wanted) in [
         ("struct J;", "job `J` has no queue: add `#[job(queue = AppQueues::Emails)]`"),
         ("#[job] struct J;", "job `J` has no queue"),
+        ("#[job(queue = Q::A, rate = 5)] struct J;", "a rate such as"),
+        ("#[job(queue = Q::A, rate_by = a)] struct J { a: u8 }", "`rate_by` needs a rate"),
+        ("#[job(queue = Q::A, rate = \"1/s\", rate_by = b)] struct J { a: u8 }", "has no such field"),
         ("#[job(name = \"j\")] struct r#type;", "job `type` has no queue"),
         ("#[job(que = Q::A)] struct J;", "unknown key `que`: did you mean `queue`?"),
         ("#[job(\"mails\")] struct J;", "expected a key"),

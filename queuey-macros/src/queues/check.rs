@@ -19,6 +19,12 @@ impl QueueSet<'_> {
             queue.check_variant(errors);
             queue.check_kind(errors);
             queue.check_ttl(errors);
+            if queue.rate.is_absent() && !queue.unknown.may_be_misspelled("rate") {
+                errors.push_if(
+                    queue.rate_over.span_if(|_| true),
+                    "`rate_over` needs a rate: add `rate = \"100/s\"`",
+                );
+            }
             queue.check_shards(errors);
             if let Some(retry) = queue.retry.given() {
                 retry.value.check(retry.key, errors);

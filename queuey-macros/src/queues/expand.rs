@@ -60,6 +60,11 @@ impl Queue<'_> {
         let ack_timeout = rt.duration_call("ack_timeout", &self.ack_timeout);
         let max_deferrals = self.max_deferrals.value().map(|limit| quote!(.max_deferrals(#limit)));
         let rate = self.rate.value().map(|rate| quote!(.rate(#rt::rate(#rate))));
+        let rate_over = self
+            .rate_over
+            .value()
+            .map(|over| rt.variant("RateOver", over))
+            .map(|over| quote!(.rate_over(#over)));
         let retry = self.retry.value().map(|retry| retry.expand(rt)).map(|policy| quote!(.retry(#policy)));
         let shards = self.shards.value().map(|count| quote!(.shards(#count)));
         let drains_shards = self.drains_shards.value().map(|count| quote!(.drains_shards(#count)));
@@ -71,7 +76,7 @@ impl Queue<'_> {
         quote! {
             #rt::QueueConfig::new(#name)
                 #kind #prefetch #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
-                #ack_timeout #max_deferrals #rate #retry
+                #ack_timeout #max_deferrals #rate #rate_over #retry
                 #shards #drains_shards #on_retry
         }
     }

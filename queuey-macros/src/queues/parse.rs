@@ -1,6 +1,6 @@
 //! Parsing of `#[queues(…)]` and `#[queue(…)]` attributes.
 
-use queuey_syntax::{queue::MAX_SHARDS, rate};
+use queuey_syntax::queue::MAX_SHARDS;
 use syn::{Data, DeriveInput, Path, Variant};
 
 use crate::{
@@ -34,6 +34,7 @@ pub(super) struct Queue<'a> {
     pub(super) ack_timeout: Key<Millis>,
     pub(super) max_deferrals: Key<u32>,
     pub(super) rate: Key<String>,
+    pub(super) rate_over: Key<&'static str>,
     pub(super) retry: Key<Retry>,
     pub(super) drains: Key<String>,
     pub(super) shards: Key<u16>,
@@ -41,8 +42,6 @@ pub(super) struct Queue<'a> {
     pub(super) on_retry: Key<&'static str>,
     pub(super) unknown: UnknownKeys,
 }
-
-const EXPECTED_RATE: &str = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
 
 impl<'a> QueueSet<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
@@ -75,8 +74,8 @@ impl<'a> Queue<'a> {
             dead_letter_expired: keys.take("dead_letter_expired", |value| value.boolean()),
             ack_timeout: keys.take("ack_timeout", duration::read),
             max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
-            rate: keys
-                .take("rate", |value| value.text(EXPECTED_RATE, |text| rate::parse(&text).and(Some(text)))),
+            rate: keys.take("rate", |value| value.rate()),
+            rate_over: keys.take("rate_over", |value| value.one_of(&["each worker", "all workers"])),
             retry: keys.take_list("retry", Retry::parse),
             drains: keys.take("drains", |value| value.string()),
             shards: keys.take("shards", |value| value.integer_in(1..=MAX_SHARDS)),

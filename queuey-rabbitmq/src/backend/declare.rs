@@ -39,7 +39,7 @@ impl Shared {
     }
 
     /// Creates the helper that declares `configs` on `connection`. Sends nothing to the broker.
-    fn startup_declare<'a>(
+    pub(super) fn startup_declare<'a>(
         &'a self,
         connection: &'a ConnectionHandle,
         configs: &'a [QueueConfig],

@@ -6,7 +6,10 @@ use lapin::{
     options::QueueDeclareOptions,
     types::{AMQPValue, FieldTable, ShortString},
 };
-use queuey_core::{QueueConfig, QueueKind, Result, backend::shard_state_name, operate::Difference};
+use queuey_core::{
+    QueueConfig, QueueKind, Result, backend::shard_state_name, operate::Difference,
+    permits::PERMIT_QUEUE_SUFFIX,
+};
 
 use super::names::{dead_queue_name, deferred_queue_name, delay_level_name, schedule_queue_name};
 use crate::{
@@ -249,6 +252,15 @@ pub(crate) fn shard_specs(config: &QueueConfig, options: &RabbitMqOptions) -> Re
         specs.extend([state, shard].map(|spec| spec.with(ARG_DELIVERY_LIMIT, unlimited())));
     }
     Ok(specs)
+}
+
+/// Time without consumers after which the broker deletes a permit queue: twice the longest period of a rate.
+const PERMIT_QUEUE_EXPIRY: Duration = Duration::from_secs(2 * 60 * 60);
+
+/// Returns the spec of a permit queue, which elects a leader and stores records as a schedule queue does.
+pub(crate) fn permit_queue_spec(config: &QueueConfig) -> Result<QueueSpec> {
+    let name = short_name(&format!("{}{PERMIT_QUEUE_SUFFIX}", config.name))?;
+    Ok(QueueSpec { name, ..schedule_queue_spec(config)? }.with(ARG_EXPIRES, millis(PERMIT_QUEUE_EXPIRY)))
 }
 
 /// Approximate size limit of a control log: a few thousand messages, each with the full control state.

@@ -11,6 +11,7 @@
 //!   Each level is a permanent exchange and quorum queue that delay jobs by 2^level seconds.
 //! - `q.cron` exists if `q` has schedules. It stores their last firings, which the leading worker holds
 //!   unacknowledged.
+//! - `q.rate-permits` exists if workers share a rate on `q`. It carries their requests to the leading worker.
 //! - `prefix.control` is the stream of control messages for all workers.
 //!
 //! Tools can use the functions of this module to compute the same names as the backend.
@@ -45,7 +46,7 @@ pub use names::{
 
 pub(crate) use arguments::{
     DEFAULT_ACK_TIMEOUT, QueueSpec, consumer_timeout, hold_queue_spec, job_consumer_arguments,
-    schedule_consumer_arguments,
+    permit_queue_spec, schedule_consumer_arguments,
 };
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,

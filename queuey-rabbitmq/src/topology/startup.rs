@@ -9,8 +9,9 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use super::{
+    arguments::permit_queue_spec,
     declare::{MAX_CONCURRENT_DECLARES, ensure_none_missing},
-    queue_declare::DeclareError,
+    queue_declare::{DeclareError, declare_queue, local_refusal},
     registry::Topology,
 };
 use crate::{
@@ -83,6 +84,24 @@ impl StartupDeclare<'_> {
             let live = self.connection.ready().await?;
             let declared = self.declare_each(&live, |topology, live, config| async move {
                 topology.declare_schedules(&live.channels, &config).await
+            });
+            Ok(declared.await.map(drop))
+        })
+        .await
+    }
+
+    /// Declares the permit queue of each queue. It expires, so it is declared in every topology mode.
+    ///
+    /// # Errors
+    ///
+    /// The first refusal, a lost connection or a timeout.
+    pub(crate) async fn declare_permits(&self) -> Result<()> {
+        self.with_timeout(async {
+            let live = self.connection.ready().await?;
+            let declared = self.declare_each(&live, |_, live, config| async move {
+                let spec = permit_queue_spec(&config).map_err(local_refusal)?;
+                let channel = live.channel().await.map_err(DeclareError::Lost)?;
+                declare_queue(&channel, &spec).await
             });
             Ok(declared.await.map(drop))
         })

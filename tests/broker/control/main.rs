@@ -4,6 +4,7 @@
 
 mod broker;
 mod command_line;
+mod rates;
 mod scene;
 
 use std::{

@@ -14,7 +14,7 @@ use lapin::{
 };
 use queuey::{
     Backend, BoxFuture, DeliveryStream, Envelope, Health, Inbox, QueueConfig, RabbitMqBackend,
-    RabbitMqOptions, Result, topology,
+    RabbitMqOptions, Result, permits::PermitTransport, topology,
 };
 
 use queuey_tests::{DeadBody, Operator, World};
@@ -44,7 +44,7 @@ pub async fn clean_up(world: &World, url: &str) {
         let channel = connection.create_channel().await.expect("a channel");
         let holds = HOLDS.iter().map(|ms| topology::deferred_queue_name(&queue, ".deferred", *ms));
         let dead = topology::dead_queue_name(&queue, ".dead");
-        for name in holds.chain([dead, queue.clone()]) {
+        for name in holds.chain([dead, format!("{queue}.rate-permits"), queue.clone()]) {
             let _ = channel.queue_delete(name.into(), QueueDeleteOptions::default()).await;
         }
         // A dropped channel closes in the background, which would race with the close of its connection.
@@ -131,6 +131,10 @@ impl Backend for Recorded {
         body: Vec<u8>,
     ) -> BoxFuture<'a, Result<bool>> {
         self.backend.publish_reply(address, job_id, body)
+    }
+
+    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
+        self.backend.permit_transport()
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

@@ -110,10 +110,15 @@ impl<T> Backlog<T> {
     }
 
     pub(crate) fn push(&mut self, arrival: Arrival, item: T) {
+        self.insert(Entry { sequence: self.next_sequence, arrival, item });
+        self.next_sequence += 1;
+    }
+
+    /// Adds a new entry, or returns a removed entry to its position in its lane. A suspect always goes last.
+    pub(crate) fn insert(&mut self, entry: Entry<T>) {
+        let arrival = entry.arrival;
         self.next_overdue =
             Some(self.next_overdue.map_or(arrival.overdue_at, |from| from.min(arrival.overdue_at)));
-        let entry = Entry { sequence: self.next_sequence, arrival, item };
-        self.next_sequence += 1;
         let queue = &mut self.queues[arrival.queue];
         if arrival.poison_risk == PoisonRisk::Suspect {
             queue.suspect_count += 1;
@@ -125,9 +130,12 @@ impl<T> Backlog<T> {
         let Arrival { limit_index, goes_first, priority, poison_risk, .. } = arrival;
         let batch_role = arrival.batch_role();
         self.has_batches |= batch_role.is_some();
-        queue
-            .lane(Lane { limit_index, batch_role, rank: (goes_first, priority), poison_risk })
-            .push_back(entry);
+        let lane = queue.lane(Lane { limit_index, batch_role, rank: (goes_first, priority), poison_risk });
+        if entry.sequence == self.next_sequence {
+            lane.push_back(entry);
+        } else {
+            lane.insert(lane.partition_point(|other| other.sequence < entry.sequence), entry);
+        }
     }
 
     /// Removes the next ordinary job that is first in its lane and that `may_start` accepts. Skips paused

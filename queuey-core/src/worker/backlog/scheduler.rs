@@ -211,13 +211,14 @@ impl<T> Scheduler<T> {
 
     /// Returns the next delivery to start with its slot, or `None` if nothing may start now. Drops the lost
     /// deliveries that it comes across, because the broker redelivers them.
-    pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(T, Slot)> {
+    pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(Entry<T>, Slot)> {
         self.backlog.expire_throttles(now);
         self.backlog.expire_batch_waits(now);
         while self.running < self.concurrency {
             let (entry, mode) = self.choose(now)?;
             if !is_lost(&entry.item) {
-                return Some((entry.item, self.acquire(&entry.arrival, mode)));
+                let slot = self.acquire(&entry.arrival, mode);
+                return Some((entry, slot));
             }
         }
         None

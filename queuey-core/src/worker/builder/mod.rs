@@ -26,6 +26,7 @@ use crate::{
 mod warnings;
 mod bounds;
 mod batches;
+mod rates;
 mod prepare;
 mod options;
 

@@ -4,7 +4,10 @@ use crate::{
     backend::Backend,
     error::{Error, Result},
     queue::QueueConfig,
-    worker::{handlers::registry::Registry, schedules::table::QueueSchedules, settings::ConsumedQueue},
+    worker::{
+        builder::rates::prepare_rates, handlers::registry::Registry, schedules::table::QueueSchedules,
+        settings::ConsumedQueue,
+    },
 };
 
 /// Declares the queues, and prepares the broker for their schedules and delayed jobs.
@@ -23,6 +26,7 @@ pub(super) async fn prepare_broker(
         return Err(Error::InvalidQueue { name: ordered.name.clone(), why });
     }
     backend.declare(&configs).await?;
+    prepare_rates(backend, queues, registry).await?;
     if !schedules.is_empty() {
         let scheduled: Vec<_> = schedules.iter().map(|one| configs[one.queue].clone()).collect();
         backend.prepare_schedules(&scheduled).await?;

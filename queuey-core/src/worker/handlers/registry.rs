@@ -14,6 +14,7 @@ use crate::{
     job_error::JobResult,
     observe::Observers,
     queue::QueueSet,
+    rate::Rate,
     retry::RetryPolicy,
 };
 
@@ -39,6 +40,8 @@ pub(crate) struct RegisteredHandler {
     pub(crate) policy: RetryPolicy,
     pub(crate) timeout: Option<Duration>,
     pub(crate) max_deferrals: Option<u32>,
+    /// Rate of the job type over all workers. `None` if the job type has no rate.
+    pub(crate) rate: Option<(Rate, ReadRateKey)>,
     /// Maximum number of this handler's jobs that run at once. `None` if only the worker's limit applies.
     pub(crate) concurrency: Option<usize>,
     /// Index of `concurrency` in [`Registry::limits`].
@@ -61,6 +64,9 @@ pub(crate) struct RegisteredBatch {
 /// Function that calls a batch handler with jobs that the same handler has decoded.
 pub(crate) type BatchCall =
     Box<dyn Fn(JobBatch<Box<dyn DecodedJob>>) -> BoxFuture<'static, JobResult> + Send + Sync>;
+
+/// Function that decodes a payload and returns its [`Job::job_rate_key`].
+pub(crate) type ReadRateKey = fn(&RawValue) -> serde_json::Result<Option<String>>;
 
 impl Registry {
     /// Builds the registry. A second handler for a job is skipped and reported in `errors`.
@@ -109,6 +115,7 @@ impl RegisteredHandler {
     /// later.
     pub(crate) fn new<H: JobHandler>(handler: H, origin: Origin) -> Self {
         let queue = H::Job::QUEUE.config();
+        let read_key: ReadRateKey = |payload| Ok(H::Job::job_rate_key(&serde_json::from_str(payload.get())?));
         RegisteredHandler {
             job: H::Job::NAME,
             queue: H::Job::QUEUE.name(),
@@ -117,6 +124,7 @@ impl RegisteredHandler {
             policy: H::Job::retry_policy().unwrap_or(queue.retry),
             timeout: handler.timeout().or_else(H::Job::timeout),
             max_deferrals: H::Job::max_deferrals().or(queue.max_deferrals),
+            rate: H::Job::job_rate().map(|rate| (rate, read_key)),
             concurrency: handler.concurrency(),
             limit_index: None,
             batch: None,

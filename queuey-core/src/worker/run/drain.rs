@@ -21,6 +21,7 @@ impl Executor {
     /// Requeues the whole backlog in background tasks.
     pub(crate) fn requeue_pending(&mut self) {
         self.isolation_gate = None;
+        self.withdraw_claims();
         for group in self.scheduler.backlog.clear() {
             self.requeue_tasks.requeue_all(group);
         }
@@ -105,6 +106,7 @@ impl Drop for Executor {
     /// to tasks that handlers have spawned.
     fn drop(&mut self) {
         self.shared.shutdown.cancel();
+        self.withdraw_claims();
         for (runner, job) in self.assigned() {
             runner.abort();
             let Some(RunningAttempt { delivery, started_at, .. }) = runner.in_flight.attempt().take() else {

@@ -30,6 +30,7 @@ use crate::{
         receive::Received,
         report::RunReport,
         run::{
+            claims::Claims,
             mailbox::Mailbox,
             pipeline::{Disposition, IsolationGate, Progress},
             requeue::RequeueTasks,
@@ -46,8 +47,9 @@ use crate::{
 pub(crate) struct Executor {
     pub(super) shared: Arc<WorkerShared>,
     pub(super) scheduler: Scheduler<Pending>,
-    /// Limiter of job starts by queue index. `None` for a queue without a `rate`.
-    rate_limiters: Vec<Option<RateLimiter>>,
+    /// Limiter of job starts by queue index. `None` for a queue without a `rate` for each worker.
+    pub(super) rate_limiters: Vec<Option<RateLimiter>>,
+    pub(super) claims: Claims,
     own_requeues: OwnRequeues,
     /// Reports of the runners, each with its key in `runners`.
     pub(super) progress: Arc<Mailbox<(usize, Progress)>>,
@@ -78,8 +80,12 @@ impl Executor {
         });
         let limiter = |rate| RateLimiter::with_burst(rate, Instant::now());
         Executor {
-            rate_limiters: queues.iter().map(|queue| queue.config.rate.map(limiter)).collect(),
+            rate_limiters: queues
+                .iter()
+                .map(|queue| queue.config.rate.filter(|_| queue.config.shared_rate().is_none()).map(limiter))
+                .collect(),
             scheduler: Scheduler::new(*concurrency, registry.limits(), properties.collect()),
+            claims: Claims::default(),
             own_requeues: OwnRequeues::default(),
             progress: Arc::new(Mailbox::new()),
             progress_buffer: Vec::new(),
@@ -159,9 +165,14 @@ impl Executor {
         let now = Instant::now();
         self.shared.health.liveness.record_heartbeat(now);
         self.process_progress(now);
-        while let Some(((execution, permit), slot)) =
+        while let Some((entry, slot)) =
             self.scheduler.next(now, |pending| notify_if_lost(&self.shared, pending))
         {
+            if self.needs_permit(&entry.item.0) {
+                self.claim(entry, slot);
+                continue;
+            }
+            let (execution, permit) = entry.item;
             if execution.admission == Admission::Run {
                 self.apply_rate_limit(execution.queue, now);
             }
@@ -170,6 +181,7 @@ impl Executor {
                 Some(_) => self.start_call((execution, permit), slot, now),
             }
         }
+        self.claims.request(now);
         self.record_waiting();
     }
 
@@ -223,7 +235,7 @@ impl Executor {
     }
 
     /// Passes a job with its own slot to a runner.
-    fn start(&mut self, execution: Execution, permit: PrefetchPermit, slot: Slot) {
+    pub(super) fn start(&mut self, execution: Execution, permit: PrefetchPermit, slot: Slot) {
         let envelope = execution.delivery.envelope();
         let queue_name = self.shared.settings.queues[execution.queue].name;
         if slot.mode == StartMode::WaitTimedOut {
@@ -278,11 +290,12 @@ impl Executor {
         }
     }
 
-    /// Waits for a runner's report, a finished background task or the scheduler's deadline, and handles the
-    /// deadline.
+    /// Waits for permits, a runner's report, a finished background task or the scheduler's deadline. Handles
+    /// the permits and the deadline.
     pub(crate) async fn wait_for_progress(&mut self) {
         tokio::select! {
             biased;
+            (queue, reply) = self.claims.next_reply() => self.on_reply(queue, reply),
             () = self.progress.readable() => {}
             Some(_) = self.side_tasks.join_next() => {}
             Some(()) = self.requeue_tasks.join_next() => {}

@@ -158,6 +158,22 @@ pub(crate) async fn republish_unstarted(
     apply_verdict(&context, delivery, verdict).await;
 }
 
+/// Defers a job that is above its rate. The job keeps its counters and its priority.
+pub(crate) async fn defer_unstarted(
+    shared: &WorkerShared,
+    queue: usize,
+    delivery: Box<dyn Delivery>,
+    delay: Duration,
+) {
+    let mut next = delivery.envelope().clone();
+    (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(&*delivery), None);
+    let job_type = next.job_type.clone();
+    let verdict =
+        Verdict { settlement: Settlement::Defer { next, delay }, reason: "its rate is used up".to_owned() };
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    apply_verdict(&context, delivery, verdict).await;
+}
+
 /// Republishes a delivery that arrived after its queue was paused, or reports a malformed message.
 pub(crate) async fn republish_received(
     shared: &WorkerShared,

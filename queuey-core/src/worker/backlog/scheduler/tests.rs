@@ -201,7 +201,7 @@ impl Model {
     }
 
     fn start_all(&mut self) {
-        while let Some((item, slot)) = self.scheduler.next(self.now, |job| job.lost.get()) {
+        while let Some((Entry { item, .. }, slot)) = self.scheduler.next(self.now, |job| job.lost.get()) {
             self.check(&item, &slot);
             self.waiting.retain(|job| job.number != item.number);
             self.running.push((slot, item));
@@ -366,7 +366,7 @@ proptest! {
             model.arrive(Arrival { job_id, queue: *queue, limit_index: *limit_index, priority: 0, poison_risk, needs_republish: false, goes_first: false, batching: None, overdue_at }, false);
         }
         let mut order = Vec::new();
-        while let Some((item, slot)) = model.scheduler.next(model.now, |_| false) {
+        while let Some((Entry { item, .. }, slot)) = model.scheduler.next(model.now, |_| false) {
             order.push(item.arrival.queue);
             model.scheduler.on_released(slot);
         }
@@ -497,7 +497,7 @@ fn a_suspect_gets_its_turn_on_a_throttled_queue() {
     }
     let starts = (0..50).map(|round| {
         let now = start + pause * round;
-        let (item, slot) = scheduler.next(now, |_| false).expect("nothing runs");
+        let (Entry { item, .. }, slot) = scheduler.next(now, |_| false).expect("nothing runs");
         scheduler.backlog.throttle(0, now + pause);
         assert!(scheduler.next(now, |_| false).is_none());
         scheduler.on_released(slot);

@@ -1,0 +1,43 @@
+//! Checks and broker setup for the rates that all workers share.
+
+use crate::{
+    backend::Backend,
+    error::{Error, Result},
+    worker::{handlers::registry::Registry, settings::ConsumedQueue},
+};
+
+/// Declares the permit queues. Fails if a shared rate can't work with its queue, handlers or backend.
+pub(super) async fn prepare_rates(
+    backend: &dyn Backend,
+    queues: &[ConsumedQueue],
+    registry: &Registry,
+) -> Result<()> {
+    let mut configs = Vec::new();
+    for queue in queues.iter().filter(|queue| queue.needs_permits(registry)) {
+        if let Some(why) = find_conflict(queue, registry) {
+            return Err(Error::InvalidQueue { name: queue.name.to_owned(), why });
+        }
+        configs.push(queue.config.clone());
+    }
+    let Some(first) = configs.first() else { return Ok(()) };
+    let Some(transport) = backend.permit_transport() else {
+        let why = "this backend does not support rates over all workers".to_owned();
+        return Err(Error::InvalidQueue { name: first.name.clone(), why });
+    };
+    transport.prepare_permits(&configs).await
+}
+
+/// Describes the first handler of a queue that conflicts with a shared rate, if any.
+fn find_conflict(queue: &ConsumedQueue, registry: &Registry) -> Option<String> {
+    registry.iter().filter(|handler| handler.queue == queue.name).find_map(|handler| {
+        let why =
+            if handler.batch.is_some() && (handler.rate.is_some() || queue.config.shared_rate().is_some()) {
+                "has a batch handler, which can't share a rate with other workers; use a rate for each worker"
+            } else if handler.rate.is_some() && queue.config.shards.is_some() {
+                "has a `rate`, so its waiting jobs would block their shard; set the rate on the queue"
+            } else {
+                return None;
+            };
+        Some(format!("job `{}` {why}", handler.job))
+    })
+}

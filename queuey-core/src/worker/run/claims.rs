@@ -1,0 +1,113 @@
+//! Jobs that have a slot and wait for the leader's permit.
+//!
+//! A worker requests permits only for jobs that can start at once, so an idle or busy worker takes nothing
+//! from the other workers. Each queue has at most one request in flight.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
+use uuid::Uuid;
+
+use crate::{
+    backend::Backend,
+    permits::{
+        message::{KeyLimit, LEASE, Message, Reply, Request},
+        task::PermitTask,
+    },
+    rate::Rate,
+    worker::{
+        backlog::{queues::Entry, scheduler::Slot},
+        delivery::Pending,
+        run::timer::Timer,
+        settings::Settings,
+    },
+};
+
+/// Maximum number of messages per queue that wait in each direction.
+const MAX_BUFFERED_MESSAGES: usize = 16;
+
+/// A job that needs a permit.
+pub(super) struct Claim {
+    pub(super) entry: Entry<Pending>,
+    pub(super) slot: Slot,
+    /// `None` if only the queue's rate applies.
+    pub(super) limit: Option<KeyLimit>,
+}
+
+/// The claims of all queues. Empty in a worker without shared rates.
+#[derive(Default)]
+pub(super) struct Claims {
+    pub(super) queues: BTreeMap<usize, QueueClaims>,
+    replies: Option<mpsc::Receiver<(usize, Reply)>>,
+    timer: Timer,
+    tasks: JoinSet<()>,
+}
+
+/// The claims of one queue.
+pub(super) struct QueueClaims {
+    /// Shared rate of the queue. `None` if only jobs have limits.
+    pub(super) rate: Option<Rate>,
+    /// Claims in the order of their start. The request in flight covers a prefix.
+    pub(super) waiting: Vec<Claim>,
+    /// Id of the request in flight, and the end of its lease.
+    pub(super) in_flight: Option<(Uuid, Instant)>,
+    /// Number of consecutive requests without a reply in time.
+    pub(super) timeouts: u32,
+    messages: mpsc::Sender<Message>,
+}
+
+impl Claims {
+    /// Spawns a task for each queue with a shared rate. The tasks are aborted on drop.
+    pub(super) fn connect(backend: &Arc<dyn Backend>, settings: &Settings) -> Self {
+        let mut claims = Claims::default();
+        let (replies, receiver) = mpsc::channel(MAX_BUFFERED_MESSAGES * settings.queues.len().max(1));
+        let queues = settings.queues.iter().enumerate();
+        for (queue, consumed) in queues.filter(|(_, queue)| queue.needs_permits(&settings.registry)) {
+            let (messages, outbox) = mpsc::channel(MAX_BUFFERED_MESSAGES);
+            let (backend, config, rate) =
+                (backend.clone(), consumed.config.clone(), consumed.config.shared_rate());
+            claims.queues.insert(
+                queue,
+                QueueClaims { rate, waiting: Vec::new(), in_flight: None, timeouts: 0, messages },
+            );
+            let task = PermitTask { queue, messages: outbox, replies: replies.clone() };
+            claims.tasks.spawn(async move {
+                if let Some(transport) = backend.permit_transport() {
+                    task.run(transport, &config).await;
+                }
+            });
+        }
+        claims.replies = (!claims.queues.is_empty()).then_some(receiver);
+        claims
+    }
+
+    /// Requests permits for the waiting claims. After a timeout, makes empty requests until a leader replies.
+    pub(super) fn request(&mut self, now: Instant) {
+        for queue in self.queues.values_mut() {
+            if queue.in_flight.is_none() && (queue.timeouts > 0 || !queue.waiting.is_empty()) {
+                let (id, jobs) = (Uuid::now_v7(), queue.waiting.iter().map(|claim| claim.limit).collect());
+                queue.in_flight = Some((id, now + LEASE));
+                queue.publish(Message::Request(Request { id, rate: queue.rate, jobs }));
+            }
+        }
+    }
+
+    /// Waits for a reply, and returns it with its queue's index. The reply is `None` after a timeout.
+    pub(super) async fn next_reply(&mut self) -> (usize, Option<Reply>) {
+        let Some(replies) = &mut self.replies else { return std::future::pending().await };
+        let leases = self.queues.iter().filter_map(|(index, queue)| Some((queue.in_flight?.1, *index)));
+        let (deadline, queue) = leases.min().unzip();
+        tokio::select! {
+            biased;
+            Some((queue, reply)) = replies.recv() => (queue, Some(reply)),
+            () = self.timer.sleep_until(deadline) => (queue.unwrap_or_default(), None),
+        }
+    }
+}
+
+impl QueueClaims {
+    /// Publishes a message, or drops it if the buffer is full. The lease covers a lost request or report.
+    pub(super) fn publish(&self, message: Message) {
+        let _ = self.messages.try_send(message);
+    }
+}
