@@ -20,6 +20,7 @@ mod retry;
 mod stalled;
 mod sweeps;
 mod start_up;
+mod cancellations;
 mod in_place;
 #[cfg(feature = "batches")]
 mod batches;

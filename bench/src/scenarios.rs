@@ -3,8 +3,8 @@
 use anyhow::Result;
 
 use crate::{
-    arguments::Known, broker::Broker, consume, enqueue, in_place, knobs, measure::Effort, memory, observed,
-    retry, round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
+    arguments::Known, broker::Broker, cancellations, consume, enqueue, in_place, knobs, measure::Effort,
+    memory, observed, retry, round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
 };
 
 /// A named benchmark.
@@ -44,6 +44,7 @@ pub(crate) const SCENARIOS: [Scenario;
         OnABroker(stalled::beside_a_stalled_queue),
     ),
     scenario("start-up", "a worker on 200 queues", OnABroker(start_up::on_many_queues)),
+    long("cancellations", "a worker that reads a million of them", OnABroker(cancellations::start_up)),
     #[cfg(feature = "batches")]
     long("batches", "100,000 rows into SQLite, 500 at a time", OnABroker(crate::batches::into_sqlite)),
     long("knobs", "settings beside the defaults", OnABroker(knobs::each_beside_the_defaults)),

@@ -174,6 +174,11 @@ fn deferral_comes_back_ahead_of_the_backlog() {
 }
 
 #[test]
+fn cancelling_leaves_one_reminder() {
+    assert_eq!(run("cancelling"), ["reminder for order 18", "2 cancelled"]);
+}
+
+#[test]
 fn pausing_keeps_the_jobs_of_one_queue() {
     assert_eq!(
         run("pausing"),

@@ -4,6 +4,7 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::{
+    cancel::CancelArgs,
     dead::arguments::DeadArgs,
     exit::EXIT_CODES_HELP,
     options::GlobalOptions,
@@ -32,6 +33,8 @@ pub(crate) enum Command {
     /// Pauses, resumes, inspects, moves and deletes queues
     #[command(subcommand)]
     Queue(QueueCommand),
+    /// Cancels jobs by id or by tag
+    Cancel(CancelArgs),
     /// Lists the workers with their queues and running jobs
     Workers(WorkersArgs),
     /// Controls a single worker

@@ -60,13 +60,21 @@ pub(crate) async fn join_for_queue(
     queue: &str,
     control: &ControlLogArg,
 ) -> Result<Fleet, Failure> {
+    Ok(Fleet::join(backend, &log_for_queue(backend, queue, control).await?, &operator_name()).await?)
+}
+
+/// Returns the control log given by `--log`, or by default the control log of `queue`.
+pub(crate) async fn log_for_queue(
+    backend: &Arc<RabbitMqBackend>,
+    queue: &str,
+    control: &ControlLogArg,
+) -> Result<String, Failure> {
     let log = match &control.log {
         Some(log) => Some(log.clone()),
         None => Fleet::log_of(&**backend, queue).await?,
     };
     let why = "it has no control log: its workers need `WorkerBuilder::control(true)`, and must have been started once";
-    let log = log.ok_or_else(|| Failure::new(Exit::Failed, format!("{queue}: {why}")))?;
-    Ok(Fleet::join(backend, &log, &operator_name()).await?)
+    log.ok_or_else(|| Failure::new(Exit::Failed, format!("{queue}: {why}")))
 }
 
 /// Joins control logs and returns the name and [`Fleet`] of each. Uses `--log` if given, otherwise the log of
@@ -81,6 +89,20 @@ pub(crate) async fn join_all(
     if let Some(queue) = queue {
         return Ok(vec![(String::new(), join_for_queue(backend, queue, control).await?)]);
     }
+    let mut fleets = Vec::new();
+    for log in find_logs(context, backend, control).await? {
+        let fleet = Fleet::join(backend, &log, &operator_name()).await?;
+        fleets.push((log, fleet));
+    }
+    Ok(fleets)
+}
+
+/// Returns the control logs that [`join_all`] uses without a queue. Fails if there is none.
+pub(crate) async fn find_logs(
+    context: &Context,
+    backend: &Arc<RabbitMqBackend>,
+    control: &ControlLogArg,
+) -> Result<BTreeSet<String>, Failure> {
     let mut logs: BTreeSet<String> = control.log.iter().cloned().collect();
     if logs.is_empty() {
         for queue in &context.known_queues {
@@ -94,12 +116,7 @@ pub(crate) async fn join_all(
         let why = "no control log found: start the workers with `WorkerBuilder::control(true)`";
         return Err(Failure::new(Exit::Failed, why));
     }
-    let mut fleets = Vec::new();
-    for log in logs {
-        let fleet = Fleet::join(backend, &log, &operator_name()).await?;
-        fleets.push((log, fleet));
-    }
-    Ok(fleets)
+    Ok(logs)
 }
 
 /// Lists the control logs over the management API.

@@ -24,6 +24,7 @@ mod fleet;
 mod dead;
 mod queue;
 mod workers;
+mod cancel;
 mod stats;
 mod topology;
 mod schedules;
@@ -81,6 +82,7 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>) -> Result<Exit, 
     let result = match arguments.command {
         Command::Dead(dead) => dead::run(*dead, &context).await,
         Command::Queue(command) => queue::run(command, &context).await,
+        Command::Cancel(args) => unless_interrupted(cancel::run(&args, &context)).await,
         Command::Workers(args) => workers::list(&args, &context).await,
         Command::Worker(command) => unless_interrupted(workers::run(command, &context)).await,
         Command::Stats(args) => stats::run(&args, &context).await,

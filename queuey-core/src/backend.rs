@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use crate::{
     BoxFuture,
+    cancel_log::transport::CancelStreams,
     control_log::Joining,
     envelope::Envelope,
     error::{Error, Result},
@@ -225,6 +226,11 @@ pub trait Backend: Send + Sync + 'static {
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         let _ = log;
         Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
+    }
+
+    /// Returns the streams that store cancellations. With the default, `None`, jobs can't be cancelled.
+    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
+        None
     }
 
     /// Returns true if the marker queue `{queue}.paused` exists. Workers without a control log pause `queue`

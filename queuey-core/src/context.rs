@@ -91,6 +91,9 @@ pub enum Cancelled {
     Lost,
     /// The run has ended. Only code that outlives the handler, such as a spawned task, sees this reason.
     Ended,
+    /// The job was [cancelled](crate::Producer::cancel). The worker discards the job in place of a retry, a
+    /// deferral or a requeue. All other results have their usual effect.
+    Requested,
 }
 
 /// The signals behind [`JobContext::cancelled`].
@@ -106,7 +109,7 @@ pub(crate) struct CancelSignals {
 
 /// The worker's side of one run of a job: the events that cancel the run, and the place for its output.
 pub(crate) trait CancelSource: Send + Sync {
-    /// Resolves when the run with this number ends, its delivery is lost, or the worker shuts down.
+    /// Resolves when the run with this number ends, is cancelled or is lost, or the worker shuts down.
     fn cancelled(&self, run: u64) -> BoxFuture<'_, Cancelled>;
 
     /// Calls `access` with the envelope and the output of the run with this number, unless the run has ended.
@@ -322,6 +325,7 @@ impl JobContext {
     /// The future resolves when:
     ///
     /// - the worker shuts down
+    /// - the job is [cancelled](crate::Producer::cancel)
     /// - a tenth of the timeout remains, or one second if that is less
     /// - the delivery is lost, so that the broker will redeliver the job
     /// - the run has ended, which lets tasks that the handler spawned stop too

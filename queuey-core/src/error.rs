@@ -121,6 +121,9 @@ pub enum Error {
         /// The queues that the worker consumes.
         consumed: String,
     },
+    /// A cancellation was refused for this reason. No job was cancelled.
+    #[error("cannot cancel: {0}")]
+    CannotCancel(String),
     /// A change to the control state of all workers conflicted with a concurrent change, and was not applied.
     #[error("the change conflicts with a concurrent change by {} and was not applied: check the current state and try again", if .by.is_empty() { "another client" } else { .by })]
     Overtaken {

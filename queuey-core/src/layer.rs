@@ -5,7 +5,9 @@
 
 use std::{fmt, future::Future, sync::Arc};
 
-use crate::{BoxFuture, context::JobContext, dead_letter::DeadLetter, job_error::JobResult};
+use crate::{
+    BoxFuture, context::JobContext, dead_letter::DeadLetter, envelope::Envelope, job_error::JobResult,
+};
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
 ///
@@ -36,6 +38,13 @@ pub trait Layer: Send + Sync + 'static {
     /// default.
     fn before_dead_letter(&self, dead: &DeadLetter) -> impl Future<Output = ()> + Send {
         let _ = dead;
+        async {}
+    }
+
+    /// Runs before the worker discards a [cancelled](crate::Producer::cancel) job, even if the job never
+    /// reached [`call`](Self::call). It has a time limit of 30 s. Does nothing by default.
+    fn before_cancel(&self, job: &Envelope) -> impl Future<Output = ()> + Send {
+        let _ = job;
         async {}
     }
 
@@ -96,6 +105,7 @@ impl fmt::Debug for Next {
 pub(crate) trait ErasedLayer: Send + Sync {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult>;
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
+    fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()>;
     fn name(&self) -> Option<&'static str>;
 }
 
@@ -106,6 +116,10 @@ impl<L: Layer> ErasedLayer for L {
 
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()> {
         Box::pin(self.before_dead_letter(dead))
+    }
+
+    fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()> {
+        Box::pin(self.before_cancel(job))
     }
 
     fn name(&self) -> Option<&'static str> {

@@ -104,6 +104,11 @@ pub enum Observation<'a> {
         /// Maximum number of concurrent jobs.
         slots: usize,
     },
+    /// A worker has read its cancel log, or has failed to.
+    CancelLog {
+        /// False while the worker has no subscription to the log.
+        is_readable: bool,
+    },
     /// A worker stopped.
     Stopped {
         /// Maximum number of concurrent jobs.

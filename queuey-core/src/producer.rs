@@ -18,6 +18,7 @@ use crate::{
 mod options;
 mod publisher;
 mod batch;
+mod cancel;
 mod chain;
 mod ask;
 

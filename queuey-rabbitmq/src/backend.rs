@@ -11,6 +11,7 @@ use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
     backend::Inbox,
     backend::ShardTransport,
+    cancel::CancelStreams,
     control::Joining,
     operate::Operate,
     permits::PermitTransport,
@@ -23,6 +24,7 @@ use uuid::Uuid;
 mod declare;
 mod batch;
 mod health;
+mod cancel;
 mod operate;
 mod permits;
 mod shards;
@@ -329,6 +331,10 @@ impl Backend for RabbitMqBackend {
             )
             .await
         }))
+    }
+
+    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
+        Some(Arc::new(cancel::Streams(self.clone())))
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
-use queuey_core::{DeadLetter, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next};
+use queuey_core::{DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next};
 use sqlx::{Pool, Transaction};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -147,6 +147,19 @@ impl<DB: Database> Once<DB> {
         result
     }
 
+    /// Releases the unique key of a dead letter or a cancelled job, if the job has one.
+    async fn release_unique(&self, job: &Envelope) {
+        let Some(name) = job.metadata.get(UNIQUE_METADATA) else { return };
+        let job_id = job.job_id;
+        let release =
+            || async { release_for_job::<DB>(&mut *self.pool.acquire().await?, name, job_id).await };
+        // The worker ends this loop at the time limit of a hook.
+        while let Err(error) = within(STORE_TIMEOUT, release()).await {
+            warn!(%job_id, %error, "cannot release the job's unique key; retrying");
+            sleep(self.pause()).await;
+        }
+    }
+
     fn pause(&self) -> Duration {
         MAX_PAUSE.min(self.lease / 10)
     }
@@ -192,15 +205,11 @@ impl<DB: Database> Layer for Once<DB> {
     }
 
     async fn before_dead_letter(&self, dead: &DeadLetter) {
-        let Some(name) = dead.envelope.metadata.get(UNIQUE_METADATA) else { return };
-        let job_id = dead.envelope.job_id;
-        let release =
-            || async { release_for_job::<DB>(&mut *self.pool.acquire().await?, name, job_id).await };
-        // The worker ends this loop at the time limit of a hook.
-        while let Err(error) = within(STORE_TIMEOUT, release()).await {
-            warn!(%job_id, %error, "cannot release the unique key of a dead letter; retrying");
-            sleep(self.pause()).await;
-        }
+        self.release_unique(&dead.envelope).await;
+    }
+
+    async fn before_cancel(&self, job: &Envelope) {
+        self.release_unique(job).await;
     }
 
     fn layer_name(&self) -> Option<&'static str> {

@@ -83,7 +83,7 @@ pub use queuey_core::{
     Chain, NextJob, Question, Unanswered,
     backend::{Continuation, Inbox},
 };
-pub use queuey_core::{control, observe, operate, permits, propagator, recurring};
+pub use queuey_core::{cancel, control, observe, operate, permits, propagator, recurring};
 pub use queuey_macros::{Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{

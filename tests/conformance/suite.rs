@@ -106,6 +106,16 @@ macro_rules! suite {
                 a_key_at_its_rate_spends_nothing_and_lets_other_keys_pass,
                 the_rate_of_a_job_holds_through_a_restart_of_all_workers,
             }
+            cases::cancel {
+                a_later_worker_discards_jobs_by_id_and_tag,
+                running_jobs_stop_and_prefetched_jobs_never_start,
+                a_job_that_would_outlast_its_cancellation_is_refused,
+                cancelled_jobs_use_none_of_the_rate,
+                a_batch_runs_without_its_cancelled_jobs,
+                a_chain_ends_at_its_cancelled_job,
+                the_asker_learns_of_a_cancellation,
+                a_cancelled_retry_frees_its_order_key,
+            }
             cases::deploys {
                 a_job_this_worker_does_not_know_is_kept,
                 a_payload_of_another_release_runs_or_is_kept_undamaged,

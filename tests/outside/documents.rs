@@ -9,6 +9,9 @@ mod alerts {}
 #[doc = include_str!("../../docs/batches.md")]
 mod batches {}
 
+#[doc = include_str!("../../docs/cancelling.md")]
+mod cancelling {}
+
 #[doc = include_str!("../../docs/cli.md")]
 mod cli {}
 

@@ -28,10 +28,10 @@ impl Running {
         self.handle.stats()
     }
 
-    /// Returns the number of succeeded, discarded and dead-lettered jobs.
+    /// Returns the number of succeeded, discarded, cancelled and dead-lettered jobs.
     pub fn ended(&self) -> u64 {
         let stats = self.stats();
-        stats.succeeded + stats.discarded + stats.dead_total()
+        stats.succeeded + stats.discarded + stats.cancelled + stats.dead_total()
     }
 
     /// Waits until [`ended`](Self::ended) reaches `jobs`.

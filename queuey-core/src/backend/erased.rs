@@ -11,6 +11,7 @@ use uuid::Uuid;
 use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
+    cancel_log::transport::CancelStreams,
     control_log::Joining,
     envelope::Envelope,
     error::Result,
@@ -109,6 +110,10 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         self.0.join_control(log)
+    }
+
+    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
+        self.0.cancel_streams()
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {

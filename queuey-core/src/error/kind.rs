@@ -20,6 +20,7 @@ impl Error {
             Error::NotConnected => "not_connected",
             Error::NotConsumed { .. } => "not_consumed",
             Error::Overtaken { .. } => "overtaken",
+            Error::CannotCancel(_) => "cannot_cancel",
             Error::GaveUp { .. } => "gave_up",
             Error::Blocked { .. } => "blocked",
             Error::TooLarge { .. } => "too_large",

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
+    cancel_log::transport::CancelStreams,
     cancellation::Cancellation,
     control_log::Joining,
     envelope::Envelope,
@@ -27,6 +28,7 @@ use crate::{
 mod delay;
 mod schedule_queue;
 mod control;
+mod cancel;
 mod permits;
 mod body;
 mod dead_letters;
@@ -86,6 +88,7 @@ struct Shared {
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
+    cancel_streams: cancel::StreamMap,
     permits: permits::PermitQueues,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Cancellation>,
@@ -345,6 +348,11 @@ impl Backend for MemoryBackend {
 
     fn publish_reply<'a>(&'a self, _: &'a str, job_id: Uuid, body: Vec<u8>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move { check_size(body.len()).map(|()| self.0.inbox.deliver(job_id, body)) })
+    }
+
+    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
+        let (streams, closed) = (self.0.cancel_streams.clone(), self.0.closed.clone());
+        Some(Arc::new(cancel::MemoryStreams { streams, closed }))
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

@@ -135,6 +135,10 @@ table! { |has_handler|
     "Waits for a rate that all workers share" {
         RateLimited { reason, .. } => 1, [reason];
     }
+    CancelLog = "queuey_cancel_log_readable", Flag, [],
+    "1 if the worker can read its cancel log, otherwise 0; no queue label" {
+        CancelLog { is_readable } => is_readable, [];
+    }
     Up = "queuey_connection_up", Flag, ["role"], "1 if connected to the broker, otherwise 0; no queue label" {
         Connection { role, state: Up { .. } } => 1, [role.as_str()];
         Connection { role, state: Down { .. } | Closed } => 0, [role.as_str()];

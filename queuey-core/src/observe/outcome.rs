@@ -24,6 +24,8 @@ pub enum JobOutcome {
     Lost,
     /// The run was aborted at the shutdown deadline, and the job was requeued.
     Aborted,
+    /// The job was discarded because it was [cancelled](crate::Producer::cancel).
+    Cancelled,
 }
 
 impl JobOutcome {
@@ -39,12 +41,13 @@ impl JobOutcome {
             Self::Redelivered => "redelivered",
             Self::Lost => "lost",
             Self::Aborted => "aborted",
+            Self::Cancelled => "cancelled",
         }
     }
 
     /// Returns true if the job will not run again.
     pub const fn is_final(self) -> bool {
-        matches!(self, Self::Succeeded | Self::Discarded | Self::Dead(_))
+        matches!(self, Self::Succeeded | Self::Discarded | Self::Cancelled | Self::Dead(_))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 use crate::{
+    cancel_log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
     envelope::Envelope,
     error::{Error, Result},
@@ -91,6 +92,11 @@ impl EnqueueOptions {
         self
     }
 
+    /// Adds a tag for [`cancel_tag`](crate::Producer::cancel_tag), as the metadata key `queuey.tag.{tag}`.
+    pub fn tag(self, tag: impl AsRef<str>) -> Self {
+        self.metadata(format!("{TAG_PREFIX}{}", tag.as_ref()), "")
+    }
+
     /// Sets the job's id, to repeat an enqueue whose outcome is unknown. Default: a new UUIDv7.
     pub fn job_id(self, id: Uuid) -> Self {
         Self { job_id: Some(id), ..self }
@@ -102,11 +108,19 @@ impl EnqueueOptions {
     ///
     /// The errors of [`Envelope::new`], and [`Error::InvalidOption`].
     pub fn into_envelope<J: Job>(self, job: &J) -> Result<(Envelope, Duration)> {
-        let (envelope, delay) = match self.apply(job) {
+        let own_id = self.job_id;
+        let (mut envelope, delay) = match self.apply(job) {
             (envelope, PublishMode::Now) => (envelope?, Duration::ZERO),
             (envelope, PublishMode::After(delay) | PublishMode::Deferred(delay)) => (envelope?, delay),
         };
         envelope.check()?;
+        if let Some(due_at_ms) = envelope.due_at_ms.filter(|_| delay > MAX_CANCEL_DELAY) {
+            if envelope.metadata.keys().any(|key| key.starts_with(TAG_PREFIX)) {
+                let why = "a delay of more than 390 days could outlast a cancellation; remove the tag";
+                return Err(Error::InvalidOption { job_type: envelope.job_type, why: why.to_owned() });
+            }
+            envelope.job_id = own_id.unwrap_or_else(|| id_with_due_time(due_at_ms));
+        }
         Ok((envelope, delay))
     }
 

@@ -13,7 +13,10 @@ use crate::{
     backend::Delivery,
     cancellation::Cancellation,
     context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
-    worker::{backlog::redelivery::Admission, handlers::batch::BatchPermit, prefetch::PrefetchPermit},
+    worker::{
+        backlog::redelivery::Admission, cancel::state::Cancellations, handlers::batch::BatchPermit,
+        prefetch::PrefetchPermit,
+    },
 };
 
 /// A delivery with the decisions that the executor made on its arrival.
@@ -37,6 +40,7 @@ pub(crate) type Pending = (Execution, PrefetchPermit);
 /// that takes the delivery settles it.
 pub(crate) struct InFlight {
     shutdown: Arc<Cancellation>,
+    cancellations: Option<Arc<Cancellations>>,
     attempt: Mutex<Option<RunningAttempt>>,
     batch_permit: Mutex<Option<BatchPermit>>,
     /// Number of the runner's attempts that have ended. A context that outlives its job has a lower number.
@@ -55,9 +59,10 @@ pub(crate) struct RunningAttempt {
 }
 
 impl InFlight {
-    pub(crate) fn new(shutdown: Arc<Cancellation>) -> Self {
+    pub(crate) fn new(shutdown: Arc<Cancellation>, cancellations: Option<Arc<Cancellations>>) -> Self {
         InFlight {
             shutdown,
+            cancellations,
             attempt: Mutex::new(None),
             batch_permit: Mutex::new(None),
             ended: AtomicU64::new(0),
@@ -78,6 +83,21 @@ impl InFlight {
     /// Returns the cancellation signals for the attempt that starts next.
     pub(crate) fn signals(self: &Arc<Self>) -> CancelSignals {
         CancelSignals::new(self.clone(), self.ended.load(SeqCst))
+    }
+
+    /// Waits until the job of the run with this number is cancelled. Returns `None` without a cancel log.
+    async fn cancel_requested(&self, run: u64) -> Option<()> {
+        let known = self.cancellations.as_ref()?;
+        let is_cancelled = |attempt: &RunningAttempt| {
+            self.ended.load(SeqCst) == run && known.contains(attempt.delivery.envelope())
+        };
+        loop {
+            let extended = known.extended();
+            if self.attempt().as_ref().is_some_and(is_cancelled) {
+                return Some(());
+            }
+            extended.await;
+        }
     }
 
     /// Records that the attempt has ended or was aborted, and wakes the tasks that wait for that.
@@ -108,6 +128,7 @@ impl CancelSource for InFlight {
             tokio::select! {
                 biased;
                 () = ended => Cancelled::Ended,
+                Some(()) = self.cancel_requested(run) => Cancelled::Requested,
                 () = self.shutdown.cancelled() => Cancelled::Shutdown,
                 Some(()) = lost => Cancelled::Lost,
             }

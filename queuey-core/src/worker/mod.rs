@@ -18,6 +18,7 @@ use crate::{
     queue::QueueSet,
     retry::RetryPolicy,
     worker::{
+        cancel::follower::spawn_follower,
         control::listener::spawn_listener,
         health::{
             heartbeat::{RunGuard, next_heartbeat},
@@ -35,6 +36,7 @@ mod log;
 mod panic;
 mod report;
 mod stats;
+mod cancel;
 mod order_status;
 mod handlers;
 mod settings;
@@ -235,6 +237,9 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
         Some(control) => Some(spawn_listener(backend, control).await),
         None => None,
     };
+    let cancellations = shared.settings.cancellations.as_ref();
+    let _follower =
+        spawn_follower(backend, cancellations, &shared.settings.observers, &shared.shutdown).await;
     let mut reconciler =
         PauseReconciler::begin(shared.settings.clone(), shared.pauses.clone(), &mut executor);
     let opened = tokio::select! {

@@ -3,7 +3,10 @@
 
 use std::{
     path::PathBuf,
-    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -11,11 +14,13 @@ use crate::{
     backend::Delivery,
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
+    envelope::Envelope,
     layer::Layers,
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
     queue::{QueueConfig, QueueKind},
     worker::{
+        cancel::state::Cancellations,
         handlers::registry::Registry,
         order_status::OrderStatus,
         stats::{Counters, Stats, snapshot},
@@ -38,6 +43,8 @@ pub(crate) struct Settings {
     pub(crate) find_queue: fn(&str) -> Option<QueueConfig>,
     pub(crate) registry: Registry,
     pub(crate) layers: Layers,
+    /// `None` if the worker has no cancel log.
+    pub(crate) cancellations: Option<Arc<Cancellations>>,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,
     /// Observers of the worker as a whole.
     pub(crate) observers: Observers,
@@ -51,6 +58,13 @@ pub(crate) struct Settings {
     pub(crate) shutdown_timeout: Duration,
     /// True if the worker closes the backend after its run.
     pub(crate) close_backend: bool,
+}
+
+impl Settings {
+    /// Returns `true` if the worker knows a cancellation of the job.
+    pub(crate) fn is_cancelled(&self, job: &Envelope) -> bool {
+        self.cancellations.as_ref().is_some_and(|known| known.contains(job))
+    }
 }
 
 /// A queue this worker consumes.

@@ -50,6 +50,8 @@ pub struct Counts {
     pub deferred: u64,
     /// Jobs that their handler discarded.
     pub discarded: u64,
+    /// Jobs that were discarded because they were cancelled.
+    pub cancelled: u64,
     /// Dead letters, by cause.
     pub dead: BTreeMap<&'static str, u64>,
     /// Messages that could not be parsed as a job.
@@ -83,6 +85,7 @@ impl Counts {
         self.retried += other.retried;
         self.deferred += other.deferred;
         self.discarded += other.discarded;
+        self.cancelled += other.cancelled;
         self.malformed += other.malformed;
         self.requeued += other.requeued;
         self.redelivered += other.redelivered;
@@ -104,6 +107,7 @@ pub(crate) struct Counters {
     retried: AtomicU64,
     deferred: AtomicU64,
     discarded: AtomicU64,
+    cancelled: AtomicU64,
     malformed: AtomicU64,
     requeued: AtomicU64,
     redelivered: AtomicU64,
@@ -137,6 +141,7 @@ impl Counters {
             JobOutcome::Retried => &self.retried,
             JobOutcome::Deferred => &self.deferred,
             JobOutcome::Discarded => &self.discarded,
+            JobOutcome::Cancelled => &self.cancelled,
             JobOutcome::Dead(cause) => &self.dead[cause as usize],
             JobOutcome::Requeued | JobOutcome::Aborted => &self.requeued,
             JobOutcome::Redelivered => &self.redelivered,
@@ -157,6 +162,7 @@ impl Counters {
             retried: self.retried.load(Relaxed),
             deferred: self.deferred.load(Relaxed),
             discarded: self.discarded.load(Relaxed),
+            cancelled: self.cancelled.load(Relaxed),
             dead: dead.filter(|(_, count)| *count > 0).collect(),
             malformed: self.malformed.load(Relaxed),
             requeued: self.requeued.load(Relaxed),

@@ -13,6 +13,7 @@
 //!   unacknowledged.
 //! - `q.rate-permits` exists if workers share a rate on `q`. It carries their requests to the leading worker.
 //! - `prefix.control` is the stream of control messages for all workers.
+//! - `prefix.control.cancel` and `prefix.control.packs` are the streams of cancellations.
 //!
 //! Tools can use the functions of this module to compute the same names as the backend.
 
@@ -24,6 +25,7 @@ mod queue_declare;
 mod levels;
 mod registry;
 mod declare;
+mod cancel;
 mod compare;
 mod delay_permissions;
 mod startup;

@@ -17,7 +17,7 @@ queue_set!(Set { Work: |queue| queue.prefetch(2), Other });
 struct Task;
 
 /// Runs `queuey --json`. Returns the exit code, the parsed lines of stdout, and stderr.
-async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, String) {
+pub(crate) async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_command-line"));
     program.args(arguments).arg("--json").env_remove("AMQP_URL").env("QUEUEY_URL", url).stdin(Stdio::null());
     let output = spawn_blocking(move || program.output().unwrap()).await.unwrap();

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod broker;
+mod cancel;
 mod command_line;
 mod rates;
 mod scene;

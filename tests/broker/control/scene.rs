@@ -37,6 +37,9 @@ impl Place {
             admin.delete_all(queue.name(), &[Duration::from_secs(1), Duration::from_secs(600)]).await;
         }
         admin.delete(&log_of::<Q>()).await;
+        for stream in queuey::cancel::cancel_stream_names(&log_of::<Q>()) {
+            admin.delete(&stream).await;
+        }
     }
 }
 

@@ -24,6 +24,7 @@ on_each_database!(shared:
     competing_tasks_get_one_job_per_key_at_a_time,
     every_final_outcome_releases_only_the_jobs_own_key,
     a_key_ends_by_rollback_time_or_request,
+    a_cancelled_job_releases_its_key,
     a_missing_layer_is_an_error_in_either_order,
 );
 
@@ -157,4 +158,16 @@ async fn a_missing_layer_is_an_error_in_either_order<DB: Db>(store: Store<DB>) {
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "order", .. }]));
     drop(worker().layer(Once::new(store.pool.clone())).build().await.unwrap());
     assert!(matches!(enqueue(&store, 2, Unique::key(2)).await, Ok(Enqueued(_))));
+}
+
+async fn a_cancelled_job_releases_its_key<DB: Db>(store: Store<DB>) {
+    let (backend, id) = (memory().await, enqueue(&store, 0, Unique::key(0)).await.unwrap().id());
+    let worker = worker(backend.clone(), async |_, _| Ok(())).control(true);
+    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    Producer::<Work>::new_undeclared(backend.clone()).cancel(id).await.unwrap();
+    Relay::new(store.pool.clone(), backend).run_once().await.unwrap();
+    running.until_ended(1).await;
+    assert_eq!(running.stats().cancelled, 1);
+    assert!(matches!(enqueue(&store, 0, Unique::key(0)).await, Ok(Enqueued(_))));
+    running.stop().await;
 }

@@ -14,7 +14,11 @@ use lapin::{
 };
 use queuey::{
     Backend, BoxFuture, DeliveryStream, Envelope, Health, Inbox, QueueConfig, RabbitMqBackend,
-    RabbitMqOptions, Result, permits::PermitTransport, topology,
+    RabbitMqOptions, Result,
+    cancel::{CancelStreams, cancel_stream_names},
+    control::Joining,
+    permits::PermitTransport,
+    topology,
 };
 
 use queuey_tests::{DeadBody, Operator, World};
@@ -135,6 +139,20 @@ impl Backend for Recorded {
 
     fn permit_transport(&self) -> Option<&dyn PermitTransport> {
         self.backend.permit_transport()
+    }
+
+    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
+        self.backend.cancel_streams()
+    }
+
+    fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
+        let streams = cancel_stream_names(log).into_iter().chain([log.to_owned()]);
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner).extend(streams);
+        self.backend.prepare_control(log)
+    }
+
+    fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
+        self.backend.join_control(log)
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

@@ -1,6 +1,7 @@
 //! Production failure scenarios, tested through producer and worker.
 
 pub(crate) mod attempts;
+pub(crate) mod cancel;
 pub(crate) mod batches;
 pub(crate) mod deploys;
 pub(crate) mod chains;

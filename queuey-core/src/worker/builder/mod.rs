@@ -209,7 +209,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// Sets whether this worker follows the control messages of its queue set. Default: `false`.
     ///
     /// With control messages, `queuey queue pause` pauses a queue in all workers, and so does a job that hits
-    /// a [rate limit](crate::JobError::rate_limited).
+    /// a [rate limit](crate::JobError::rate_limited). The worker also discards
+    /// [cancelled](crate::Producer::cancel) jobs, for which it declares two more streams.
     ///
     /// The messages need a stream on the broker, named after the common prefix of the queues:
     /// `myapp.control`. If the stream can't be declared, the worker logs a warning. It then checks every ten

@@ -34,6 +34,7 @@ use crate::{
             prepare::prepare_broker,
             warnings::warn_of_risky_settings,
         },
+        cancel::follower::prepare_cancellations,
         control::control_log::ControlLog,
         handlers::{
             discovery::{discover, discoverable_origins},
@@ -182,12 +183,17 @@ impl WorkerOptions {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
+            let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
+                Some(log) => prepare_cancellations(&*backend, log).await,
+                None => None,
+            };
             let mut settings = Settings {
                 queues,
                 batch_queues: Vec::new(),
                 find_queue: set.find_queue,
                 registry,
                 layers: self.layers.into(),
+                cancellations,
                 dead_letter_hook: self.hook,
                 observers: self.observers,
                 propagation: self.propagation,

@@ -22,7 +22,7 @@ const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
 
 /// An unacknowledged delivery from a shard.
 pub(super) struct ShardJob {
-    delivery: Box<dyn Delivery>,
+    pub(super) delivery: Box<dyn Delivery>,
     pub(super) shard: Arc<ShardState>,
     pub(super) received_at: Instant,
     not_before_ms: Option<u64>,

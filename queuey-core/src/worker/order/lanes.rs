@@ -76,6 +76,15 @@ impl<T> Lanes<T> {
         }
     }
 
+    /// Makes the delayed jobs that match `is_due` due at `now`.
+    pub(super) fn end_delays(&mut self, now: Instant, is_due: impl Fn(&T) -> bool) {
+        let matching = self.delayed.iter().filter(|(_, keyed)| is_due(&keyed.job));
+        for (due, sequence) in matching.map(|(at, _)| *at).collect::<Vec<_>>() {
+            let job = self.delayed.remove(&(due, sequence));
+            self.delayed.extend(job.map(|job| ((now, sequence), job)));
+        }
+    }
+
     /// Returns the earliest due time, or `None` if no job is delayed.
     pub(super) fn next_due(&self) -> Option<Instant> {
         self.delayed.keys().next().map(|(due, _)| *due)

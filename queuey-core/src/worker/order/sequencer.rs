@@ -59,7 +59,9 @@ pub(crate) fn consume_shards(
         let queue = &settings.queues[queue];
         let (lanes, completions) = (Lanes::new(queue.config.on_retry), mpsc::unbounded_channel());
         let output = Some(output);
-        Sequencer { queue, transport, stop, output, completions, lanes, session: None }.run().await;
+        Sequencer { settings: &settings, queue, transport, stop, output, completions, lanes, session: None }
+            .run()
+            .await;
         drop(task_guard);
     });
     Some(Box::pin(stream::poll_fn(move |cx| {
@@ -69,6 +71,7 @@ pub(crate) fn consume_shards(
 }
 
 struct Sequencer<'a> {
+    settings: &'a Settings,
     queue: &'a ConsumedQueue,
     transport: Arc<dyn ShardTransport>,
     stop: CancellationToken,
@@ -155,6 +158,8 @@ impl Sequencer<'_> {
 
     /// Runs the periodic checks. Returns `None` if they find no reason to end the subscription.
     async fn check(&mut self) -> Option<End> {
+        // The worker discards a cancelled job, which frees its key.
+        self.lanes.end_delays(Instant::now(), |job| self.settings.is_cancelled(job.delivery.envelope()));
         let (queue, prefetch) = (self.queue, self.queue.config.prefetch.into());
         self.set_blocked(self.session.as_ref()?.is_blocked(prefetch));
         let is_overdue = self.lanes.delayed().any(|job| needs_renewal(job, queue));

@@ -87,7 +87,9 @@ impl Executor {
             && let Some(pending) = self.scheduler.backlog.pop_member(queue, limit_index)
         {
             if !notify_if_lost(&self.shared, &pending) {
-                self.apply_rate_limit(queue, now);
+                if !self.shared.settings.is_cancelled(pending.0.delivery.envelope()) {
+                    self.apply_rate_limit(queue, now);
+                }
                 members.push(pending);
             }
         }

@@ -173,7 +173,9 @@ impl Executor {
                 continue;
             }
             let (execution, permit) = entry.item;
-            if execution.admission == Admission::Run {
+            if execution.admission == Admission::Run
+                && !self.shared.settings.is_cancelled(execution.delivery.envelope())
+            {
                 self.apply_rate_limit(execution.queue, now);
             }
             match slot.batch_role {

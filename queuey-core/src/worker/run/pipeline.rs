@@ -24,6 +24,7 @@ use crate::{
             unhandled::defer_unhandled,
         },
         settle::{
+            cancel::{apply_unless_cancelled, discard_cancelled, wait_for_cancellations},
             context::DeliveryContext,
             judge::{Case, Outcome, Verdict, judge},
             operations::{
@@ -98,7 +99,18 @@ impl Pipeline {
             return Disposition::Returned;
         }
 
-        // 3. Discard an expired question, and find the handler.
+        // 3. Discard a cancelled job or an expired question, and find the handler.
+        if shared
+            .settings
+            .cancellations
+            .as_ref()
+            .is_some_and(|known| !known.allows_start(delivery.envelope()))
+        {
+            match Box::pin(self.check_cancellation(queue, delivery)).await {
+                Ok(wanted) => delivery = wanted,
+                Err(disposition) => return disposition,
+            }
+        }
         if is_expired_question(delivery.envelope()) {
             self.report(Progress::Settling);
             Box::pin(discard_expired(shared, queue, delivery)).await;
@@ -115,7 +127,11 @@ impl Pipeline {
         match admission {
             Admission::Run => {}
             Admission::Republish => match Box::pin(self.count_redelivery(context, delivery)).await {
-                Some(uncounted) => delivery = uncounted,
+                // The failed publish may have outlasted the lease on the cancel log.
+                Some(uncounted) => match Box::pin(self.check_cancellation(queue, uncounted)).await {
+                    Ok(wanted) => delivery = wanted,
+                    Err(disposition) => return disposition,
+                },
                 None => return Disposition::Returned,
             },
             Admission::GiveUp { count } => {
@@ -155,6 +171,24 @@ impl Pipeline {
 
     pub(super) fn report(&self, progress: Progress) {
         self.progress.send((self.runner, progress));
+    }
+
+    /// Returns the delivery if its job may start, and otherwise the disposition. Discards a cancelled job.
+    async fn check_cancellation(
+        &self,
+        queue: usize,
+        delivery: Box<dyn Delivery>,
+    ) -> Result<Box<dyn Delivery>, Disposition> {
+        let delivery =
+            wait_for_cancellations(&self.shared, queue, delivery).await.ok_or(Disposition::Returned)?;
+        if !self.shared.settings.is_cancelled(delivery.envelope()) {
+            return Ok(delivery);
+        }
+        self.report(Progress::Settling);
+        let job_type = delivery.envelope().job_type.clone();
+        let mut context = DeliveryContext::for_job_type(&self.shared, queue, &job_type, &*delivery);
+        discard_cancelled(&mut context, delivery).await;
+        Err(Disposition::Finished)
     }
 
     /// Republishes a redelivered job with a higher redelivery count. Returns the delivery if the publish
@@ -202,5 +236,5 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         age: delivery.envelope().age(),
         random: fastrand::f64(),
     });
-    apply_verdict(context, delivery, verdict).await;
+    apply_unless_cancelled(context, delivery, verdict).await;
 }

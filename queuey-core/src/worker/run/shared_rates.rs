@@ -42,6 +42,7 @@ impl Executor {
         };
         job.admission == Admission::Run
             && !is_expired_question(job.delivery.envelope())
+            && !self.shared.settings.is_cancelled(job.delivery.envelope())
             && (queue.rate.is_some() || self.shared.settings.registry.get(handler).rate.is_some())
     }
 

@@ -30,6 +30,8 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) ran: Option<Duration>,
     /// Kind of failure, if the attempt failed.
     pub(crate) failure: Option<Failure>,
+    /// True if a discard has the outcome `cancelled`.
+    pub(crate) is_cancelled: bool,
 }
 
 /// Guard that reports the result of a settlement. If it is dropped before `finish`, it reports the job as
@@ -69,6 +71,7 @@ impl<'a> DeliveryContext<'a> {
             observers: own.map_or(&queue.observers, |registered| &registered.observers),
             ran: None,
             failure: None,
+            is_cancelled: false,
         }
     }
 

@@ -5,3 +5,4 @@ pub(crate) mod context;
 mod chain;
 pub(crate) mod reply;
 pub(crate) mod operations;
+pub(crate) mod cancel;

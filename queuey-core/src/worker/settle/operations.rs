@@ -11,6 +11,7 @@ use crate::{
     clock,
     context::RunOutput,
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
+    envelope::Envelope,
     error::{Error, format_error_chain, truncate_for_log},
     observe::{JobOutcome, Observation, Operation, QuestionOutcome, Subject},
     worker::{
@@ -222,6 +223,8 @@ async fn try_settle(
     }
     log_verdict(context.job, &verdict);
     let (outcome, operation) = outcome_and_operation(&verdict.settlement);
+    let is_cancelled = context.is_cancelled && outcome == JobOutcome::Discarded;
+    let outcome = if is_cancelled { JobOutcome::Cancelled } else { outcome };
     let mut settling = context.begin_settling(&*delivery, outcome, operation);
     if let Settlement::DeadLetter { cause, reason } = &verdict.settlement {
         let dead = DeadLetter {
@@ -231,6 +234,9 @@ async fn try_settle(
             max_attempts: context.max_attempts,
         };
         call_dead_letter_hook(context, dead).await;
+    }
+    if is_cancelled {
+        Box::pin(call_cancel_hooks(context, delivery.envelope())).await;
     }
     settling.on_backend_call(&verdict.settlement);
     let reply = failure_reply(delivery.envelope(), &verdict.settlement, &verdict.reason);
@@ -310,6 +316,14 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
         }
         Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
             info!(reason, "job requeued");
+        }
+    }
+}
+
+async fn call_cancel_hooks(context: &DeliveryContext<'_>, job: &Envelope) {
+    for layer in context.shared.settings.layers.iter() {
+        if let Some(trouble) = run_hook(|| layer.cancel(job)).await {
+            log!(error, context.job, "a layer's `before_cancel` {trouble}; continuing without it");
         }
     }
 }

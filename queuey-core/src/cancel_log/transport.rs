@@ -1,0 +1,38 @@
+//! Names and times of a cancel log, and the interface that backends implement for it.
+
+use std::time::Duration;
+
+use crate::{BoxFuture, error::Result};
+
+/// Time for which a cancellation is remembered: 400 days, which exceeds the longest delay on a broker.
+pub const CANCEL_RETENTION: Duration = Duration::from_secs(400 * 86_400);
+
+/// Time for which a worker trusts its last read of the log. It must be equal in all versions.
+pub(crate) const LEASE: Duration = Duration::from_millis(250);
+
+/// Returns the names of the cancel log and of its stream of packs.
+pub fn cancel_stream_names(control_log: &str) -> [String; 2] {
+    ["cancel", "packs"].map(|suffix| format!("{control_log}.{suffix}"))
+}
+
+/// Append-only streams that keep each message for at least [`CANCEL_RETENTION`].
+pub trait CancelStreams: Send + Sync {
+    /// Declares a stream. `AccessRefused`, `InvalidQueue` and `QueueMismatch` count as permanent errors.
+    fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>>;
+
+    /// Appends a message and waits for its confirm. Fails with `NoQueue` if the stream is missing.
+    fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>>;
+
+    /// Subscribes from `offset`, or from the oldest message if that is later.
+    fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>>;
+}
+
+/// A subscription to one of the [`CancelStreams`].
+pub trait StreamReader: Send {
+    /// Waits until a message has arrived or the subscription is lost. The future is cancel safe.
+    fn readable(&mut self) -> BoxFuture<'_, ()>;
+
+    /// Moves some messages with their offsets to `messages`. Returns `true` if that completes the messages
+    /// which were confirmed before this call. Fails if the subscription is lost.
+    fn read<'a>(&'a mut self, messages: &'a mut Vec<(u64, Vec<u8>)>) -> BoxFuture<'a, Result<bool>>;
+}

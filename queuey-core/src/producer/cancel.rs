@@ -1,0 +1,52 @@
+//! Cancels the jobs of a producer's queue set.
+
+use uuid::Uuid;
+
+use crate::{
+    BoxFuture, backend::Backend, cancel::cancel_jobs, control::control_name, error::Result,
+    producer::Producer, queue::QueueSet,
+};
+
+impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
+    /// Cancels a job in all workers with [`control(true)`](crate::WorkerBuilder::control), including workers
+    /// that start later. The call takes about 350 ms. After `Ok`, the job no longer starts.
+    ///
+    /// A running job sees [`Cancelled::Requested`](crate::Cancelled::Requested) and is not retried. The call
+    /// also returns `Ok` for an unknown id, a finished job and a dead letter. A cancellation is remembered
+    /// for 400 days.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::CannotCancel`](crate::Error::CannotCancel) if no worker was ever built with `control(true)`,
+    /// or if the job is due in more than 390 days. Otherwise an error of the broker or the connection.
+    ///
+    /// # Cancel safety
+    ///
+    /// After a dropped future or a connection error, the job may be cancelled. Repeating the call is safe.
+    pub fn cancel(&self, id: Uuid) -> BoxFuture<'static, Result<()>> {
+        self.cancel_many(&[id])
+    }
+
+    /// Cancels several jobs like [`cancel`](Self::cancel), with one wait for all.
+    ///
+    /// # Errors
+    ///
+    /// See [`cancel`](Self::cancel).
+    pub fn cancel_many(&self, ids: &[Uuid]) -> BoxFuture<'static, Result<()>> {
+        cancel_jobs(&*self.backend, &control_log::<Q>(), ids, &[])
+    }
+
+    /// Cancels all jobs that were enqueued with this [tag](crate::EnqueueOptions::tag) before the call, like
+    /// [`cancel`](Self::cancel). The clocks of the producers decide which came first.
+    ///
+    /// # Errors
+    ///
+    /// See [`cancel`](Self::cancel).
+    pub fn cancel_tag(&self, tag: impl AsRef<str>) -> BoxFuture<'static, Result<()>> {
+        cancel_jobs(&*self.backend, &control_log::<Q>(), &[], &[tag.as_ref()])
+    }
+}
+
+fn control_log<Q: QueueSet>() -> String {
+    control_name(Q::all().iter().map(QueueSet::name))
+}

@@ -1,0 +1,6 @@
+//! A worker's copy of the cancel log, and the task that keeps the copy current.
+
+pub(crate) mod state;
+mod unpacked;
+mod subscription;
+pub(crate) mod follower;

@@ -1,0 +1,112 @@
+//! The cancellations that a worker knows, and its lease on them.
+
+use std::sync::{
+    PoisonError, RwLock,
+    atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
+};
+
+use tokio::{
+    sync::{Notify, futures::Notified},
+    time::Instant,
+};
+
+use crate::{
+    cancel_log::{record::Record, set::CancelSet, transport::LEASE},
+    clock,
+    envelope::Envelope,
+};
+
+/// Maximum number of renewals that one job waits for. If every round trip outlasts the lease, jobs must still
+/// start.
+const MAX_RENEWALS: usize = 3;
+
+/// Cancelled ids and tags, shared between the jobs and the task that reads the log.
+pub(crate) struct Cancellations {
+    pub(super) control_log: String,
+    set: RwLock<CancelSet>,
+    /// False until the first cancellation, so that other programs take no lock.
+    is_used: AtomicBool,
+    created_at: Instant,
+    /// End of the lease, in milliseconds since `created_at`.
+    lease_end_ms: AtomicU64,
+    /// Wakes the task that reads the log. Only starting jobs renew the lease, so an idle worker is silent.
+    pub(super) renewal_wanted: Notify,
+    renewed: Notify,
+    extended: Notify,
+}
+
+impl Cancellations {
+    pub(super) fn new(control_log: String) -> Self {
+        Cancellations {
+            control_log,
+            set: RwLock::default(),
+            is_used: AtomicBool::new(false),
+            created_at: Instant::now(),
+            lease_end_ms: AtomicU64::new(0),
+            renewal_wanted: Notify::new(),
+            renewed: Notify::new(),
+            extended: Notify::new(),
+        }
+    }
+
+    /// Returns `false` if the job is cancelled or the lease has ended. Requests a renewal at half of the lease.
+    pub(crate) fn allows_start(&self, job: &Envelope) -> bool {
+        let left_ms = self.lease_end_ms.load(SeqCst).saturating_sub(self.now_ms());
+        if left_ms < clock::millis(LEASE / 2) {
+            self.renewal_wanted.notify_one();
+        }
+        left_ms > 0 && !self.contains(job)
+    }
+
+    /// Returns `true` if a known cancellation applies to the job.
+    pub(crate) fn contains(&self, job: &Envelope) -> bool {
+        self.is_used() && self.set.read().unwrap_or_else(PoisonError::into_inner).contains(job)
+    }
+
+    /// Waits until the worker knows every cancellation that has returned to its caller.
+    pub(crate) async fn wait_for_lease(&self) {
+        for _ in 0..MAX_RENEWALS {
+            let now_ms = self.now_ms();
+            loop {
+                let renewed = self.renewed.notified();
+                if self.lease_end_ms.load(SeqCst) > now_ms {
+                    break;
+                }
+                self.renewal_wanted.notify_one();
+                renewed.await;
+            }
+        }
+    }
+
+    /// Returns a future that resolves at the next new cancellation, even if it is first polled later.
+    pub(crate) fn extended(&self) -> Notified<'_> {
+        self.extended.notified()
+    }
+
+    pub(super) fn is_used(&self) -> bool {
+        self.is_used.load(SeqCst)
+    }
+
+    pub(super) fn extend(&self, records: &[Record]) {
+        if !records.is_empty() {
+            self.set.write().unwrap_or_else(PoisonError::into_inner).extend(records, clock::now_ms());
+            self.is_used.store(true, SeqCst);
+            self.extended.notify_waiters();
+        }
+    }
+
+    /// Renews the lease after a read that began at `read_at` and reached the end of the log.
+    pub(super) fn renew(&self, read_at: Instant) {
+        self.lease_end_ms.store(clock::millis(read_at + LEASE - self.created_at), SeqCst);
+        self.renewed.notify_waiters();
+    }
+
+    /// Lets jobs start without a lease, until the next renewal.
+    pub(super) fn waive_lease(&self) {
+        self.renew(clock::deadline_after(clock::FAR_FUTURE));
+    }
+
+    fn now_ms(&self) -> u64 {
+        clock::millis(self.created_at.elapsed())
+    }
+}

@@ -1,0 +1,213 @@
+//! One subscription to a cancel log and its packs: reads both, renews the lease, and writes packs.
+
+use std::{convert::Infallible, time::Duration};
+
+use futures_util::future::OptionFuture;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tracing::debug;
+use uuid::Uuid;
+
+use super::{state::Cancellations, unpacked::Unpacked};
+use crate::{
+    backend::Backend,
+    cancel::{CancelStreams, StreamReader, cancel_stream_names},
+    cancel_log::record::CancelMessage,
+    error::{Error, Result},
+};
+
+/// Time after which a new subscription without a message counts as empty.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum time without a message while the confirmed end marker is still unread.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
+
+const BLOCKED_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Longest random delay before writing packs. The first worker's packs make those of the others unnecessary.
+const MAX_PACK_DELAY: Duration = Duration::from_secs(3);
+
+/// Time limit for the confirm of a pack. The lease isn't renewed in that time.
+const PACK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Number of unwritten packs from which a starting worker writes them at once, to bound its memory.
+const MAX_UNWRITTEN_PACKS: usize = 32;
+
+/// Readers of both streams of a cancel log.
+pub(super) struct Subscription<'a> {
+    backend: &'a dyn Backend,
+    streams: &'a dyn CancelStreams,
+    known: &'a Cancellations,
+    log: Box<dyn StreamReader>,
+    packs: Box<dyn StreamReader>,
+    unpacked: Unpacked,
+    /// Id of this worker's end marker. `None` once the marker is read, and if the broker blocked its publish.
+    marker: Option<Uuid>,
+}
+
+impl<'a> Subscription<'a> {
+    /// Subscribes, and reads all existing cancellations.
+    pub(super) async fn open(
+        backend: &'a dyn Backend,
+        streams: &'a dyn CancelStreams,
+        known: &'a Cancellations,
+    ) -> Result<Self> {
+        let [log_name, packs_name] = cancel_stream_names(&known.control_log);
+        let mut packs = streams.subscribe(&packs_name, 0).await?;
+        // A new subscription needs a moment for its first message. The first marker's confirm takes as long.
+        let mut marker = append_marker(backend, streams, &log_name).await?;
+        let last_pack = read_packs(&mut *packs, known).await?;
+        if last_pack.is_some() {
+            // The last pack may end after the first marker.
+            marker = append_marker(backend, streams, &log_name).await?;
+        }
+        let (log, first) = subscribe_after(streams, &log_name, last_pack).await?;
+        let mut subscription =
+            Self { backend, streams, known, log, packs, unpacked: Unpacked::default(), marker };
+        subscription.apply(first);
+        subscription.catch_up().await?;
+        Ok(subscription)
+    }
+
+    /// Applies new cancellations and renews the lease until the subscription fails.
+    pub(super) async fn follow(mut self) -> Result<Infallible> {
+        let mut pack_at = None;
+        loop {
+            if self.unpacked.full_packs() > 0 {
+                pack_at.get_or_insert_with(|| Instant::now() + MAX_PACK_DELAY.mul_f64(fastrand::f64()));
+            }
+            tokio::select! {
+                () = self.known.renewal_wanted.notified() => self.read_to_end().await?,
+                () = self.log.readable() => self.read_to_end().await?,
+                () = self.packs.readable() => self.skip_packed().await?,
+                Some(()) = OptionFuture::from(pack_at.map(sleep_until)) => {
+                    self.skip_packed().await?;
+                    if !self.write_pack().await {
+                        pack_at = None;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn catch_up(&mut self) -> Result<()> {
+        let mut can_pack = true;
+        while self.marker.is_some() {
+            let arrived = timeout(MARKER_TIMEOUT, self.log.readable()).await;
+            arrived.map_err(|_| Error::backend("the stream does not deliver its latest messages"))?;
+            self.read_log().await?;
+            while can_pack && self.unpacked.full_packs() >= MAX_UNWRITTEN_PACKS {
+                can_pack = self.write_pack().await;
+            }
+        }
+        self.read_to_end().await
+    }
+
+    async fn read_to_end(&mut self) -> Result<()> {
+        loop {
+            let read_at = Instant::now();
+            if self.read_log().await? {
+                self.known.renew(read_at);
+                return Ok(());
+            }
+        }
+    }
+
+    /// Applies the next messages. Returns `true` at the end of the log.
+    async fn read_log(&mut self) -> Result<bool> {
+        let mut messages = Vec::new();
+        let is_at_end = self.log.read(&mut messages).await?;
+        self.apply(messages);
+        Ok(is_at_end)
+    }
+
+    fn apply(&mut self, messages: Vec<(u64, Vec<u8>)>) {
+        for (offset, body) in messages {
+            let Some(message) = CancelMessage::from_bytes(&body) else { continue };
+            self.known.extend(&message.records);
+            self.marker.take_if(|marker| *marker == message.id);
+            self.unpacked.push(CancelMessage { offset, ..message });
+        }
+    }
+
+    /// Forgets the log messages that new packs contain.
+    async fn skip_packed(&mut self) -> Result<()> {
+        if let Some(pack) = read_packs(&mut *self.packs, self.known).await? {
+            // The writer of the pack may be ahead of this worker.
+            self.read_to_end().await?;
+            self.unpacked.remove_through(pack.id);
+        }
+        Ok(())
+    }
+
+    /// Appends one pack. Returns `false` if too few messages are left, or if the publish fails.
+    async fn write_pack(&mut self) -> bool {
+        let Some(pack) = self.unpacked.next_pack() else { return false };
+        let [_, stream] = cancel_stream_names(&self.known.control_log);
+        let is_written = self.backend.health().await.blocked.is_none()
+            && matches!(
+                timeout(PACK_TIMEOUT, self.streams.append(&stream, pack.to_bytes())).await,
+                Ok(Ok(()))
+            );
+        if is_written {
+            self.unpacked.remove_through(pack.id);
+        } else {
+            debug!(stream, "cannot publish a pack of cancellations; retrying later");
+        }
+        is_written
+    }
+}
+
+/// Appends an end marker and returns its id. A replica that has just restarted may otherwise seem complete.
+///
+/// Returns `None` if the broker blocks publishers, because workers must still start and empty the queues.
+async fn append_marker(
+    backend: &dyn Backend,
+    streams: &dyn CancelStreams,
+    log: &str,
+) -> Result<Option<Uuid>> {
+    let marker = CancelMessage::new(Vec::new());
+    let blocked = async {
+        while backend.health().await.blocked.is_none() {
+            sleep(BLOCKED_POLL_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = blocked => Ok(None),
+        appended = streams.append(log, marker.to_bytes()) => appended.map(|()| Some(marker.id)),
+    }
+}
+
+/// Applies all new packs. Returns the last pack, or `None` if there is no new pack.
+async fn read_packs(packs: &mut dyn StreamReader, known: &Cancellations) -> Result<Option<CancelMessage>> {
+    let (mut last, mut is_at_end) = (None, false);
+    while !is_at_end {
+        let mut messages = Vec::new();
+        is_at_end = packs.read(&mut messages).await?;
+        for pack in messages.iter().filter_map(|(_, body)| CancelMessage::from_bytes(body)) {
+            known.extend(&pack.records);
+            last = Some(pack);
+        }
+    }
+    Ok(last)
+}
+
+/// Subscribes to the log after `pack`, and returns the first messages too. Starts at the oldest message if
+/// there is no pack, or if the log lacks the pack's last message.
+async fn subscribe_after(
+    streams: &dyn CancelStreams,
+    log: &str,
+    mut pack: Option<CancelMessage>,
+) -> Result<(Box<dyn StreamReader>, Vec<(u64, Vec<u8>)>)> {
+    loop {
+        let mut reader = streams.subscribe(log, pack.as_ref().map_or(0, |pack| pack.offset)).await?;
+        let _ = timeout(FIRST_MESSAGE_TIMEOUT, reader.readable()).await;
+        let mut messages = Vec::new();
+        let Some(pack) = pack.take() else { return Ok((reader, messages)) };
+        reader.read(&mut messages).await?;
+        let first = messages.first().and_then(|(_, body)| CancelMessage::from_bytes(body));
+        if first.is_some_and(|first| first.id == pack.id) {
+            return Ok((reader, messages.split_off(1)));
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! The streams of a cancel log.
+//!
+//! AMQP has no request for the end of a stream. But the broker's channel process reads the stream itself, and
+//! delivers all that the prefetch allows before it replies to a later request. A round trip that leaves some
+//! prefetch unused has therefore reached the end. That needs no publish, so it also works during an alarm.
+
+use std::{pin::Pin, sync::Arc, time::Duration};
+
+use futures_util::{FutureExt, StreamExt, stream::Peekable};
+use lapin::{
+    BasicProperties, Consumer,
+    message::Delivery,
+    options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions},
+    types::{AMQPValue, FieldTable},
+};
+use queuey_core::{
+    BoxFuture, Error, Result,
+    cancel::{CancelStreams, StreamReader},
+};
+use tokio::{task::coop::unconstrained, time::timeout};
+use uuid::Uuid;
+
+use super::RabbitMqBackend;
+use crate::{
+    amqp::{
+        channels::Channel,
+        connection::{LiveConnection, not_connected},
+        message::{Message, short_name},
+    },
+    error::{Refusal, describe},
+    topology::DeclareError,
+};
+
+/// Maximum number of unacked messages per reader. A message has up to 100 kB.
+const PREFETCH: u16 = 128;
+
+/// Time limit of one read, after which the subscription counts as lost.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Consumer argument for the start position, and header with the position of a message.
+const STREAM_OFFSET: &str = "x-stream-offset";
+
+/// Access to the streams. Only appends use the publish connection, which an alarm blocks.
+pub(super) struct Streams(pub(super) RabbitMqBackend);
+
+struct Reader {
+    stream: String,
+    consumer: Peekable<Consumer>,
+    channel: Channel,
+    live: Arc<LiveConnection>,
+}
+
+impl Streams {
+    async fn live(&self) -> Result<Arc<LiveConnection>> {
+        self.0.0.ensure_open()?;
+        self.0.0.consume_connection().await?.live().await
+    }
+}
+
+impl CancelStreams for Streams {
+    fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.0.with_timeout(async move {
+            let live = self.live().await?;
+            let declared = self.0.0.context.topology.declare_cancel_stream(&live.channels, stream).await;
+            declared.map_err(|error| match error {
+                DeclareError::Refused { error, .. } => error,
+                DeclareError::Lost(error) => stream_error(stream, &error),
+            })
+        }))
+    }
+
+    fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.0.0.ensure_open()?;
+            let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
+            let message = Message::raw(stream, properties, body)?;
+            self.0.0.services.publisher.publish(message).await.map_err(|error| match error {
+                Error::Unroutable { queue, .. } => Error::NoQueue(queue),
+                Error::Unconfirmed { .. } => Error::backend(format!(
+                    "the broker did not confirm a message to `{stream}`, which may still arrive; try again"
+                )),
+                error => error,
+            })
+        })
+    }
+
+    fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>> {
+        Box::pin(self.0.with_timeout(async move {
+            let (live, failed) = (self.live().await?, |error| stream_error(stream, &error));
+            let channel = live.channel().await.map_err(failed)?;
+            channel.basic_qos(PREFETCH, BasicQosOptions::default()).await.map_err(failed)?;
+            let mut from = FieldTable::default();
+            from.insert(STREAM_OFFSET.into(), AMQPValue::LongLongInt(offset.try_into().unwrap_or(0)));
+            let consuming =
+                channel.basic_consume(short_name(stream)?, "".into(), BasicConsumeOptions::default(), from);
+            let consumer = consuming.await.map_err(failed)?.peekable();
+            Ok(Box::new(Reader { stream: stream.to_owned(), consumer, channel, live })
+                as Box<dyn StreamReader>)
+        }))
+    }
+}
+
+impl StreamReader for Reader {
+    fn readable(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            tokio::select! {
+                _ = Pin::new(&mut self.consumer).peek() => {}
+                () = ended(&self.live) => {}
+            }
+        })
+    }
+
+    fn read<'a>(&'a mut self, messages: &'a mut Vec<(u64, Vec<u8>)>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let live = self.live.clone();
+            let read = tokio::select! {
+                biased;
+                () = ended(&live) => None,
+                read = timeout(READ_TIMEOUT, self.round_trip(messages)) => read.ok(),
+            };
+            read.ok_or(Error::NotConnected)?.map_err(|error| stream_error(&self.stream, &error))
+        })
+    }
+}
+
+impl Reader {
+    /// Takes and acks the messages that precede the reply to a request. Returns `true` if prefetch was left.
+    async fn round_trip(&mut self, messages: &mut Vec<(u64, Vec<u8>)>) -> lapin::Result<bool> {
+        self.channel.basic_qos(PREFETCH, BasicQosOptions::default()).await?;
+        let (before, mut last_tag) = (messages.len(), None);
+        while let Some(received) = unconstrained(self.consumer.next()).now_or_never() {
+            let delivery = received.ok_or_else(not_connected)??;
+            last_tag = Some(delivery.delivery_tag);
+            messages.push((offset_of(&delivery).unwrap_or(0), delivery.data));
+        }
+        if let Some(tag) = last_tag {
+            self.channel.basic_ack(tag, BasicAckOptions { multiple: true }).await?;
+        }
+        Ok(messages.len() - before < usize::from(PREFETCH))
+    }
+}
+
+async fn ended(live: &LiveConnection) {
+    tokio::select! {
+        () = live.lost.cancelled() => {}
+        () = live.replaced.cancelled() => {}
+    }
+}
+
+fn offset_of(delivery: &Delivery) -> Option<u64> {
+    delivery.properties.headers().as_ref()?.inner().get(STREAM_OFFSET)?.as_long_long_int()?.try_into().ok()
+}
+
+fn stream_error(stream: &str, error: &lapin::Error) -> Error {
+    match Refusal::of(error) {
+        Some(refusal) if refusal.is_forbidden() => refusal.access_refused(),
+        _ => Error::Unavailable { queue: stream.to_owned(), why: describe(error) },
+    }
+}
