@@ -103,8 +103,9 @@ impl CancelStreams for Streams {
 impl StreamReader for Reader {
     fn readable(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
+            let consumer = Pin::new(&mut self.consumer);
             tokio::select! {
-                _ = Pin::new(&mut self.consumer).peek() => {}
+                _ = consumer.peek() => {}
                 () = ended(&self.live) => {}
             }
         })

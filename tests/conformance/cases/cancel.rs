@@ -160,7 +160,7 @@ pub(crate) async fn the_asker_learns_of_a_cancellation(world: World) {
 }
 
 pub(crate) async fn a_cancelled_retry_frees_its_order_key(world: World) {
-    queue_set!(Set { Work: |queue| queue.shards(1).retry(RetryPolicy::fixed(2, DAY)) });
+    queue_set!(Set { Work: |queue| queue.shards(1).retry(RetryPolicy::fixed(2, 100 * SECOND)) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, key = 0)]
     struct Book(u32, bool);
@@ -176,7 +176,7 @@ pub(crate) async fn a_cancelled_retry_frees_its_order_key(world: World) {
     producer.enqueue(&Book(7, false)).await.unwrap();
     until("the first job waits", || worker.stats().retried == 1).await;
     producer.cancel(id).await.unwrap();
-    tokio::time::timeout(600 * SECOND, worker.until_ended(2)).await.unwrap();
+    tokio::time::timeout(60 * SECOND, worker.until_ended(2)).await.unwrap();
     assert_eq!((worker.stats().started, worker.stats().cancelled), (2, 1));
     worker.stop().await;
 }
