@@ -134,6 +134,22 @@ async fn a_queue_with_shards_shares_its_rate() {
     assert_eq!((starts.count(), starts.peak(SECOND)), (20, 5));
 }
 
+#[tokio::test(start_paused = true)]
+async fn cancelled_jobs_use_no_permits() {
+    limited!(|queue| shared_rate(queue, "1/s"));
+    let (backend, starts) = (Arc::new(MemoryBackend::new()), Starts::default());
+    let builder = Worker::<Set>::builder(backend.clone()).control(true);
+    let worker = builder.handler(starts.handler::<Call>()).build().await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    for _ in 0..10 {
+        producer.cancel(producer.enqueue(&Call::default()).await.unwrap()).await.unwrap();
+    }
+    enqueue(&backend, Call::default(), 30).await;
+    let _worker = Running::start_built(worker);
+    sleep(SECOND * 20).await;
+    assert_eq!((starts.count(), backend.succeeded(Set::Work).len(), starts.peak(SECOND)), (20, 20, 1));
+}
+
 #[tokio::test]
 async fn a_job_rate_on_shards_and_a_shared_rate_of_batches_are_refused() {
     {

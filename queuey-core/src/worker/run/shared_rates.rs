@@ -26,6 +26,9 @@ use crate::{
 /// Maximum number of claims of one queue.
 const MAX_CLAIMS: usize = 1_000;
 
+/// Pause of a queue whose worker has to renew its lease on the cancel log.
+const CANCEL_LOG_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// Number of consecutive timeouts that causes a warning. A change of leader causes fewer.
 const TIMEOUTS_BEFORE_WARNING: u32 = 10;
 
@@ -49,6 +52,11 @@ impl Executor {
     /// Adds a job to its queue's next request. Throttles the queue once its claims amount to one burst.
     pub(super) fn claim(&mut self, entry: Entry<Pending>, slot: Slot) {
         let (settings, job, queue) = (&self.shared.settings, &entry.item.0, entry.arrival.queue);
+        // Jobs that waited for the cancel log with their permits would later start in one burst.
+        if settings.cancellations.as_ref().is_some_and(|known| !known.allows_start(job.delivery.envelope())) {
+            self.scheduler.backlog.throttle(queue, deadline_after(CANCEL_LOG_POLL_INTERVAL));
+            return self.withdraw(Claim { entry, slot, limit: None });
+        }
         let limit = job.handler.and_then(|handler| key_limit(settings.registry.get(handler), job));
         let claims = self.claims.queues.get_mut(&queue).expect("the job needs a permit");
         claims.waiting.push(Claim { entry, slot, limit });
@@ -91,7 +99,7 @@ impl Executor {
         for (position, claim) in claims.into_iter().enumerate() {
             match reply.decisions.get(position) {
                 _ if notify_if_lost(&self.shared, &claim.entry.item) => {
-                    self.scheduler.on_released(claim.slot)
+                    self.scheduler.on_released(claim.slot);
                 }
                 Some(Decision::Start) if !is_paused => {
                     has_started = true;
