@@ -26,7 +26,7 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario;
-    24 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
+    25 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("consume-defaults", "a no-op handler, with the default settings", OnABroker(consume::defaults)),
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
