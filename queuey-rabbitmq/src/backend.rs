@@ -334,7 +334,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
-        Some(Arc::new(cancel::Streams(self.clone())))
+        Some(self.streams())
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {

@@ -41,7 +41,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const STREAM_OFFSET: &str = "x-stream-offset";
 
 /// Access to the streams. Only appends use the publish connection, which an alarm blocks.
-pub(super) struct Streams(pub(super) RabbitMqBackend);
+struct Streams(RabbitMqBackend);
+
+impl RabbitMqBackend {
+    pub(super) fn streams(&self) -> Arc<dyn CancelStreams> {
+        Arc::new(Streams(self.clone()))
+    }
+}
 
 struct Reader {
     stream: String,

@@ -160,7 +160,9 @@ pub(crate) async fn the_asker_learns_of_a_cancellation(world: World) {
 }
 
 pub(crate) async fn a_cancelled_retry_frees_its_order_key(world: World) {
-    queue_set!(Set { Work: |queue| queue.shards(1).retry(RetryPolicy::fixed(2, 100 * SECOND)) });
+    queue_set!(Set {
+        Work: |queue| queue.kind(queuey::QueueKind::Quorum).shards(1).retry(RetryPolicy::fixed(2, 100 * SECOND))
+    });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, key = 0)]
     struct Book(u32, bool);
