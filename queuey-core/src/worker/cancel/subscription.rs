@@ -29,7 +29,7 @@ const MAX_PACK_DELAY: Duration = Duration::from_secs(3);
 /// Time limit for the confirm of a pack. The lease isn't renewed in that time.
 const PACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Number of unwritten packs from which a starting worker writes them at once, to bound its memory.
+/// Number of unwritten packs from which a worker writes packs before it has reached the log's end.
 const MAX_UNWRITTEN_PACKS: usize = 32;
 
 /// Readers of both streams of a cancel log.
@@ -90,14 +90,10 @@ impl<'a> Subscription<'a> {
     }
 
     async fn catch_up(&mut self) -> Result<()> {
-        let mut can_pack = true;
         while self.marker.is_some() {
             let arrived = timeout(MARKER_TIMEOUT, self.log.readable()).await;
             arrived.map_err(|_| Error::backend("the stream does not deliver its latest messages"))?;
             self.read_log().await?;
-            while can_pack && self.unpacked.full_packs() >= MAX_UNWRITTEN_PACKS {
-                can_pack = self.write_pack().await;
-            }
         }
         self.read_to_end().await
     }
@@ -117,6 +113,9 @@ impl<'a> Subscription<'a> {
         let mut messages = Vec::new();
         let is_at_end = self.log.read(&mut messages).await?;
         self.apply(messages);
+        if !is_at_end && self.unpacked.full_packs() >= MAX_UNWRITTEN_PACKS {
+            self.write_pack().await;
+        }
         Ok(is_at_end)
     }
 
