@@ -77,3 +77,30 @@ macro_rules! overdue {
 
 overdue!(overdue_deliveries_keep_their_order_and_redelivery_count, QueueKind::Classic);
 overdue!(overdue_deliveries_keep_their_order_on_a_quorum_queue, QueueKind::Quorum);
+
+#[tokio::test(start_paused = true)]
+async fn a_question_that_cannot_run_again_frees_its_key() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    enum Set {
+        #[queue(kind = "quorum", shards = 1, retry(max_attempts = 2, backoff = "fixed", delay = "60s"))]
+        Work,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = key, answer = u8)]
+    struct KeyedQuestion {
+        key: u8,
+        fails: bool,
+    }
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    let handler = FnHandler::answering(|job: KeyedQuestion, _| async move {
+        if job.fails { Err(JobError::retryable("down")) } else { Ok(7) }
+    });
+    let worker = Worker::<Set>::builder(backend).handler(handler).build().await.unwrap();
+    let asking = async move {
+        let ask = |fails| producer.ask(&KeyedQuestion { key: 1, fails }, Duration::from_secs(5));
+        ask(true).await.unwrap_err();
+        assert_eq!(ask(false).await.unwrap(), 7);
+    };
+    worker.run_until(asking).await.unwrap();
+}

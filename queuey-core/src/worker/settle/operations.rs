@@ -22,7 +22,7 @@ use crate::{
             chain::continue_chain,
             context::DeliveryContext,
             judge::Verdict,
-            reply::{failure_reply, reply_to, report_question, success_reply},
+            reply::{failure_reply, outlasts_question, reply_to, report_question, success_reply},
         },
         shared::WorkerShared,
     },
@@ -94,8 +94,13 @@ pub(crate) async fn discard_expired(shared: &WorkerShared, queue: usize, deliver
 pub(crate) async fn apply_verdict(
     context: &DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
-    verdict: Verdict,
+    mut verdict: Verdict,
 ) {
+    // The question would block its key during the delay, and never run again.
+    if context.queue.config.shards.is_some() && outlasts_question(delivery.envelope(), &verdict.settlement) {
+        let reason = format!("its next run would be after the time limit: {}", verdict.reason);
+        verdict = Verdict { settlement: Settlement::Discard, reason };
+    }
     let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
     let Some((error, delivery)) = try_settle(context, delivery, verdict).await else { return };
     if !is_republish {

@@ -17,6 +17,14 @@ pub(crate) fn is_expired_question(envelope: &Envelope) -> bool {
     envelope.asker().is_some_and(|asker| asker.time_left(clock::now_ms()).is_none())
 }
 
+/// Returns `true` if the settlement delays a question beyond its time limit.
+pub(super) fn outlasts_question(envelope: &Envelope, settlement: &Settlement) -> bool {
+    let (Settlement::Retry { delay, .. } | Settlement::Defer { delay, .. }) = settlement else {
+        return false;
+    };
+    envelope.asker().is_some_and(|asker| asker.time_left(clock::now_ms()).is_none_or(|left| left <= *delay))
+}
+
 /// Returns the reply to a question that has succeeded.
 pub(super) fn success_reply(answer: Option<Box<RawValue>>) -> Reply {
     answer.map_or_else(|| Reply::Unusable { reason: "its handler set no answer".to_owned() }, Reply::Answer)
