@@ -75,7 +75,7 @@ pub fn run_then<R>(
 }
 
 /// Selector of the conversion for the return value of a `#[handler]` function. Method lookup finds its own
-/// `converter` if `J` is a [`Question`], and otherwise dereferences to [`PlainJob`].
+/// `__convert` if `J` is a [`Question`], and otherwise dereferences to [`PlainJob`].
 #[derive(Debug)]
 pub struct JobKind<J>(PhantomData<fn() -> J>);
 
@@ -92,7 +92,7 @@ impl<J> JobKind<J> {
 
 impl<J: Question> JobKind<J> {
     /// Returns the function that stores a handler's return value as the answer.
-    pub fn converter<R: IntoAnswer<J::Answer>>(
+    pub fn __convert<R: IntoAnswer<J::Answer>>(
         &self,
         ctx: &JobContext,
     ) -> Box<dyn FnOnce(R) -> JobResult + Send> {
@@ -111,7 +111,7 @@ impl<J> Deref for JobKind<J> {
 
 impl PlainJob {
     /// Returns the function that converts a handler's return value.
-    pub fn converter<R: IntoJobResult>(&self, _: &JobContext) -> fn(R) -> JobResult {
+    pub fn __convert<R: IntoJobResult>(&self, _: &JobContext) -> fn(R) -> JobResult {
         R::into_job_result
     }
 }

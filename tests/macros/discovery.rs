@@ -389,3 +389,27 @@ async fn discovering_no_handlers_logs_a_warning_with_the_fix() {
     assert!(matches!(neither, Error::NoHandler), "{neither}");
     let _ = empty::Work;
 }
+
+/// Compiles only if the expansion of `#[handler]` ignores a user's blanket trait.
+#[allow(dead_code, reason = "the module only has to compile")]
+mod blanket_trait {
+    use super::*;
+
+    trait Convert {
+        fn converter(&self) {}
+    }
+
+    impl<T> Convert for T {}
+
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    enum Set {
+        Work,
+    }
+
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "blanket.work")]
+    struct Work;
+
+    #[handler]
+    async fn work(_: Work) {}
+}

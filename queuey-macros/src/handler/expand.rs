@@ -83,7 +83,7 @@ impl Handler {
         };
         let (kind, ctx) =
             (Ident::new("__kind", Span::mixed_site().located_at(output)), hygienic_ident("__ctx"));
-        let converter = quote_spanned!(output=> #kind.converter(&#ctx));
+        let converter = quote_spanned!(output=> #kind.__convert(&#ctx));
         // A `Send` error should point at the function, because the cause is in its body.
         let span = generated_span(function.span());
         let in_name = rt.with_span(span);

@@ -139,7 +139,7 @@ fn the_expansion_contains_only_the_given_keys() {
                     q::__private::HandlerRegistration::new(q::__private::path!("type"), q::__private::file!(), q::__private::line!(), |__wanted| {
                         __wanted.handler(move|__job, __ctx| {
                             let __kind = q::__private::JobKind::of(&__job);
-                            q::__private::run_then(r#type(__job), __kind.converter(&__ctx))
+                            q::__private::run_then(r#type(__job), __kind.__convert(&__ctx))
                         })
                     })
                 }
@@ -159,7 +159,7 @@ fn the_expansion_contains_only_the_given_keys() {
                             let __arg0 = __arg0.get(&__ctx);
                             let __arg1 = __arg1.get(&__ctx);
                             let __kind = q::__private::JobKind::of(&__job);
-                            q::__private::run_then(send(__job, __arg0, __arg1), __kind.converter(&__ctx))
+                            q::__private::run_then(send(__job, __arg0, __arg1), __kind.__convert(&__ctx))
                         })
                     })
                 }
