@@ -1,29 +1,10 @@
-//! Finds the shards of an ordered queue, so that commands count their jobs with the queue.
+//! Counts the jobs in the shards of an ordered queue.
 
 use std::collections::BTreeSet;
 
-use queuey_core::{Error, QueueConfig, Result, control::WorkerReport, operate::Operate};
+use queuey_core::{Error, Result, operate::Operate};
 use queuey_ops::QueueSeen;
-
-/// Returns the shards of `queue` that the queue definitions, the management API or the workers know of.
-pub(crate) fn find_shards(
-    queue: &str,
-    known: &[QueueConfig],
-    listed: &[QueueSeen],
-    workers: &[WorkerReport],
-) -> BTreeSet<String> {
-    let defined = known
-        .iter()
-        .filter(|known| known.name == queue)
-        .flat_map(|known| [known.shards, known.drains_shards]);
-    let reported = workers.iter().map(|worker| worker.queues.get(queue)?.shards);
-    let named = defined
-        .chain(reported)
-        .flatten()
-        .flat_map(|count| QueueConfig::new(queue).shards(count).shard_names());
-    let listed = listed.iter().filter(|seen| seen.shard_owner() == Some(queue));
-    named.chain(listed.map(|seen| seen.name.clone())).collect()
-}
+pub(crate) use queuey_ops::find_shards;
 
 /// Returns the number of ready jobs in the shards that exist.
 pub(crate) async fn count_ready(backend: &impl Operate, shards: &BTreeSet<String>) -> Result<u64> {

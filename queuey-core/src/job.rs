@@ -147,6 +147,7 @@ pub struct JobRegistration {
     set: fn() -> TypeId,
     pub(crate) name: &'static str,
     queue: fn() -> &'static str,
+    pub(crate) queue_config: fn() -> crate::queue::QueueConfig,
     pub(crate) job_type: JobType,
     pub(crate) place: Place,
 }
@@ -182,6 +183,7 @@ impl JobRegistration {
             set: TypeId::of::<J::Queue>,
             name: J::NAME,
             queue: queue_of::<J>,
+            queue_config: || J::QUEUE.config(),
             job_type: JobType::of::<J>(),
             place: Place { file, line },
         }

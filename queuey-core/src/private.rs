@@ -26,6 +26,11 @@ pub use crate::{
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 
+/// Returns the queue of each derived job in this program.
+pub fn registered_queues() -> Vec<QueueConfig> {
+    inventory::iter::<JobRegistration>().map(|job| (job.queue_config)()).collect()
+}
+
 /// Converts milliseconds to a duration.
 pub const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

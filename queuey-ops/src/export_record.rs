@@ -48,6 +48,13 @@ struct ExportRecord {
     original: Option<String>,
 }
 
+impl Letter {
+    /// Returns the line that an export has for this dead letter, including the newline.
+    pub fn to_export_line(&self) -> Vec<u8> {
+        write(self)
+    }
+}
+
 /// Serializes a dead letter as one line, including the newline.
 pub(crate) fn write(letter: &Letter) -> Vec<u8> {
     let Letter { info, envelope, message } = letter;

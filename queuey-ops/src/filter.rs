@@ -6,6 +6,10 @@ use uuid::Uuid;
 
 use crate::{json_pointer::has_value_at, letter::Letter};
 
+/// Limits on the part of a reason that its pattern covers.
+const MAX_PATTERN_WORDS: usize = 40;
+const MAX_PATTERN_WORD_BYTES: usize = 60;
+
 /// Conditions that a dead letter must all match. The default filter matches every dead letter.
 ///
 /// ```
@@ -20,6 +24,7 @@ pub struct Filter {
     job_type: Option<String>,
     cause: Option<String>,
     reason_contains: Option<String>,
+    reason_pattern: Option<String>,
     dead_after: Option<SystemTime>,
     dead_before: Option<SystemTime>,
     attempts: Option<u32>,
@@ -51,6 +56,11 @@ impl Filter {
     /// Matches reasons that contain this text. The comparison is case-sensitive.
     pub fn reason_contains(self, text: impl Into<String>) -> Self {
         Filter { reason_contains: Some(text.into()), ..self }
+    }
+
+    /// Matches reasons that equal `example`, except for words with digits or `@`, such as ids.
+    pub fn reason_like(self, example: &str) -> Self {
+        Filter { reason_pattern: Some(reason_pattern(example)), ..self }
     }
 
     /// Matches jobs dead-lettered at or after `time`. Dead letters record their time in whole seconds.
@@ -92,12 +102,27 @@ impl Filter {
         is(&self.job_type, info.job_type.as_deref())
             && is(&self.cause, Some(&info.cause))
             && self.reason_contains.as_ref().is_none_or(|text| info.reason.contains(text))
+            && self.reason_pattern.as_ref().is_none_or(|pattern| *pattern == reason_pattern(&info.reason))
             && self.dead_after.is_none_or(|after| info.dead_at.is_some_and(|at| at >= after))
             && self.dead_before.is_none_or(|before| info.dead_at.is_some_and(|at| at < before))
             && self.attempts.is_none_or(|attempts| info.attempts == Some(attempts))
             && (self.ids.is_empty() || info.id.is_some_and(|id| self.ids.contains(&id)))
             && self.payload.iter().all(has)
     }
+}
+
+/// Returns the first 40 words of a reason, with `…` for each word that is very long or has a digit or `@`.
+/// An empty reason becomes `…`. [`Filter::reason_like`] compares these patterns.
+pub fn reason_pattern(reason: &str) -> String {
+    let varies = |word: &str| {
+        word.len() > MAX_PATTERN_WORD_BYTES || word.bytes().any(|byte| byte.is_ascii_digit() || byte == b'@')
+    };
+    let words: Vec<&str> = reason
+        .split_whitespace()
+        .take(MAX_PATTERN_WORDS)
+        .map(|word| if varies(word) { "…" } else { word })
+        .collect();
+    if words.is_empty() { "…".to_owned() } else { words.join(" ") }
 }
 
 #[cfg(test)]

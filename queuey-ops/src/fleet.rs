@@ -16,6 +16,9 @@ use uuid::Uuid;
 /// second.
 const REPLY_IDLE_TIMEOUT: Duration = Duration::from_millis(800);
 
+/// Time without a control message after which the log counts as read.
+const LOG_IDLE_TIMEOUT: Duration = Duration::from_millis(50);
+
 /// Time limit for the first answer of a worker.
 const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -94,6 +97,17 @@ impl Fleet {
     /// Returns the pauses that apply to all workers, by queue name.
     pub fn paused(&self) -> &BTreeMap<String, Pause> {
         &self.member.state().paused
+    }
+
+    /// Reads the control messages that have arrived, which updates [`paused`](Self::paused). Returns `false` if
+    /// the subscription is lost; [`join`](Self::join) again in that case.
+    pub async fn catch_up(&mut self) -> bool {
+        while let Ok(event) = timeout(LOG_IDLE_TIMEOUT, self.member.next()).await {
+            if event.is_none() {
+                return false;
+            }
+        }
+        true
     }
 
     /// Pauses queues on all workers, including workers that start later.

@@ -23,6 +23,7 @@
 //! ```
 
 mod json_pointer;
+mod time;
 mod letter;
 mod filter;
 mod json_numbers;
@@ -36,6 +37,7 @@ mod management;
 mod queue_role;
 mod version;
 mod policies;
+mod shards;
 mod doctor;
 mod topology;
 mod queue;
@@ -43,13 +45,15 @@ mod queue;
 pub use dead::{DeadLetters, Durable, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import};
 pub use doctor::{Finding, Severity, examine};
 pub use encoding::{other_format, without_mark};
-pub use filter::Filter;
+pub use filter::{Filter, reason_pattern};
 pub use fleet::{Fleet, Reached};
 pub use letter::{DeadLetterInfo, Letter};
-pub use management::{Management, ManagementError, QueueSeen, Rates};
+pub use management::{Activity, Management, ManagementError, QueueSeen, Rates};
 pub use progress::Progress;
 pub use queue::{Move, MoveReport, Retired, is_quorum, peek, relocate, retire};
 pub use queuey_core::Rate;
+pub use shards::find_shards;
+pub use time::parse_time;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, declare, delayed_in_place, held_for, is_stream, plan, prune,
 };

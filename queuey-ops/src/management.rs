@@ -16,7 +16,9 @@ mod client;
 mod in_place;
 mod responses;
 mod statistics;
+mod activity;
 
+pub use activity::Activity;
 use client::build_client;
 pub use error::ManagementError;
 use responses::{FetchedMessage, Page, QueueStats, merge_queue_lists};

@@ -91,6 +91,9 @@ pub struct WorkerReport {
     pub pid: u32,
     /// The version of queuey.
     pub version: String,
+    /// Time at which the worker was built, in milliseconds since the Unix epoch. `None` for older workers.
+    #[serde(default)]
+    pub started_ms: Option<u64>,
     /// Maximum number of concurrent jobs.
     pub slots: usize,
     /// Number of running jobs.

@@ -41,6 +41,10 @@ struct LogState {
 }
 
 impl ControlLogs {
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains_key(name)
+    }
+
     /// Subscribes to the log `name` from its oldest entry. Creates the log if it is missing.
     pub(super) fn join(&self, name: &str, closed: Arc<Cancellation>) -> Joined {
         let log =

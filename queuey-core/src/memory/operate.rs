@@ -123,6 +123,9 @@ impl Operate for MemoryBackend {
 
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
         Box::pin(async move {
+            if self.0.control.contains(queue) {
+                return self.0.ensure_open().map(|()| Level::default());
+            }
             Ok(match self.0.find(queue)? {
                 ResolvedQueue::Jobs(queue) => {
                     Level::new(queue.ready().len() as u64, queue.consumers() as u64)

@@ -50,6 +50,14 @@ impl Firing {
         (!self.by.is_empty()).then(|| to_system_time(self.tick))
     }
 
+    /// Returns the due times after the last run, including those in the past. Empty if the rule can't be parsed.
+    pub fn later_runs(&self) -> impl Iterator<Item = SystemTime> + use<> {
+        let rule = Recurrence::from_text(&self.rule);
+        std::iter::successors(Some(self.tick), move |tick| rule.as_ref()?.next_after(*tick))
+            .skip(1)
+            .map(to_system_time)
+    }
+
     /// Returns the due time of the next run, by this machine's clock. `None` if the rule can't be parsed or
     /// has no further run.
     pub fn next(&self) -> Option<SystemTime> {

@@ -46,8 +46,10 @@ pub(super) async fn export(
 ) -> Result<SweepReport> {
     let unwritten = |error: io::Error| Error::backend(format!("the export could not be written: {error}"));
     if removes {
-        return remove(source, filter, |letters| write_and_sync(&mut writer, letters).map_err(unwritten))
-            .await;
+        return remove(source, filter, u64::MAX, |letters| {
+            write_and_sync(&mut writer, letters).map_err(unwritten)
+        })
+        .await;
     }
     let (mut scan, mut done) = (source.scan(filter, u64::MAX).await?, 0);
     while let Some(letter) = scan.next_letter().await? {

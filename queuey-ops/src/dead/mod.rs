@@ -132,7 +132,16 @@ impl DeadLetters {
     ///
     /// The errors of [`scan`](Self::scan). Deletions before the error are permanent.
     pub async fn remove(&self, filter: Filter) -> Result<SweepReport> {
-        remove::remove(&self.source, filter, |_| Ok(())).await
+        self.remove_at_most(filter, u64::MAX).await
+    }
+
+    /// Deletes the first `limit` dead letters that match `filter`.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`remove`](Self::remove).
+    pub async fn remove_at_most(&self, filter: Filter, limit: u64) -> Result<SweepReport> {
+        remove::remove(&self.source, filter, limit, |_| Ok(())).await
     }
 
     /// Deletes all dead letters except those that a running scan has received. Returns the number deleted.

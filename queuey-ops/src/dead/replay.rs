@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use queuey_core::{Envelope, Error, Rate, Result, operate::Replayed};
+use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use super::{
@@ -23,6 +24,7 @@ pub struct Replay {
     limit: Option<u64>,
     rate: Option<Rate>,
     to: Option<String>,
+    payload: Option<Box<RawValue>>,
     keep_attempts: bool,
     new_id: bool,
     dry_run: bool,
@@ -47,6 +49,11 @@ impl Replay {
     /// Replays to this queue instead of the original queues.
     pub fn to(self, queue: impl Into<String>) -> Self {
         Replay { to: Some(queue.into()), ..self }
+    }
+
+    /// Replaces the payload of each job. Default: jobs keep their payloads.
+    pub fn payload(self, payload: Box<RawValue>) -> Self {
+        Replay { payload: Some(payload), ..self }
     }
 
     /// Keeps the attempt and deferral counts, which are reset by default. Skips dead letters with the cause
@@ -77,6 +84,9 @@ impl Replay {
         }
         let mut job = if self.keep_attempts { dead.replayed_as_it_is() } else { dead.replayed() };
         job.queue = self.to.clone().unwrap_or_else(|| letter.info.queue.clone());
+        if let Some(payload) = &self.payload {
+            job.payload.clone_from(payload);
+        }
         if self.new_id {
             job.job_id = Uuid::now_v7();
         }

@@ -266,7 +266,7 @@ mod tests {
             tokio::time::sleep(delay).await;
             source.progress.stop();
         };
-        let (report, ()) = tokio::join!(remove(&source, Filter::new(), |_| Ok(())), stop);
+        let (report, ()) = tokio::join!(remove(&source, Filter::new(), u64::MAX, |_| Ok(())), stop);
         assert_eq!(start.elapsed(), delay);
         assert_eq!(report.unwrap(), SweepReport { done: 0, unseen: 1 });
     }

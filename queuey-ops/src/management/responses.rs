@@ -137,6 +137,9 @@ pub(super) struct QueueStats {
     pub(super) message_stats: MessageStats,
     /// Number of messages in the queue.
     messages_details: Samples,
+    pub(super) consumers: Value,
+    /// Seconds since the Unix epoch, or another JSON type if the broker has no timestamp.
+    pub(super) head_message_timestamp: Value,
 }
 
 /// Number of initial samples whose acks are ignored when arrivals are counted. The broker updates the ack

@@ -7,6 +7,7 @@ use tracing::warn;
 
 use crate::{
     backend::Backend,
+    clock,
     error::{Error, format_error_chain},
 };
 
@@ -18,13 +19,15 @@ const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct ControlLog {
     /// Random id by which control messages address this worker.
     pub(crate) worker_id: String,
+    /// Time at which the worker was built, in milliseconds since the Unix epoch.
+    pub(crate) started_ms: u64,
     /// Name of the log. `None` if it can't be declared; the worker then polls for marker queues.
     pub(crate) name: Option<String>,
 }
 
 impl ControlLog {
     pub(crate) fn new(name: Option<String>) -> Self {
-        ControlLog { worker_id: format!("{:08x}", fastrand::u32(..)), name }
+        ControlLog { worker_id: format!("{:08x}", fastrand::u32(..)), started_ms: clock::now_ms(), name }
     }
 
     /// Declares the control log. After a permanent error, logs a warning and falls back to marker queues.

@@ -88,6 +88,7 @@ impl Control {
             id: self.log.worker_id.clone(),
             host: hostname(),
             pid: std::process::id(),
+            started_ms: Some(self.log.started_ms),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             slots: self.settings.concurrency,
             running: stats.in_flight,

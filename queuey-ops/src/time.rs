@@ -1,0 +1,32 @@
+//! Parses the times of a filter.
+
+use std::time::SystemTime;
+
+use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
+
+/// Parses a point in time. Accepts `2026-12-18T03:00:00Z`, the same text without an offset for UTC, and how
+/// long ago it was: `90m`, `2h 30m`, `30d`.
+///
+/// # Errors
+///
+/// A message for the user, with examples.
+pub fn parse_time(text: &str) -> Result<SystemTime, String> {
+    if let Ok(time) = text.parse::<Timestamp>() {
+        return to_system_time(time);
+    }
+    if let Ok(time) = text.parse::<DateTime>() {
+        let zoned = time.to_zoned_datetime(TimeZone::UTC).map_err(|error| error.to_string())?;
+        return to_system_time(zoned.timestamp());
+    }
+    let invalid = || {
+        format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`")
+    };
+    let ago = text.parse::<Span>().map_err(|_| invalid())?;
+    let ago = ago.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
+    let ago = ago.abs().try_into().map_err(|_| invalid())?;
+    SystemTime::now().checked_sub(ago).ok_or_else(invalid)
+}
+
+fn to_system_time(time: Timestamp) -> Result<SystemTime, String> {
+    time.try_into().map_err(|_| format!("{time} is out of range for the system clock"))
+}
