@@ -74,6 +74,11 @@ fn answers_prints_a_price_and_a_reason() {
 }
 
 #[test]
+fn dashboard_serves_only_on_request() {
+    assert_eq!(run("dashboard"), ["pass --serve to open the dashboard"]);
+}
+
+#[test]
 fn delayed_runs_in_the_order_of_the_delays() {
     let lines: Vec<String> =
         run("delayed").iter().map(|line| line.replace(" (due 1 s ago)", " (due 0 s ago)")).collect();

@@ -5,6 +5,7 @@ use clap_complete::Shell;
 
 use crate::{
     cancel::CancelArgs,
+    dashboard::DashboardArgs,
     dead::arguments::DeadArgs,
     exit::EXIT_CODES_HELP,
     options::GlobalOptions,
@@ -49,6 +50,8 @@ pub(crate) enum Command {
     Schedules(SchedulesArgs),
     /// Checks the broker for alarms and for settings that can lose or delay jobs
     Doctor,
+    /// Serves a web page with queues, dead letters, workers, schedules and health
+    Dashboard(DashboardArgs),
     /// Prints a shell completion script
     Completions {
         /// The shell to generate the script for

@@ -29,6 +29,7 @@ mod stats;
 mod topology;
 mod schedules;
 mod doctor;
+mod dashboard;
 mod arguments;
 mod generate;
 
@@ -88,6 +89,7 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>) -> Result<Exit, 
         Command::Stats(args) => stats::run(&args, &context).await,
         Command::Topology(topology) => unless_interrupted(topology::run(&topology, &context)).await,
         Command::Schedules(args) => schedules::run(&args, &context).await,
+        Command::Dashboard(args) => dashboard::run(&args, &context).await,
         Command::Doctor => doctor::run(&context).await,
         Command::Completions { shell } => generate::completions(shell),
         Command::Man => generate::man(),

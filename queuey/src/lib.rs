@@ -54,6 +54,7 @@
 //! | `metrics` | `metrics::Metrics`, which writes to the `metrics` facade |
 //! | `http` | `ops::router`: `/live`, `/ready` and `/metrics` for probes |
 //! | `ops` | `ops::DeadLetters` and other operator tools, as a library |
+//! | `dashboard` | `dashboard`: the web dashboard, for your axum application |
 //! | `cli` | `ops::main`: the `queuey` command line in your program, with your queue definitions |
 
 mod connect;
@@ -84,6 +85,8 @@ pub use queuey_core::{
     backend::{Continuation, Inbox},
 };
 pub use queuey_core::{cancel, control, observe, operate, permits, propagator, recurring};
+#[cfg(feature = "dashboard")]
+pub use queuey_dashboard::dashboard;
 pub use queuey_macros::{Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{

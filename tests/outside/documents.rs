@@ -30,6 +30,9 @@ mod concepts {}
 #[doc = include_str!("../../docs/configuration.md")]
 mod configuration {}
 
+#[doc = include_str!("../../docs/dashboard.md")]
+mod dashboard {}
+
 #[doc = include_str!("../../docs/dead-letters.md")]
 mod dead_letters {}
 

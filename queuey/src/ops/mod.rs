@@ -53,6 +53,10 @@
 //! Feature `ops`: `Fleet` pauses queues, lists workers and stops a worker. It reaches all workers that have
 //! `control` enabled.
 //!
+//! # The dashboard
+//!
+//! Feature `dashboard`: `Dashboard` builds the web dashboard, and `Access` allows changes in it.
+//!
 //! # The command line
 //!
 //! Feature `cli`: `main` runs the `queuey` command line in your program, with your queue definitions.
@@ -70,12 +74,14 @@ mod command;
 pub use command::{main, run};
 #[cfg(feature = "http")]
 pub use probes::Probed;
+#[cfg(feature = "dashboard")]
+pub use queuey_dashboard::{Access, Dashboard, Server as DashboardServer};
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
-    CleanUp, DeadLetterInfo, DeadLetters, Durable, Filter, Finding, Fleet, Import, ImportReport, Letter,
-    Management, ManagementError, Move, MoveReport, Plan, Planned, Progress, QueueSeen, Rate, Rates, Reached,
-    Replay, ReplayReport, Retired, Scan, Severity, Standing, SweepReport, clean_up, declare, examine, import,
-    peek, plan, prune, relocate, retire,
+    Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Filter, Finding, Fleet, Import, ImportReport,
+    Letter, Management, ManagementError, Move, MoveReport, Plan, Planned, Progress, QueueSeen, Rate, Rates,
+    Reached, Replay, ReplayReport, Retired, Scan, Severity, Standing, SweepReport, clean_up, declare,
+    examine, import, peek, plan, prune, relocate, retire,
 };
 #[cfg(feature = "http")]
 pub use routes::router;

@@ -5,6 +5,7 @@
 mod broker;
 mod cancel;
 mod command_line;
+mod dashboard;
 mod rates;
 mod scene;
 

@@ -4,6 +4,7 @@
 #![allow(clippy::missing_panics_doc, reason = "a test support library panics where a test fails")]
 
 mod broker;
+mod browser;
 mod node;
 mod cluster;
 mod database_server;
@@ -14,6 +15,7 @@ mod rabbit;
 
 pub use admin::{Admin, Message, QueueState};
 pub use broker::{can_retry_in_place, shared_broker};
+pub use browser::{Browser, http_client};
 pub use cluster::Cluster;
 pub use database_server::DatabaseServer;
 pub use graveyard::Graveyard;

@@ -1,0 +1,131 @@
+//! Decides which requests are allowed. No I/O.
+
+use std::net::IpAddr;
+
+use axum::http::{HeaderMap, Method, StatusCode, uri::Authority};
+use base64::{Engine, engine::general_purpose::STANDARD};
+
+use crate::failure::{Failure, Result};
+
+/// Permission of one request to the dashboard. Your middleware inserts it into the request's extensions. A
+/// request without this extension has [`Access::Read`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum Access {
+    /// Allows all pages and exports, including the payloads of dead letters.
+    #[default]
+    Read,
+    /// Also allows pausing, resuming, draining, replaying, editing and deleting.
+    Write,
+}
+
+/// Refuses changes without [`Access::Write`], and all requests from other sites except links.
+pub(crate) fn check_request(method: &Method, headers: &HeaderMap, access: Access) -> Result<()> {
+    let is_same_origin = match (header(headers, "sec-fetch-site"), header(headers, "origin")) {
+        (Some(site), _) => matches!(site, "same-origin" | "none"),
+        (None, Some(origin)) => {
+            origin.split_once("://").is_some_and(|(_, host)| Some(host) == header(headers, "host"))
+        }
+        (None, None) => true,
+    };
+    let is_link = method.is_safe() && header(headers, "sec-fetch-dest") == Some("document");
+    if !is_same_origin && !is_link {
+        Err(Failure::forbidden("the request comes from another site"))
+    } else if method.is_safe() {
+        Ok(())
+    } else if access != Access::Write {
+        Err(Failure::forbidden(
+            "the dashboard is read-only: start it with `--write`, or grant `Access::Write`",
+        ))
+    } else if !headers.contains_key("x-queuey-dashboard") {
+        // A form can't set a header, and a script of another site needs a CORS permission for it.
+        Err(Failure::forbidden("a change needs the header `X-Queuey-Dashboard: 1`"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Refuses every host name except `localhost` and loopback addresses. Any site can point its own name to
+/// 127.0.0.1 (DNS rebinding), and the browser then treats the dashboard as part of that site.
+pub(crate) fn check_loopback_host(headers: &HeaderMap) -> Result<()> {
+    let authority = header(headers, "host").and_then(|host| host.parse::<Authority>().ok());
+    let host = authority.as_ref().map_or("", Authority::host).trim_matches(['[', ']']);
+    if host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()) {
+        return Ok(());
+    }
+    Err(Failure::forbidden("open the dashboard as `localhost`, or start it with a token to use another name"))
+}
+
+/// Requires `token` as a bearer token, or as the password of any user.
+pub(crate) fn check_token(headers: &HeaderMap, token: &str) -> Result<()> {
+    let given = credential(headers).unwrap_or_default();
+    // All bytes are compared, so that the response time doesn't reveal a correct prefix.
+    let difference = given
+        .bytes()
+        .zip(token.bytes())
+        .fold(0, |sum, (one, other)| std::hint::black_box(sum | (one ^ other)));
+    if difference == 0 && given.len() == token.len() {
+        return Ok(());
+    }
+    Err(Failure::new(StatusCode::UNAUTHORIZED, "log in with any user name, and the token as the password"))
+}
+
+fn credential(headers: &HeaderMap) -> Option<String> {
+    let (scheme, value) = header(headers, "authorization")?.split_once(' ')?;
+    match &*scheme.to_ascii_lowercase() {
+        "bearer" => Some(value.to_owned()),
+        "basic" => Some(String::from_utf8(STANDARD.decode(value).ok()?).ok()?.split_once(':')?.1.to_owned()),
+        _ => None,
+    }
+}
+
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name).map(|value| value.to_str().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn headers(text: &str) -> HeaderMap {
+        let pairs = text.split(", ").filter_map(|line| line.split_once(": "));
+        pairs.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+    }
+
+    #[test]
+    fn other_sites_can_only_link() {
+        for (text, may_read, may_change) in [
+            ("", true, false),
+            ("x-queuey-dashboard: 1", true, true),
+            ("x-queuey-dashboard: 1, origin: http://a:1, host: a:1", true, true),
+            ("x-queuey-dashboard: 1, origin: http://a:2, host: a:1", false, false),
+            ("x-queuey-dashboard: 1, origin: null", false, false),
+            (
+                "x-queuey-dashboard: 1, sec-fetch-site: same-origin, origin: https://proxy, host: a",
+                true,
+                true,
+            ),
+            ("x-queuey-dashboard: 1, sec-fetch-site: same-site", false, false),
+            ("x-queuey-dashboard: 1, sec-fetch-site: cross-site, sec-fetch-dest: document", true, false),
+        ] {
+            let allows = |method, access| check_request(&method, &headers(text), access).is_ok();
+            assert_eq!(allows(Method::GET, Access::Read), may_read, "{text}");
+            assert_eq!(allows(Method::POST, Access::Write), may_change, "{text}");
+            assert!(!allows(Method::POST, Access::Read), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_loopback_names_pass() {
+        let passes = |host| check_loopback_host(&headers(&format!("host: {host}"))).is_ok();
+        assert_eq!(["localhost", "127.0.0.1:80", "[::1]:80"].map(passes), [true; 3]);
+        assert_eq!(["", "localhost.test", "127.0.0.1.test:80", "0.0.0.0"].map(passes), [false; 4]);
+    }
+
+    #[test]
+    fn only_the_whole_token_passes() {
+        let passes = |value| check_token(&headers(&format!("authorization: {value}")), "abcd").is_ok();
+        assert_eq!(["Bearer abcd", "Basic dTphYmNk"].map(passes), [true; 2]);
+        assert_eq!(["", "Bearer abc", "Bearer abcde", "Bearer abce", "Basic abcd"].map(passes), [false; 5]);
+    }
+}

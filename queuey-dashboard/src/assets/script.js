@@ -1,0 +1,119 @@
+// Reloads the page in place, and posts confirmed actions. The server renders all markup.
+
+const IDLE_INTERVAL_MS = 2500;
+const BUSY_INTERVAL_MS = 400;
+const REQUEST_TIMEOUT_MS = 30000;
+
+const find = (selector) => document.querySelector(selector);
+const [main, banner, dialog, form] = ["main", "#banner", "dialog", "dialog form"].map(find);
+let timer, request, action;
+
+function schedule(delay = find("[data-busy]") ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS) {
+  clearTimeout(timer);
+  timer = setTimeout(reload, delay);
+}
+
+function reload() {
+  if (document.hidden) return;
+  const url = new URL(location.href);
+  // Any earlier scan is accepted, so that an open page doesn't read the dead letters repeatedly.
+  url.searchParams.set("newer_than", "0");
+  request?.abort();
+  // Unlike DOMParser, this request parses HTML without an exception from the Trusted Types policy.
+  request = Object.assign(new XMLHttpRequest(), { responseType: "document", timeout: REQUEST_TIMEOUT_MS });
+  request.onload = request.onerror = request.ontimeout = () => {
+    show(request.response, request.status === 200);
+    schedule();
+  };
+  request.open("GET", url);
+  request.send();
+}
+
+// Shows a response. After a failure, the previous figures stay and are dimmed.
+function show(page, isOk) {
+  const newBanner = page?.querySelector("#banner:has(+ #main)");
+  main.classList.toggle("stale", !(newBanner && isOk));
+  if (!newBanner) {
+    const textContent = "The dashboard does not respond, or your login has expired; retrying";
+    const notice = Object.assign(document.createElement("p"), { className: "notice bad", textContent });
+    return updateChildren(banner, [notice]);
+  }
+  updateChildren(banner, newBanner.childNodes);
+  if (isOk) updateChildren(main, page.querySelector("main").childNodes);
+}
+
+// Changes only the nodes that differ, which keeps the focus, typed text and expanded rows.
+function updateChildren(parent, wanted) {
+  const unused = [...parent.childNodes];
+  const children = [...wanted].map((node) => {
+    const index = unused.findIndex((old) => old.nodeName === node.nodeName && old.dataset?.key === node.dataset?.key);
+    return index < 0 ? node : update(unused.splice(index, 1)[0], node);
+  });
+  unused.forEach((node) => node.remove());
+  children.forEach((node, index) => {
+    if (parent.childNodes[index] !== node) parent.insertBefore(node, parent.childNodes[index] ?? null);
+  });
+}
+
+function update(old, node) {
+  if (old.isEqualNode(node)) return old;
+  if (old.nodeType !== Node.ELEMENT_NODE) return Object.assign(old, { data: node.data });
+  for (const name of old.getAttributeNames()) {
+    if (name !== "open" && !node.hasAttribute(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of node.attributes) old.setAttribute(name, value);
+  updateChildren(old, node.childNodes);
+  return old;
+}
+
+function ask(button) {
+  // The copy keeps the confirmed number, even if a reload changes the button.
+  action = { ...button.dataset };
+  form.reset();
+  find("#question").textContent = action.question;
+  find("#effect").textContent = action.effect;
+  find("#refusal").textContent = "";
+  Object.assign(find("#confirm"), { textContent: button.textContent, className: action.route });
+  for (const fields of form.querySelectorAll("fieldset")) fields.disabled = fields.name !== action.fields;
+  if (action.fields === "edit") {
+    form.elements.new_payload.value = button.closest(".entry").querySelector(".payload").textContent;
+  }
+  dialog.showModal();
+}
+
+async function post(event) {
+  event.preventDefault();
+  const body = new URLSearchParams(action.params);
+  for (const [name, value] of new FormData(form)) if (value) body.append(name, value);
+  find("#confirm").disabled = true;
+  try {
+    const headers = { "X-Queuey-Dashboard": "1" };
+    // A redirect to a login page would otherwise look like a success.
+    const response = await fetch(`api/${action.route}`, { method: "POST", headers, body, redirect: "error" });
+    if (response.ok) {
+      dialog.close();
+      find("#operations")?.scrollIntoView({ block: "nearest" });
+    } else {
+      const { error } = await response.json().catch(() => ({}));
+      find("#refusal").textContent = error ?? `The request failed with status ${response.status}.`;
+    }
+  } catch {
+    find("#refusal").textContent = "The dashboard did not respond. Reload the page to see if the change took effect.";
+  }
+  find("#confirm").disabled = false;
+  schedule(0);
+}
+
+main.addEventListener("click", ({ target }) => {
+  if (target.matches("[data-route]")) ask(target);
+  if (target.matches("[download]")) schedule(BUSY_INTERVAL_MS);
+});
+form.addEventListener("submit", post);
+find("#cancel").addEventListener("click", () => dialog.close());
+document.addEventListener("visibilitychange", () => schedule(0));
+
+// "Read again" applies once. In the address, it would make a later visit accept an old scan.
+const address = new URL(location.href);
+address.searchParams.delete("newer_than");
+history.replaceState(null, "", address);
+schedule();

@@ -1,0 +1,76 @@
+//! Converts the parameters of a request to a filter.
+
+use queuey_ops::{Filter, parse_time};
+
+use crate::{
+    failure::{Failure, Result},
+    format::{epoch_ms, timestamp},
+    params::{Params, parse_value},
+};
+
+/// A queue, and a filter on its dead letters.
+#[derive(Debug, Clone)]
+pub(crate) struct Selection {
+    pub(crate) queue: String,
+    pub(crate) filter: Filter,
+    /// The parameters with ages such as `2h` replaced by times, so that they select the same later.
+    pub(crate) fixed: Params,
+}
+
+impl Selection {
+    /// Fails for an unknown or empty parameter, because ignoring it would select more dead letters.
+    pub(crate) fn parse(mut params: Params) -> Result<Self> {
+        let queue: String = params.require("queue")?;
+        let (mut filter, mut fixed) = (Filter::new(), Params::of_queue(&queue));
+        for (name, mut value) in params.0 {
+            if matches!(&*name, "after" | "before") {
+                value = timestamp(epoch_ms(parse_time(value.trim()).map_err(Failure::invalid)?));
+            }
+            filter = add_condition(filter, &name, &value)?;
+            fixed.0.push((name, value));
+        }
+        Ok(Selection { queue, filter, fixed })
+    }
+}
+
+fn add_condition(filter: Filter, name: &str, value: &str) -> Result<Filter> {
+    let time = || parse_time(value).map_err(Failure::invalid);
+    Ok(match name {
+        _ if value.is_empty() => return Err(Failure::invalid(format!("the filter `{name}` is empty"))),
+        "id" => filter.id(parse_value(name, value.trim())?),
+        "type" => filter.job_type(value),
+        "cause" => filter.cause(value),
+        "reason" => filter.reason_contains(value),
+        "like" => filter.reason_like(value),
+        "after" => filter.dead_after(time()?),
+        "before" => filter.dead_before(time()?),
+        "attempts" => filter.attempts(parse_value(name, value.trim())?),
+        "payload" => match value.split_once('=') {
+            Some((pointer, value)) if pointer.starts_with('/') => filter.payload(pointer, value),
+            Some((field, value)) => {
+                filter.payload(format!("/{}", field.trim()), value.trim().trim_matches('"'))
+            }
+            None => {
+                return Err(Failure::invalid(
+                    "a payload filter needs a field and a value, such as `customer=acme` or `/order/id=17`",
+                ));
+            }
+        },
+        _ => return Err(Failure::invalid(format!("the parameter `{name}` is unknown"))),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistake_never_widens_a_filter() {
+        let parse = |text| Selection::parse(Params::parse(&format!("queue=q&{text}")));
+        for text in ["couse=fatal", "cause=", "id=7", "after=soon", "payload=acme", "queue=other"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+        assert_eq!(parse("payload=a+=+b").unwrap().filter, Filter::new().payload("/a", "b"));
+        assert!(parse("after=2h").unwrap().fixed.get("after").ends_with('Z'));
+    }
+}

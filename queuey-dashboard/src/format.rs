@@ -1,0 +1,48 @@
+//! Formats numbers, times and long texts. Times are milliseconds since the Unix epoch.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use jiff::Timestamp;
+
+/// Formats a number with thousands separators.
+pub(crate) fn count(number: u64) -> String {
+    if number < 1_000 {
+        number.to_string()
+    } else {
+        format!("{},{:03}", count(number / 1_000), number % 1_000)
+    }
+}
+
+/// Formats a number with a noun: `1 job`, `2 jobs`.
+pub(crate) fn counted(number: u64, noun: &str) -> String {
+    format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
+}
+
+/// Formats a duration, rounded down to one unit.
+pub(crate) fn duration(ms: u64) -> String {
+    match ms / 1_000 {
+        seconds @ 0..120 => format!("{seconds} s"),
+        seconds @ 120..7_200 => format!("{} min", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
+        seconds => format!("{} days", count(seconds / 86_400)),
+    }
+}
+
+/// Formats a time as RFC 3339 in whole seconds. The text is empty if the time is out of range.
+pub(crate) fn timestamp(ms: u64) -> String {
+    Timestamp::from_second((ms / 1_000) as i64).map(|time| time.to_string()).unwrap_or_default()
+}
+
+pub(crate) fn epoch_ms(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+/// Cuts `text` after `limit` characters, and marks the cut.
+pub(crate) fn truncate(text: &str, limit: usize) -> String {
+    text.char_indices().nth(limit).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+/// Converts the first character to upper case.
+pub(crate) fn capitalize(text: &str) -> String {
+    text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
+}

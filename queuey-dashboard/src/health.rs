@@ -1,0 +1,60 @@
+//! The view of the doctor's findings.
+
+use std::cmp::Reverse;
+
+use queuey_ops::{Finding, Severity, examine};
+use serde::Serialize;
+
+use crate::{broker::Broker, queues::Queue};
+
+/// First words of the advice with which the text of a finding ends.
+const ADVICE_OPENERS: [&str; 8] =
+    ["check ", "declare ", "free ", "grant ", "narrow ", "set ", "upgrade ", "`upgrading.md` "];
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Health {
+    /// The checks, problems first.
+    pub(crate) checks: Vec<Check>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Check {
+    /// `fine`, `unseen` or `problem`.
+    pub(crate) state: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) detail: String,
+    pub(crate) remedy: Option<String>,
+}
+
+pub(crate) async fn load(broker: &Broker, queues: &[Queue]) -> Health {
+    let mut findings = examine(&*broker.backend, broker.management.as_ref()).await;
+    findings.sort_by_key(|finding| Reverse(finding.severity));
+    let unconsumed = queues.iter().filter(|queue| queue.lacks_worker()).map(|queue| Check {
+        state: Severity::Problem.as_str(),
+        about: "workers",
+        detail: format!("`{}` has ready jobs, but no worker", queue.name),
+        remedy: Some("start a worker for this queue".to_owned()),
+    });
+    Health { checks: unconsumed.chain(findings.iter().map(to_check)).collect() }
+}
+
+fn to_check(finding: &Finding) -> Check {
+    let (detail, advice) = split_advice(&finding.detail);
+    let fallback = match (finding.severity, finding.about) {
+        (Severity::Unseen, "management") => Some(
+            "enable the plugin `rabbitmq_management`, and pass its address to `--mgmt-url` or `Dashboard::management`",
+        ),
+        (Severity::Problem, "version") => Some("use a tested version of RabbitMQ"),
+        (Severity::Problem, "connection") => Some("check the broker and the network"),
+        _ => None,
+    };
+    let remedy = advice.or(fallback).map(str::to_owned);
+    Check { state: finding.severity.as_str(), about: finding.about, detail: detail.to_owned(), remedy }
+}
+
+/// Splits the text of a finding before its advice, if it has any.
+fn split_advice(text: &str) -> (&str, Option<&str>) {
+    let mut splits = text.match_indices([':', ';']).map(|(at, _)| (&text[..at], text[at + 1..].trim_start()));
+    let split = splits.find(|(_, rest)| ADVICE_OPENERS.iter().any(|opener| rest.starts_with(opener)));
+    split.map_or((text, None), |(detail, advice)| (detail, Some(advice)))
+}

@@ -1,0 +1,31 @@
+//! The web dashboard of queuey: queues, dead letters, workers, schedules and health.
+//!
+//! Run it with `queuey dashboard`, or nest [`dashboard`] in an axum application. The dashboard stores nothing,
+//! and reads from the broker only on request.
+//!
+//! Each topic has a serializable view. A route under `/api` returns the view as JSON, and a page renders the
+//! same view as HTML. The script reloads the page in place and posts actions to `/api`.
+
+#[macro_use]
+mod html;
+mod format;
+mod failure;
+mod params;
+mod cache;
+mod payload;
+mod rule_words;
+mod access;
+mod broker;
+mod fleets;
+mod queues;
+mod schedules;
+mod health;
+mod dead;
+mod state;
+mod pages;
+mod api;
+mod routes;
+mod server;
+
+pub use access::Access;
+pub use server::{Dashboard, Server, dashboard};

@@ -1,0 +1,29 @@
+//! The health page.
+
+use super::widgets::{badge, notice, sentence, table};
+use crate::{
+    format::{capitalize, counted},
+    health::{Check, Health},
+    html::Html,
+};
+
+pub(super) fn render(view: &Health) -> Html {
+    let number = |state| view.checks.iter().filter(|check| check.state == state).count() as u64;
+    let verdict = match (number("problem"), number("unseen")) {
+        (0, 0) => notice("good", "All checks passed."),
+        (0, unseen) => notice("warn", &format!("{} could not run.", counted(unseen, "check"))),
+        (problems, _) => notice("bad", &format!("{} can lose or delay jobs.", counted(problems, "problem"))),
+    };
+    let rows = view.checks.iter().map(|check| (check.about.to_owned(), row(check)));
+    html!("<h1>Health</h1>{}{}", verdict, table(["Check", "Result", "Finding", "Remedy"], rows))
+}
+
+fn row(check: &Check) -> [Html; 4] {
+    let result = match check.state {
+        "fine" => badge("good", "Fine"),
+        "problem" => badge("bad", "Problem"),
+        _ => badge("warn", "Not checked"),
+    };
+    let remedy = check.remedy.as_deref().map(sentence).unwrap_or_default();
+    [html!("<strong>{}</strong>", capitalize(check.about)), result, sentence(&check.detail), remedy]
+}

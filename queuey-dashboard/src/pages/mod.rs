@@ -1,0 +1,67 @@
+//! The HTML pages. Each renders a view of the JSON routes.
+
+use std::sync::Arc;
+
+use axum::{Extension, Router, http::Uri, response::Response, routing::get};
+
+mod widgets;
+mod layout;
+mod queue_table;
+mod worker_table;
+mod schedule_table;
+mod check_table;
+mod dead_filter;
+mod dead_entry;
+mod dead_listing;
+
+use crate::{
+    access::Access,
+    dead::scans::PageRequest,
+    params::Params,
+    state::{App, Shared},
+};
+use layout::respond;
+
+pub(crate) fn routes() -> Router<Arc<Shared>> {
+    Router::new()
+        .route("/queues", get(queues))
+        .route("/dead", get(dead_letters))
+        .route("/workers", get(workers))
+        .route("/schedules", get(schedules))
+        .route("/health", get(health))
+}
+
+async fn queues(app: App, Extension(access): Extension<Access>) -> Response {
+    respond("queues", access, app.overview().await.map(|view| queue_table::render(&view, access)))
+}
+
+async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
+    let content = async {
+        let request = PageRequest::parse(Params::of_query(&uri))?;
+        if request.params.get("queue").is_empty() {
+            return Ok(queue_table::render_dead(&*app.overview().await?));
+        }
+        // The operations are read first, so that a finished operation never appears beside older counts.
+        let operations = app.dead.list();
+        match app.dead_letters(&request).await {
+            Ok(listing) => Ok(dead_listing::render(&request, &listing, &operations, access)),
+            Err(failure) if failure.status.is_client_error() => {
+                Ok(dead_listing::render_mistake(&request.params, &failure.message))
+            }
+            Err(failure) => Err(failure),
+        }
+    };
+    respond("dead", access, content.await)
+}
+
+async fn workers(app: App, Extension(access): Extension<Access>) -> Response {
+    respond("workers", access, app.overview().await.map(|view| worker_table::render(&view.workers, access)))
+}
+
+async fn schedules(app: App, Extension(access): Extension<Access>) -> Response {
+    respond("schedules", access, app.schedules().await.map(|view| schedule_table::render(&view)))
+}
+
+async fn health(app: App, Extension(access): Extension<Access>) -> Response {
+    respond("health", access, app.health().await.map(|view| check_table::render(&view)))
+}

@@ -1,0 +1,68 @@
+//! The parameters of a query string or a form.
+
+use std::{fmt, str::FromStr};
+
+use axum::http::Uri;
+use url::form_urlencoded::{Serializer, parse};
+
+use crate::failure::{Failure, Result};
+
+/// Names and values in their order. `Display` percent-encodes them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Params(pub(crate) Vec<(String, String)>);
+
+impl Params {
+    pub(crate) fn parse(encoded: &str) -> Self {
+        Params(parse(encoded.as_bytes()).into_owned().collect())
+    }
+
+    /// Parses a query string, without the empty fields that a form submits.
+    pub(crate) fn of_query(uri: &Uri) -> Self {
+        let mut params = Self::parse(uri.query().unwrap_or_default());
+        params.0.retain(|(_, value)| !value.is_empty());
+        params
+    }
+
+    pub(crate) fn of_queue(queue: &str) -> Self {
+        Self::default().with("queue", queue)
+    }
+
+    /// Returns the first value of `name`, or an empty string.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value)
+    }
+
+    /// Removes and parses the first value of `name`. Returns `None` if the parameter is missing.
+    pub(crate) fn take<T: FromStr<Err: fmt::Display>>(&mut self, name: &str) -> Result<Option<T>> {
+        let index = self.0.iter().position(|(own, _)| own == name);
+        index.map(|index| parse_value(name, &self.0.remove(index).1)).transpose()
+    }
+
+    /// Removes and parses a parameter that must be present.
+    pub(crate) fn require<T: FromStr<Err: fmt::Display>>(&mut self, name: &str) -> Result<T> {
+        self.take(name)?.ok_or_else(|| Failure::invalid(format!("the parameter `{name}` is missing")))
+    }
+
+    /// Returns a copy that has this pair exactly once. An empty value is left out.
+    pub(crate) fn with(&self, name: &str, value: &str) -> Self {
+        let mut params = self.without(name, value);
+        params.0.extend((!value.is_empty()).then(|| (name.to_owned(), value.to_owned())));
+        params
+    }
+
+    /// Returns a copy without this pair.
+    pub(crate) fn without(&self, name: &str, value: &str) -> Self {
+        Params(self.0.iter().filter(|pair| pair.0 != name || pair.1 != value).cloned().collect())
+    }
+}
+
+/// Parses the value of the parameter `name`.
+pub(crate) fn parse_value<T: FromStr<Err: fmt::Display>>(name: &str, value: &str) -> Result<T> {
+    value.parse().map_err(|error| Failure::invalid(format!("the value of `{name}` is invalid: {error}")))
+}
+
+impl fmt::Display for Params {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&Serializer::new(String::new()).extend_pairs(&self.0).finish())
+    }
+}

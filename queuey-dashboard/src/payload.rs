@@ -1,0 +1,87 @@
+//! Formats payloads and lists their fields. Works on the JSON text, so that numbers keep every digit.
+
+use std::collections::BTreeMap;
+
+use serde_json::value::RawValue;
+
+/// Maximum indentation, which bounds the growth of a deeply nested payload.
+const MAX_INDENT: usize = 8;
+
+/// Limits on the fields that are offered as filters.
+const MAX_FIELD_DEPTH: usize = 3;
+const MAX_FIELD_BYTES: usize = 80;
+pub(crate) const MAX_FIELDS: usize = 24;
+
+/// Removes the white space between the tokens of valid JSON.
+pub(crate) fn compact(json: &str) -> String {
+    characters(json).map(|(character, _)| character).collect()
+}
+
+/// Formats valid JSON with one value on each line.
+pub(crate) fn indent(json: &str) -> String {
+    let (mut text, mut depth, mut previous) = (String::new(), 0_usize, ' ');
+    for (character, is_quoted) in characters(json) {
+        let token = if is_quoted { '"' } else { character };
+        let (opened, closes) = (matches!(previous, '{' | '['), matches!(token, '}' | ']'));
+        depth = (depth + usize::from(opened)).saturating_sub(usize::from(closes));
+        if opened != closes || previous == ',' {
+            text.push('\n');
+            text.push_str(&"  ".repeat(depth.min(MAX_INDENT)));
+        }
+        text.push(character);
+        text.extend((token == ':').then_some(' '));
+        previous = token;
+    }
+    text
+}
+
+/// Returns the significant characters, each with `true` if it is inside a string.
+fn characters(json: &str) -> impl Iterator<Item = (char, bool)> {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    json.chars().filter_map(move |character| {
+        is_quoted ^= character == '"' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
+        (is_quoted || !character.is_whitespace()).then_some((character, is_quoted))
+    })
+}
+
+/// Returns the JSON pointers and values of a payload's short scalar fields.
+pub(crate) fn fields(payload: &RawValue) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    collect_fields(payload.get(), "", &mut found);
+    found
+}
+
+fn collect_fields(json: &str, parent: &str, found: &mut Vec<(String, String)>) {
+    if !json.starts_with('{') || parent.matches('/').count() == MAX_FIELD_DEPTH {
+        return;
+    }
+    let object: BTreeMap<String, &RawValue> = serde_json::from_str(json).unwrap_or_default();
+    // A filter is split at its first `=`.
+    for (key, value) in object.iter().filter(|(key, _)| key.len() <= MAX_FIELD_BYTES && !key.contains('=')) {
+        let (pointer, value) =
+            (format!("{parent}/{}", key.replace('~', "~0").replace('/', "~1")), value.get());
+        if value.starts_with(['{', '[']) {
+            collect_fields(value, &pointer, found);
+        } else if value.len() <= MAX_FIELD_BYTES && found.len() < MAX_FIELDS {
+            found.push((pointer, serde_json::from_str(value).unwrap_or_else(|_| value.to_owned())));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formatting_keeps_strings_and_every_digit() {
+        let json = r#"{"a/b":{"n":123456789012345678901.0},"e":[],"s":"\" {,: \\"}"#;
+        assert_eq!(compact(&indent(json)), json);
+        assert_eq!(indent(r#"{"a":[],"b":1}"#), "{\n  \"a\": [],\n  \"b\": 1\n}");
+        let expected = [("/a~1b/n", "123456789012345678901.0"), ("/s", r#"" {,: \"#)];
+        assert_eq!(
+            fields(serde_json::from_str(json).unwrap()),
+            expected.map(|(at, value)| (at.to_owned(), value.to_owned()))
+        );
+    }
+}

@@ -1,0 +1,219 @@
+//! The view of all queues. An unavailable figure is `None`, never zero.
+
+use futures_util::{StreamExt, stream};
+use queuey_core::{Pause, backend::now_ms, control::WorkerReport};
+use queuey_ops::{Activity, QueueSeen, find_shards, held_for};
+use serde::Serialize;
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    broker::{Broker, MAX_CONCURRENT_REQUESTS, REQUEST_TIMEOUT, find},
+    failure::Result,
+    fleets::{Fleets, Workers},
+    format::{counted, epoch_ms},
+};
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Overview {
+    pub(crate) queues: Vec<Queue>,
+    /// Sentences that name the unavailable figures, with the reason.
+    pub(crate) missing: Vec<String>,
+    #[serde(skip)]
+    pub(crate) workers: Workers,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Queue {
+    pub(crate) name: String,
+    #[serde(flatten)]
+    pub(crate) figures: Figures,
+    /// Names and figures of an ordered queue's shards. `figures` has their sum.
+    pub(crate) shards: Vec<(String, Figures)>,
+    pub(crate) dead: Option<u64>,
+    pub(crate) workers: Option<u64>,
+    /// Time that the most recently started job had waited.
+    pub(crate) latency_ms: Option<u64>,
+    /// The pause for all workers.
+    pub(crate) paused: Option<Pause>,
+    /// Number of workers that report a pause, including their own pauses.
+    pub(crate) paused_workers: u64,
+    pub(crate) log: Option<String>,
+    /// `false` if the queue is known to lack a schedule queue.
+    #[serde(skip)]
+    pub(crate) may_have_schedules: bool,
+}
+
+/// The broker's figures for a queue or a shard.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(crate) struct Figures {
+    pub(crate) ready: Option<u64>,
+    pub(crate) in_flight: Option<u64>,
+    pub(crate) delayed: Option<u64>,
+    pub(crate) consumers: Option<u64>,
+    /// Time since the enqueue of the first job in the queue.
+    pub(crate) oldest_ms: Option<u64>,
+    /// Rates of the last ten minutes, oldest first. Empty if they are unknown.
+    pub(crate) in_per_s: Vec<f64>,
+    pub(crate) out_per_s: Vec<f64>,
+}
+
+/// The inputs of one load.
+struct Sources<'a> {
+    broker: &'a Broker,
+    listed: Option<&'a [QueueSeen]>,
+    workers: &'a Workers,
+    reports: Vec<WorkerReport>,
+    has_rates: bool,
+    /// End of the requests for rates, which take long if there are many queues.
+    deadline: Instant,
+}
+
+pub(crate) async fn load(broker: &Broker, fleets: &Fleets) -> Result<Overview> {
+    let listing = broker.list().await;
+    let listed = listing.as_deref().ok();
+    let mut names = broker.work_queues(listed);
+    let workers = fleets.read(broker, &names, listed).await;
+    names.extend(workers.workers.iter().flat_map(|worker| worker.report.queues.keys().cloned()));
+    let (reports, deadline) = (
+        workers.workers.iter().map(|worker| worker.report.clone()).collect(),
+        Instant::now() + REQUEST_TIMEOUT,
+    );
+    let has_rates = match listed.and(broker.management.as_ref()) {
+        Some(api) => timeout_at(deadline, api.has_rates()).await == Ok(Ok(true)),
+        None => false,
+    };
+    let sources = Sources { broker, listed, workers: &workers, reports, has_rates, deadline };
+    let requests: Vec<_> = names.iter().map(|name| sources.queue(name)).collect();
+    let results: Vec<_> = stream::iter(requests).buffered(MAX_CONCURRENT_REQUESTS).collect().await;
+    broker.ensure_connected().await?;
+
+    let (mut queues, mut missing) = (Vec::new(), workers.missing.clone());
+    for (name, result) in names.iter().zip(results) {
+        match result {
+            Ok(queue) => queues.extend(queue),
+            Err(failure) => missing.push(format!("`{name}` is missing: {}.", failure.message)),
+        }
+    }
+    missing.extend(describe_gaps(&queues, listing.err().map(|failure| failure.message)));
+    Ok(Overview { queues, missing, workers })
+}
+
+/// Explains the figures that `queues` lack.
+fn describe_gaps(queues: &[Queue], listing_error: Option<String>) -> impl Iterator<Item = String> + use<> {
+    let lacking = |lacks: fn(&&Queue) -> bool| match queues.iter().filter(lacks).count() {
+        0 => None,
+        number => Some(counted(number as u64, "queue")),
+    };
+    let statistics = match listing_error {
+        Some(why) => {
+            Some(format!("Jobs in flight, delayed jobs, rates and unknown queues are missing: {why}."))
+        }
+        None => lacking(|queue| queue.figures.in_per_s.is_empty()).map(|queues| {
+            format!("Rates are missing for {queues}: the management API has sent no statistics.")
+        }),
+    };
+    let control = lacking(|queue| queue.workers.is_none())
+        .map(|queues| format!("Workers are missing for {queues}: only workers with `WorkerBuilder::control(true)` report and pause."));
+    statistics.into_iter().chain(control)
+}
+
+impl Sources<'_> {
+    /// Returns `None` if the broker has neither the queue nor its dead-letter queue.
+    async fn queue(&self, name: &str) -> Result<Option<Queue>> {
+        let mut shards = Vec::new();
+        for shard in find_shards(name, &self.broker.known, self.listed.unwrap_or_default(), &self.reports) {
+            shards.extend(self.figures(&shard).await?.map(|figures| (shard, figures)));
+        }
+        let (own, dead) = (self.figures(name).await?, self.dead(name).await?);
+        let figures =
+            shards.iter().map(|(_, figures)| figures.clone()).chain(own).reduce(|sum, next| sum.plus(&next));
+        if figures.is_none() && dead.is_none() {
+            return Ok(None);
+        }
+        let (figures, log) = (figures.unwrap_or_default(), self.workers.log_of(name));
+        let reports: Vec<_> = self.reports.iter().filter_map(|report| report.queues.get(name)).collect();
+        Ok(Some(Queue {
+            name: name.to_owned(),
+            workers: (!reports.is_empty() || figures.consumers == Some(0)).then_some(reports.len() as u64),
+            latency_ms: reports.iter().filter_map(|report| report.latency_ms).max(),
+            paused: log.as_ref().and_then(|log| self.workers.pauses.get(log)?.get(name).cloned()),
+            paused_workers: reports.iter().filter(|report| report.paused.is_some()).count() as u64,
+            may_have_schedules: !self.is_unlisted(&format!("{name}.cron")),
+            figures,
+            shards,
+            dead,
+            log,
+        }))
+    }
+
+    /// Reads the figures from the management API, and falls back to AMQP. Returns `None` for a missing queue.
+    async fn figures(&self, name: &str) -> Result<Option<Figures>> {
+        if self.is_unlisted(name) {
+            return Ok(None);
+        }
+        let (seen, activity) = (self.seen(name), self.activity(name).await.unwrap_or_default());
+        let counts = match seen.and_then(|seen| seen.messages_ready).zip(activity.consumers) {
+            None => self.broker.level(name).await?.map(|level| (level.ready, level.consumers)),
+            counts => counts,
+        };
+        Ok(counts.map(|(ready, consumers)| Figures {
+            ready: Some(ready),
+            consumers: Some(consumers),
+            in_flight: seen.and_then(|seen| seen.messages_unacknowledged),
+            delayed: self.listed.and_then(|listed| held_for(listed, name)),
+            oldest_ms: activity.head_enqueued_at.map(|at| now_ms().saturating_sub(epoch_ms(at))),
+            in_per_s: activity.incoming,
+            out_per_s: activity.outgoing,
+        }))
+    }
+
+    async fn activity(&self, name: &str) -> Option<Activity> {
+        let api =
+            self.broker.management.as_ref().filter(|_| self.has_rates && Instant::now() < self.deadline)?;
+        timeout_at(self.deadline, api.activity(name)).await.ok()?.ok()
+    }
+
+    /// Counts dead letters. Returns `None` without a dead-letter queue, or if a scan hides the count.
+    async fn dead(&self, queue: &str) -> Result<Option<u64>> {
+        let name = self.broker.backend.dead_letter_queue(queue);
+        let total = self.seen(&name).and_then(|seen| seen.messages);
+        if total.is_some() || self.is_unlisted(&name) {
+            return Ok(total);
+        }
+        Ok(self.broker.level(&name).await?.filter(|level| level.consumers == 0).map(|level| level.ready))
+    }
+
+    fn seen(&self, name: &str) -> Option<&QueueSeen> {
+        find(self.listed?, name)
+    }
+
+    /// Returns `true` if the management API works and lacks the queue.
+    fn is_unlisted(&self, name: &str) -> bool {
+        self.listed.is_some() && self.seen(name).is_none()
+    }
+}
+
+impl Queue {
+    /// Returns `true` if jobs are ready, and the queue has neither a consumer nor a pause.
+    pub(crate) fn lacks_worker(&self) -> bool {
+        self.figures.ready > Some(0) && self.workers == Some(0) && self.paused.is_none()
+    }
+}
+
+impl Figures {
+    /// Combines the figures of two shards.
+    fn plus(&self, other: &Figures) -> Figures {
+        let add = |one: Option<u64>, other: Option<u64>| Some(one? + other?);
+        let add_rates =
+            |one: &[f64], other: &[f64]| one.iter().zip(other).map(|(one, other)| one + other).collect();
+        Figures {
+            ready: add(self.ready, other.ready),
+            in_flight: add(self.in_flight, other.in_flight),
+            delayed: add(self.delayed, other.delayed),
+            consumers: self.consumers.max(other.consumers),
+            oldest_ms: self.oldest_ms.max(other.oldest_ms),
+            in_per_s: add_rates(&self.in_per_s, &other.in_per_s),
+            out_per_s: add_rates(&self.out_per_s, &other.out_per_s),
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! The builder of a dashboard, and the standalone server.
+
+use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
+
+use axum::{
+    Extension, Router,
+    extract::{Request, State},
+    http::header::WWW_AUTHENTICATE,
+    middleware::{Next, from_fn_with_state},
+    response::{IntoResponse, Response},
+};
+use queuey_core::{
+    QueueConfig,
+    operate::{Operable, Operate},
+};
+use queuey_ops::Management;
+use tokio::{net::TcpListener, time::timeout};
+
+use crate::{
+    access::{Access, check_loopback_host, check_token},
+    broker::Broker,
+    failure::Failure,
+    routes,
+    state::Shared,
+};
+
+const MIN_TOKEN_CHARS: usize = 16;
+
+/// Time limit for requests and operations at shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the dashboard for an axum application: `app.nest("/jobs", queuey::dashboard(backend))`.
+///
+/// The dashboard shows payloads and has no login, so nest it behind yours. It is read-only unless a request
+/// has the extension [`Access::Write`]. [`Dashboard`] has more options.
+pub fn dashboard<B: Operable + ?Sized, S: Clone + Send + Sync + 'static>(backend: Arc<B>) -> Router<S> {
+    Dashboard::new(backend).router()
+}
+
+/// Builder of a [`dashboard`].
+#[must_use]
+pub struct Dashboard {
+    backend: Result<Arc<dyn Operate>, Failure>,
+    management: Option<Management>,
+    queues: Vec<QueueConfig>,
+}
+
+/// A dashboard that listens on its own port. See [`Dashboard::bind`].
+pub struct Server {
+    listener: TcpListener,
+    address: SocketAddr,
+    token: Option<Arc<str>>,
+    shared: Arc<Shared>,
+}
+
+impl Dashboard {
+    /// Creates a dashboard that shows the queues of this program's `#[derive(Job)]` types.
+    pub fn new<B: Operable + ?Sized>(backend: Arc<B>) -> Self {
+        let queues = queuey_core::__private::registered_queues();
+        Dashboard { backend: backend.operate().map_err(Failure::from), management: None, queues }
+    }
+
+    /// Uses the management API, which adds all other queues, jobs in flight, delayed jobs, rates and most
+    /// health checks. Default: none.
+    pub fn management(self, management: Management) -> Self {
+        Dashboard { management: Some(management), ..self }
+    }
+
+    /// Also shows these queues, even without the management API.
+    pub fn queues(mut self, queues: impl IntoIterator<Item = QueueConfig>) -> Self {
+        self.queues.extend(queues);
+        self
+    }
+
+    /// Returns the routes, to nest behind your login. They all respond with 503 if the backend doesn't support
+    /// operators.
+    pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
+        match self.into_shared() {
+            Ok(shared) => routes::router(shared),
+            Err(failure) => Router::new().fallback(failure),
+        }
+    }
+
+    /// Listens on `address`. With a token, each request needs that token as a password or bearer token.
+    /// Otherwise, each request must be addressed to `localhost` or a loopback address.
+    ///
+    /// # Errors
+    ///
+    /// [`io::ErrorKind::InvalidInput`] if the token has fewer than 16 characters, or is missing for an address
+    /// other than loopback. Also fails if binding fails, or if the backend doesn't support operators.
+    pub async fn bind(self, address: SocketAddr, token: Option<&str>) -> io::Result<Server> {
+        check_address(address, token).map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
+        let shared = self.into_shared().map_err(|failure| io::Error::other(failure.message))?;
+        let listener = TcpListener::bind(address).await?;
+        Ok(Server { address: listener.local_addr()?, listener, token: token.map(Arc::from), shared })
+    }
+
+    fn into_shared(self) -> Result<Arc<Shared>, Failure> {
+        Ok(Shared::new(Broker::new(self.backend?, self.management, self.queues)))
+    }
+}
+
+fn check_address(address: SocketAddr, token: Option<&str>) -> Result<(), String> {
+    match token {
+        Some(token) if token.chars().count() < MIN_TOKEN_CHARS => {
+            Err(format!("the token needs at least {MIN_TOKEN_CHARS} characters"))
+        }
+        None if !address.ip().is_loopback() => Err("an address other than loopback needs a token".to_owned()),
+        _ => Ok(()),
+    }
+}
+
+impl Server {
+    /// Returns the bound address, including the assigned port if port 0 was requested.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Serves all requests with `access` until `shutdown` resolves. Then stops running operations, and waits
+    /// up to ten seconds for their current batches.
+    pub async fn run_until(self, access: Access, shutdown: impl Future<Output = ()>) {
+        let router: Router = routes::router(self.shared.clone());
+        let router = router.layer(Extension(access)).layer(from_fn_with_state(self.token, authenticate));
+        let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+        let serving = axum::serve(self.listener, router).with_graceful_shutdown(async { _ = stopped.await });
+        let serving = tokio::spawn(serving.into_future());
+        shutdown.await;
+        drop(stop);
+        let _ = timeout(SHUTDOWN_TIMEOUT, async { tokio::join!(self.shared.dead.stop_all(), serving) }).await;
+    }
+}
+
+async fn authenticate(State(token): State<Option<Arc<str>>>, request: Request, next: Next) -> Response {
+    let checked = match token {
+        Some(token) => check_token(request.headers(), &token),
+        None => check_loopback_host(request.headers()),
+    };
+    match checked {
+        Ok(()) => next.run(request).await,
+        Err(failure) => {
+            ([(WWW_AUTHENTICATE, r#"Basic realm="queuey", charset="UTF-8""#)], failure).into_response()
+        }
+    }
+}
+
+impl fmt::Debug for Dashboard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dashboard").field("management", &self.management).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Server").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_loopback_works_without_a_token() {
+        for (address, is_loopback) in
+            [("127.0.0.1:1", true), ("[::1]:1", true), ("0.0.0.0:1", false), ("[::]:1", false)]
+        {
+            let is_allowed = |token| super::check_address(address.parse().unwrap(), token).is_ok();
+            assert_eq!(
+                [None, Some("short"), Some("0123456789abcdef")].map(is_allowed),
+                [is_loopback, false, true]
+            );
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The state that requests share: the broker, and the latest view of each topic.
+
+use std::{sync::Arc, time::Duration};
+
+use crate::{
+    broker::Broker,
+    cache::Cache,
+    dead::{
+        operations::Operations,
+        scans::{Listing, PageRequest},
+    },
+    failure::Result,
+    fleets::Fleets,
+    health::{self, Health},
+    queues::{self, Overview},
+    schedules::{self, Schedules},
+};
+
+const OVERVIEW_MAX_AGE: Duration = Duration::from_secs(2);
+const SCHEDULES_MAX_AGE: Duration = Duration::from_secs(5);
+const HEALTH_MAX_AGE: Duration = Duration::from_secs(15);
+
+/// The extractor of the shared state.
+pub(crate) type App = axum::extract::State<Arc<Shared>>;
+
+pub(crate) struct Shared {
+    pub(crate) broker: Broker,
+    pub(crate) dead: Arc<Operations>,
+    fleets: Fleets,
+    overview: Arc<Cache<Overview>>,
+    schedules: Arc<Cache<Schedules>>,
+    health: Arc<Cache<Health>>,
+}
+
+impl Shared {
+    pub(crate) fn new(broker: Broker) -> Arc<Self> {
+        Arc::new(Shared {
+            broker,
+            dead: Arc::default(),
+            fleets: Fleets::default(),
+            overview: Cache::new(OVERVIEW_MAX_AGE),
+            schedules: Cache::new(SCHEDULES_MAX_AGE),
+            health: Cache::new(HEALTH_MAX_AGE),
+        })
+    }
+
+    pub(crate) async fn overview(self: &Arc<Self>) -> Result<Arc<Overview>> {
+        self.broker.ensure_connected().await?;
+        let shared = self.clone();
+        self.overview.get(async move { queues::load(&shared.broker, &shared.fleets).await }).await
+    }
+
+    /// Discards the overview after a control message.
+    pub(crate) async fn forget_overview(&self) {
+        self.overview.clear().await;
+    }
+
+    pub(crate) async fn schedules(self: &Arc<Self>) -> Result<Arc<Schedules>> {
+        let (shared, overview) = (self.clone(), self.overview().await?);
+        self.schedules.get(async move { schedules::load(&shared.broker, &overview.queues).await }).await
+    }
+
+    pub(crate) async fn health(self: &Arc<Self>) -> Result<Arc<Health>> {
+        let (shared, overview) = (self.clone(), self.overview().await?);
+        self.health.get(async move { Ok(health::load(&shared.broker, &overview.queues).await) }).await
+    }
+
+    pub(crate) async fn dead_letters(&self, request: &PageRequest) -> Result<Listing> {
+        self.broker.ensure_connected().await?;
+        self.dead.scans.list(&self.broker, &self.dead.readers, request).await
+    }
+}

@@ -1,0 +1,237 @@
+//! Tests of the dashboard, in headless Chromium and over HTTP.
+
+mod server;
+mod shop;
+mod tour;
+
+use std::time::Instant;
+
+use axum::{Extension, Router};
+use queuey::{
+    Envelope,
+    operate::{Death, Message, Operate},
+    ops::{Access, DeadLetters},
+    prelude::*,
+};
+use queuey_broker_tests::{
+    Browser, Graveyard, Proxy, Running, eventually, http_client, is_long, queue_set, shared_broker,
+};
+use serde_json::{Value, json, value::to_raw_value};
+
+use server::Server;
+
+const HOSTILE: &str = r#"'"></textarea></pre><img src=x onerror=alert(1)><script>alert(2)</script>&lt;"#;
+
+/// Clicks a button, and confirms its dialog.
+#[track_caller]
+fn confirm(browser: &Browser, selector: &str, label: &str) {
+    browser.click(selector, label);
+    browser.click("#confirm", label);
+    browser.sees("body:not(:has(dialog[open]))", "");
+}
+
+fn get(url: &str) -> String {
+    http_client().get(url).call().unwrap().body_mut().read_to_string().unwrap()
+}
+
+/// Posts a form as the page does, and returns the status.
+fn post(url: &str, form: &str) -> u16 {
+    http_client().post(url).header("x-queuey-dashboard", "1").send(form).unwrap().status().as_u16()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
+    let Some(url) = shared_broker() else { return };
+    let Some(browser) = Browser::start() else { return };
+    let thousands: usize = if is_long() { 100 } else { 3 };
+    let dead = Graveyard::dig(&url, "dashboard_many", QueueKind::Classic, thousands * 1_000).await;
+    let server = Server::start(&url, &["--write", &dead.queue]);
+    browser.open(&server.url);
+    let started = Instant::now();
+    browser.open(&format!("{}dead?queue={}", server.url, dead.queue));
+    browser.sees(".entry:nth-child(25) code", "24");
+    println!("first page after {:?}", started.elapsed());
+    if is_long() {
+        browser.sees("[data-busy]", "Reading");
+    }
+    browser.sees("button", &format!("Replay all {thousands},000"));
+    println!("all counts after {:?}", started.elapsed());
+    browser.click("a[rel=next]", "");
+    browser.sees(".entry:first-child code", "25");
+
+    browser.click("button", "Replay all");
+    browser.evaluate("document.querySelector('[name=rate]').value = '10/s'");
+    browser.click("#confirm", "");
+    browser.sees("#operations progress:not([value='0'])", "");
+    confirm(&browser, "button", "Stop");
+    browser.sees("#operations", "Stopped with");
+    browser.sees("button", "Replay all");
+    let replayed = dead.take(&dead.queue).await.len();
+    browser.sees("#operations", &format!("Replayed {replayed} of"));
+    let rest = thousands * 1_000 - replayed;
+    eventually("the others stay", async || dead.admin.ready(&dead.dead_queue()).await as usize == rest).await;
+    browser.open(&format!("{}dead?queue={}&page=6", server.url, dead.queue));
+    browser.sees(".entry:first-child code", &(replayed + 125).to_string());
+    drop(server);
+    dead.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_page_reports_an_outage_and_recovers() {
+    let Some(url) = shared_broker() else { return };
+    let Some(browser) = Browser::start() else { return };
+    let dead = Graveyard::dig(&url, "dashboard_outage", QueueKind::Classic, 3).await;
+    let proxy = Proxy::start(&url).await;
+    let server = Server::start(proxy.url(), &[&dead.queue]);
+    browser.open(&server.url);
+    browser.sees(".notice", "rates and unknown queues are missing");
+    browser.sees("[data-label=Delayed]", "?");
+    browser.sees("header", "Read-only");
+
+    proxy.refuse_new().await;
+    proxy.cut();
+    browser.sees("#banner", "The broker is unreachable");
+    browser.sees(".stale [data-label=Dead]", "3");
+    dead.bury(3, 4).await;
+    proxy.accept_new().await;
+    browser.click("#banner:empty + main:not(.stale) [data-label=Dead] a", "7");
+    browser.sees("a", "Export all 7");
+    assert_eq!(browser.evaluate("document.querySelector('[data-route]')"), Value::Null);
+
+    drop(server);
+    browser.sees("#banner", "The dashboard does not respond");
+    browser.assert_no_errors();
+    dead.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_jobs_stay_text() {
+    let Some(url) = shared_broker() else { return };
+    let Some(browser) = Browser::start() else { return };
+    let dead = Graveyard::dig(&url, r#"<img>'"&é"#, QueueKind::Classic, 0).await;
+    let job = || {
+        let mut job = Envelope::raw(
+            HOSTILE,
+            &dead.queue,
+            to_raw_value(&json!({ "<img>": "'><img>", "text": HOSTILE })).unwrap(),
+        );
+        job.metadata.insert(HOSTILE.to_owned(), HOSTILE.to_owned());
+        job.to_bytes()
+    };
+    let bodies = [job(), job(), b"\xff<img>".repeat(9_000)];
+    let messages =
+        bodies.map(|body| Message::new(body).with_death(Death::new(&dead.queue, HOSTILE, HOSTILE)));
+    assert!(dead.backend.put(&dead.dead_queue(), &messages).await.iter().all(Result::is_ok));
+    let server = Server::start(&url, &["--write", &dead.queue]);
+    let assert_only_text = || {
+        assert_eq!(
+            browser.evaluate("document.querySelector(':is(main, dialog) :is(img, script, [onerror])')"),
+            Value::Null
+        )
+    };
+
+    browser.open(&server.url);
+    assert_only_text();
+    browser.click("[data-label=Dead] a", "3");
+    browser.click("#groups a", HOSTILE);
+    browser.sees("h1", &dead.queue);
+    browser.sees(".entry", "Not a job");
+    browser.click("a", "Export 3");
+    let file =
+        browser.download(&format!("{}.dead.jsonl", dead.queue.replace(['<', '>', '\'', '"', '&', 'é'], "_")));
+    let reasons: Vec<Value> =
+        file.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["reason"].take()).collect();
+    assert_eq!(reasons, [HOSTILE; 3]);
+    assert_only_text();
+
+    browser.click(".values a", "'><img>");
+    browser.sees(".toolbar", "2 of 3");
+    for (action, rest) in [("Edit and replay", "1 of 2"), ("Delete", "0 of 1")] {
+        browser.click(".entry summary", HOSTILE);
+        browser.sees("dd", HOSTILE);
+        assert_only_text();
+        confirm(&browser, ".entry button", action);
+        browser.sees(".toolbar", &format!("{rest} dead letter"));
+        browser.sees("main:not(:has([data-busy]))", "");
+    }
+    let replayed = dead.admin.take_all(&dead.queue).await;
+    let payload = |body: &[u8]| Envelope::from_bytes(body).unwrap().payload.get().to_owned();
+    assert_eq!((replayed.len(), payload(&replayed[0].body)), (1, payload(&messages[0].body)));
+    browser.assert_no_errors();
+    dead.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_checks_host_token_and_origin_and_shows_no_password() {
+    let Some(url) = shared_broker() else { return };
+    let closed = queuey_broker_tests::ClosedPort::new();
+    let open =
+        Server::start(&url, &["--write", "--mgmt-url", &format!("http://ana:s3cret@{}", closed.address())]);
+    let locked = Server::start(&url, &["--token", "0123456789abcdef"]);
+    let status = |server: &Server, name: &str, value: &str| {
+        http_client()
+            .get(format!("{}api/operations", server.url))
+            .header(name, value)
+            .call()
+            .unwrap()
+            .status()
+            .as_u16()
+    };
+    assert_eq!(["localhost", "rebound.test"].map(|host| status(&open, "host", host)), [200, 403]);
+    assert_eq!(status(&open, "sec-fetch-site", "cross-site"), 403);
+    assert_eq!(
+        ["Bearer 0123456789abcdef", "Bearer 0"].map(|token| status(&locked, "authorization", token)),
+        [200, 401]
+    );
+
+    let stop = format!("{}api/stop", open.url);
+    let without_header = http_client().post(&stop).send("id=1").unwrap();
+    assert_eq!((without_header.status().as_u16(), post(&stop, "id=1")), (403, 404));
+    assert!(
+        without_header.headers()["content-security-policy"]
+            .to_str()
+            .unwrap()
+            .starts_with("default-src 'none'")
+    );
+    for path in ["queues", "health", "api/queues", "api/health"] {
+        let text = get(&format!("{}{path}", open.url));
+        assert!(
+            text.contains("management API") && !text.contains("s3cret") && !text.contains("amqp:"),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_nested_dashboard_in_memory_changes_only_what_is_allowed_and_confirmed() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "fails")]
+    struct Fails;
+    let (backend, queue) = (Arc::new(MemoryBackend::new()), Set::Work.name());
+    let fails = FnHandler::<Fails, _>::new(async |_, _| Err(JobError::fatal_msg("broken")));
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).control(true).handler(fails)).await;
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    assert!(producer.enqueue_many(&[Fails, Fails, Fails]).await.iter().all(Result::is_ok));
+    worker.until_ended(3).await;
+
+    let dashboard: Router = queuey::dashboard(backend.clone());
+    let app = Router::new()
+        .nest("/jobs", dashboard.clone())
+        .nest("/admin/jobs", dashboard.layer(Extension(Access::Write)));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let root = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, app).into_future());
+
+    assert!(get(&format!("{root}/admin/jobs")).contains(&format!("Pause {queue}?")));
+    let form = format!("queue={queue}&limit=2");
+    for route in ["replay", "delete", "stop", "pause", "resume", "drain"] {
+        assert_eq!(post(&format!("{root}/jobs/api/{route}"), &form), 403, "{route}");
+    }
+    let delete = format!("{root}/admin/jobs/api/delete");
+    assert_eq!([post(&delete, &format!("queue={queue}")), post(&delete, &form)], [400, 202]);
+    eventually("the deletion ends", async || !get(&format!("{root}/jobs/api/operations")).contains("null"))
+        .await;
+    assert_eq!(DeadLetters::open(&backend, queue).await.unwrap().count().await.unwrap(), 1);
+    worker.stop().await;
+}

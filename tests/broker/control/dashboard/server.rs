@@ -1,0 +1,40 @@
+//! The command `queuey dashboard` as a child process.
+
+use std::{
+    io::{BufRead, BufReader},
+    process::{Child, Command, Stdio},
+};
+
+use queuey_broker_tests::ClosedPort;
+use serde_json::Value;
+
+pub(super) struct Server {
+    /// The address, with a final slash.
+    pub(super) url: String,
+    process: Child,
+    _closed: ClosedPort,
+}
+
+impl Server {
+    /// Starts the command. The management API is unreachable unless `arguments` has `--mgmt-url`.
+    pub(super) fn start(broker: &str, arguments: &[&str]) -> Self {
+        let closed = ClosedPort::new();
+        let mut process = Command::new(env!("CARGO_BIN_EXE_command-line"))
+            .args(["dashboard", "--json", "--listen", "127.0.0.1:0", "--url", broker])
+            .args(arguments)
+            .env("QUEUEY_MGMT_URL", format!("http://{}", closed.address()))
+            .env_remove("QUEUEY_DASHBOARD_TOKEN")
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let line = BufReader::new(process.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+        let url = serde_json::from_str::<Value>(&line).unwrap()["url"].as_str().unwrap().to_owned();
+        Server { url, process, _closed: closed }
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = (self.process.kill(), self.process.wait());
+    }
+}
