@@ -55,7 +55,7 @@ impl ToHtml for str {
                 '\'' => escaped.push_str("&#39;"),
                 // These characters would reverse the text around them. In JSON, the escape has the same value.
                 '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-                    escaped += &format!("\\u{:04x}", u32::from(character))
+                    escaped += &format!("\\u{:04x}", u32::from(character));
                 }
                 other => escaped.push(other),
             }

@@ -54,7 +54,7 @@ pub(crate) async fn load(broker: &Broker, queues: &[Queue]) -> Result<Schedules>
                 all.schedules.extend(listing.schedules.iter().map(convert));
             }
             Err(failure) => {
-                all.missing.push(format!("The schedules of `{queue}` are missing: {}.", failure.message))
+                all.missing.push(format!("The schedules of `{queue}` are missing: {}.", failure.message));
             }
         }
     }

@@ -263,7 +263,12 @@ mod tests {
                 publish_details: published.into_iter().collect(),
                 ack_details: acknowledged.into_iter().collect(),
             };
-            let stats = QueueStats { message_stats, messages_details: messages.into_iter().collect() };
+            let stats = QueueStats {
+                message_stats,
+                messages_details: messages.into_iter().collect(),
+                consumers: None,
+                head_message_timestamp: None,
+            };
             assert_eq!(stats.recent_arrivals(), arrivals, "{:?}", stats.message_stats);
         }
     }

@@ -47,8 +47,7 @@ async fn an_ask_ends_with_its_answer_or_a_true_error_despite_a_cut_at_any_frame(
     let (frames, _) = ask_with(None).await;
     let faults = &[Fault::CutBefore, Fault::CutAfter, Fault::CutWithin][..if is_long() { 3 } else { 1 }];
     let points = frames.iter().flat_map(|frame| faults.iter().map(|fault| Some((*frame, *fault))));
-    let results: Vec<_> =
-        stream::iter(points).map(|point| ask_with(point)).buffer_unordered(8).collect().await;
+    let results: Vec<_> = stream::iter(points).map(ask_with).buffer_unordered(8).collect().await;
     assert!(frames.len() > 15 && results.iter().any(|(_, was_lost)| *was_lost), "{frames:?}");
     worker.stop().await;
     clear(&backend, &Admin::new(&url), &[Set::Work.name()], &[]).await;

@@ -68,7 +68,7 @@ async fn worker_process() {
     let log = Arc::new(File::options().append(true).open(log_path(&queue)).unwrap());
     let handler = FnHandler::<Book, _>::with(log, async |log: Arc<File>, Book { key, number }, _| {
         let write = |event: &str| {
-            (&*log).write_all(format!("{event} {key} {number} {}\n", process::id()).as_bytes()).unwrap()
+            (&*log).write_all(format!("{event} {key} {number} {}\n", process::id()).as_bytes()).unwrap();
         };
         if number == POISON {
             process::exit(1);

@@ -127,7 +127,7 @@ async fn hostile_jobs_stay_text() {
         assert_eq!(
             browser.evaluate("document.querySelector(':is(main, dialog) :is(img, script, [onerror])')"),
             Value::Null
-        )
+        );
     };
 
     browser.open(&server.url);
