@@ -7,7 +7,7 @@ use queuey_broker_tests::{Running, until};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "shop")]
-enum Set {
+pub(super) enum Set {
     Invoices,
     #[queue(kind = "quorum", shards = 2)]
     Ledger,
@@ -32,11 +32,11 @@ struct Book {
 #[job(queue = Set::Mails, name = "mails.send")]
 struct Mail;
 
-#[derive(Serialize, Deserialize, Job)]
+#[derive(Default, Serialize, Deserialize, Job)]
 #[job(queue = Set::Reports, name = "reports.sales", cron = "30 2 * * mon-fri")]
 struct Sales;
 
-#[derive(Serialize, Deserialize, Job)]
+#[derive(Default, Serialize, Deserialize, Job)]
 #[job(queue = Set::Reports, name = "reports.stock", every = "5s")]
 struct Stock;
 
