@@ -266,8 +266,7 @@ mod tests {
             let stats = QueueStats {
                 message_stats,
                 messages_details: messages.into_iter().collect(),
-                consumers: None,
-                head_message_timestamp: None,
+                ..QueueStats::default()
             };
             assert_eq!(stats.recent_arrivals(), arrivals, "{:?}", stats.message_stats);
         }
