@@ -161,7 +161,10 @@ pub(crate) async fn the_asker_learns_of_a_cancellation(world: World) {
 
 pub(crate) async fn a_cancelled_retry_frees_its_order_key(world: World) {
     queue_set!(Set {
-        Work: |queue| queue.kind(queuey::QueueKind::Quorum).shards(1).retry(RetryPolicy::fixed(2, 100 * SECOND))
+        Work: |queue| queue
+            .kind(queuey::QueueKind::Quorum)
+            .shards(1)
+            .retry(RetryPolicy::fixed(2, 100 * SECOND))
     });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, key = 0)]
