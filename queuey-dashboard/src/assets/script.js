@@ -112,7 +112,7 @@ form.addEventListener("submit", post);
 find("#cancel").addEventListener("click", () => dialog.close());
 document.addEventListener("visibilitychange", () => schedule(0));
 
-// "Read again" applies once. In the address, it would make a later visit accept an old scan.
+// "Refresh" applies once. In the address, it would make a later visit accept an old scan.
 const address = new URL(location.href);
 address.searchParams.delete("newer_than");
 history.replaceState(null, "", address);

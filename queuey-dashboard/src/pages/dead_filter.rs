@@ -60,7 +60,15 @@ pub(super) fn conditions(params: &Params) -> Vec<(String, Params)> {
 pub(super) fn suggestions(params: &Params, listing: &Listing) -> Html {
     let fields = each(&listing.fields, |(pointer, counts)| {
         values(pointer.trim_start_matches('/'), counts, |value| {
-            params.with("payload", &format!("{pointer}={value}"))
+            // Without the slash, the filter would trim spaces and quotes.
+            let is_plain = |text: &&str| {
+                text.chars().all(|character| character.is_alphanumeric() || "_-.@".contains(character))
+            };
+            let field = pointer
+                .strip_prefix('/')
+                .filter(|field| is_plain(field) && is_plain(&value))
+                .unwrap_or(pointer);
+            params.with("payload", &format!("{field}={value}"))
         })
     });
     let types = (!listing.types.is_empty())

@@ -43,6 +43,9 @@ pub(super) fn render(
     let matches = match (listing.matched, listing.total) {
         (0, _) if !is_complete => Html::default(),
         (0, 0) => empty("No dead letters", "Jobs of this queue appear here if they fail permanently."),
+        (0, _) if shown.iter().any(|operation| operation.done > 0) => {
+            empty("No matching dead letters are left", "Remove a condition above to see the others.")
+        }
         (0, _) => empty(
             "No dead letter matches the filter",
             "Remove a condition above to see the others. Filters are case-sensitive.",
@@ -98,7 +101,7 @@ fn status(params: &Params, listing: &Listing) -> Html {
     };
     let again = dead_url(&params.with("newer_than", &finished_ms.to_string()));
     html!(
-        "<strong>{}</strong><small>Read {} · <a href='{}'>Read again</a></small>",
+        "<strong>{}</strong><small>Read {} · <a href='{}'>Refresh</a></small>",
         text,
         time(finished_ms),
         again
@@ -138,14 +141,25 @@ fn actions(page: &Params, listing: &Listing, access: Access) -> Html {
     if access != Access::Write {
         return export;
     }
-    let effect =
-        "The jobs are enqueued again with all their attempts. Jobs that fail again return to this page.";
     html!(
         "{}{}{}",
-        button("replay", "Replay", effect, "speed"),
+        button("replay", "Replay", &replay_effect(listing), "speed"),
         export,
         button("delete", "Delete", "This can't be undone.", "")
     )
+}
+
+/// Describes a replay, with a warning if it includes jobs whose error was fatal.
+fn replay_effect(listing: &Listing) -> String {
+    let effect =
+        "The jobs start again at attempt 1. Choose a lower speed if they call a service that was overloaded.";
+    match listing.groups.iter().filter(|group| group.cause == "fatal").map(|group| group.count).sum() {
+        0 => effect.to_owned(),
+        fatal => format!(
+            "{effect}\n{} had an error that is not retryable. To leave such jobs out, cancel and click another error first.",
+            counted(fatal, "job")
+        ),
+    }
 }
 
 fn operation(operation: &Operation, access: Access) -> Html {
@@ -159,7 +173,7 @@ fn operation(operation: &Operation, access: Access) -> Html {
     if operation.finished_ms.is_some() {
         let tone = if done == limit && operation.problems.is_empty() { "good" } else { "warn" };
         let next =
-            (operation.kind == Kind::Replay && done > 0).then_some(" The jobs are back in their queue.");
+            (operation.kind == Kind::Replay && done > 0).then(|| html!(" The jobs are enqueued, and may still be waiting: see Queues. Jobs that fail again appear here after a refresh."));
         let problems = each(&operation.problems, |problem| html!(" {}.", sentence(problem)));
         return html!(
             "<p class='notice {}'><strong>{} {}.</strong>{}{}</p>",
@@ -224,7 +238,7 @@ fn groups(params: &Params, listing: &Listing) -> Html {
 fn explain(cause: &str) -> &'static str {
     match cause {
         "exhausted" => "every attempt failed",
-        "fatal" => "the handler gave up",
+        "fatal" => "not retryable",
         "decode" => "unreadable payload",
         "no-handler" => "unknown job type",
         "expired" => "the job was too old",

@@ -60,12 +60,18 @@ fn totals(queues: &[Queue]) -> Html {
         let bound = (sum.is_some() && queues.iter().any(|queue| figure(queue).is_none())).then_some("≥ ");
         html!("{}<strong>{}{}</strong><small>{}</small>", label, bound, number(sum), hint)
     };
+    let affected: Vec<_> = queues.iter().filter(|queue| queue.dead != Some(0)).collect();
+    let dead_page = match affected[..] {
+        [only] => dead_url(&Params::of_queue(&only.name)),
+        _ => "dead".to_owned(),
+    };
     html!(
         "<div class='totals'><div class='card'>{}</div><div class='card'>{}</div><div class='card'>{}</div>\
-         <a class='card' href='dead'>{}</a></div>",
+         <a class='card' href='{}'>{}</a></div>",
         total("Ready", "waiting for a worker", |queue| queue.figures.ready),
         total("In flight", "delivered to a worker", |queue| queue.figures.in_flight),
         total("Delayed", "due later, or retrying", |queue| queue.figures.delayed),
+        dead_page,
         total("Dead", "failed permanently: see why →", |queue| queue.dead),
     )
 }
@@ -137,7 +143,9 @@ fn oldest(queue: &Queue) -> Html {
         (None, Some(waited)) if queue.paused_workers == 0 => {
             html!("<span title='The wait of the job that started last'>≈ {}</span>", duration(waited))
         }
-        _ => unknown(),
+        _ => html!(
+            "<span class='muted' title='RabbitMQ reports this only for classic queues, through its management API'>unknown</span>"
+        ),
     }
 }
 

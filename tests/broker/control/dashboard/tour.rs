@@ -86,7 +86,7 @@ fn read_schedules_and_health(browser: &Browser) {
 async fn edit_a_chained_job(browser: &Browser, shop: &Shop) {
     browser.click("nav a", "Dead letters");
     browser.click("td a", "shop.invoices");
-    browser.sees("button", "Replay all 1,000");
+    browser.sees("button[data-effect*='240 jobs had an error that is not retryable']", "Replay all 1,000");
     browser.sees("#groups tr:first-child", "payment gateway returned 503 for order …");
     browser.sees("#groups tr:first-child", "680");
     picture(browser, "dead", (1280, 800), "light");
