@@ -1,3 +1,4 @@
+// errors: 4
 use queuey::{JobBatch, prelude::*};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]

@@ -1,3 +1,4 @@
+// errors: 2
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
