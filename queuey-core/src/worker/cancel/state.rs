@@ -90,7 +90,10 @@ impl Cancellations {
     pub(super) fn extend(&self, records: &[Record]) {
         if !records.is_empty() {
             self.set.write().unwrap_or_else(PoisonError::into_inner).extend(records, clock::now_ms());
-            self.is_used.store(true, SeqCst);
+            if !self.is_used.swap(true, SeqCst) {
+                // The lease may be waived, which is only safe for a log without cancellations.
+                self.lease_end_ms.store(0, SeqCst);
+            }
             self.extended.notify_waiters();
         }
     }
@@ -101,12 +104,29 @@ impl Cancellations {
         self.renewed.notify_waiters();
     }
 
-    /// Lets jobs start without a lease, until the next renewal.
+    /// Lets jobs start without a lease, until the next renewal or the first cancellation.
     pub(super) fn waive_lease(&self) {
         self.renew(clock::deadline_after(clock::FAR_FUTURE));
     }
 
     fn now_ms(&self) -> u64 {
         clock::millis(self.created_at.elapsed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_cancellation_ends_a_waiver() {
+        let (known, job) = (Cancellations::new(String::new()), Envelope::raw("job", "q", Box::default()));
+        known.waive_lease();
+        known.extend(&[]);
+        assert!(known.allows_start(&job));
+        known.extend(&[Record { key: uuid::Uuid::nil(), at_ms: clock::now_ms() }]);
+        assert!(!known.allows_start(&job));
+        known.renew(Instant::now());
+        assert!(known.allows_start(&job));
     }
 }
