@@ -25,6 +25,7 @@ mod random_shutdowns;
 mod rates;
 mod recurring;
 mod requeues;
+mod skips;
 mod subscribing;
 mod suspects;
 mod unknown_jobs;

@@ -51,6 +51,7 @@ mod control;
 mod health;
 mod shared;
 mod settle;
+mod start;
 mod run;
 mod handle;
 mod shutdown;

@@ -1,8 +1,11 @@
 //! The cancellations that a worker knows, and its lease on them.
 
-use std::sync::{
-    PoisonError, RwLock,
-    atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
+use std::{
+    sync::{
+        PoisonError, RwLock,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst},
+    },
+    time::Duration,
 };
 
 use tokio::{
@@ -16,9 +19,11 @@ use crate::{
     envelope::Envelope,
 };
 
-/// Maximum number of renewals that one job waits for. If every round trip outlasts the lease, jobs must still
-/// start.
-const MAX_RENEWALS: usize = 3;
+/// Number of consecutive reads that outlast the lease, from which on each read grants [`SLOW_LINK_LEASE`].
+const MAX_LATE_READS: usize = 3;
+
+/// Lease from the end of a read, so that jobs still start if every round trip outlasts the regular lease.
+const SLOW_LINK_LEASE: Duration = Duration::from_millis(100);
 
 /// Cancelled ids and tags, shared between the jobs and the task that reads the log.
 pub(crate) struct Cancellations {
@@ -29,6 +34,8 @@ pub(crate) struct Cancellations {
     created_at: Instant,
     /// End of the lease, in milliseconds since `created_at`.
     lease_end_ms: AtomicU64,
+    /// Number of consecutive reads that outlasted the lease.
+    late_reads: AtomicUsize,
     /// Wakes the task that reads the log. Only starting jobs renew the lease, so an idle worker is silent.
     pub(super) renewal_wanted: Notify,
     renewed: Notify,
@@ -43,19 +50,20 @@ impl Cancellations {
             is_used: AtomicBool::new(false),
             created_at: Instant::now(),
             lease_end_ms: AtomicU64::new(0),
+            late_reads: AtomicUsize::new(0),
             renewal_wanted: Notify::new(),
             renewed: Notify::new(),
             extended: Notify::new(),
         }
     }
 
-    /// Returns `false` if the job is cancelled or the lease has ended. Requests a renewal at half of the lease.
-    pub(crate) fn allows_start(&self, job: &Envelope) -> bool {
+    /// Returns `false` if the lease has ended. Requests a renewal at half of the lease.
+    pub(crate) fn has_lease(&self) -> bool {
         let left_ms = self.lease_end_ms.load(SeqCst).saturating_sub(self.now_ms());
         if left_ms < clock::millis(LEASE / 2) {
             self.renewal_wanted.notify_one();
         }
-        left_ms > 0 && !self.contains(job)
+        left_ms > 0
     }
 
     /// Returns `true` if a known cancellation applies to the job.
@@ -65,16 +73,12 @@ impl Cancellations {
 
     /// Waits until the worker knows every cancellation that has returned to its caller.
     pub(crate) async fn wait_for_lease(&self) {
-        for _ in 0..MAX_RENEWALS {
-            let now_ms = self.now_ms();
-            loop {
-                let renewed = self.renewed.notified();
-                if self.lease_end_ms.load(SeqCst) > now_ms {
-                    break;
-                }
-                self.renewal_wanted.notify_one();
-                renewed.await;
+        loop {
+            let renewed = self.renewed.notified();
+            if self.has_lease() {
+                return;
             }
+            renewed.await;
         }
     }
 
@@ -100,7 +104,13 @@ impl Cancellations {
 
     /// Renews the lease after a read that began at `read_at` and reached the end of the log.
     pub(super) fn renew(&self, read_at: Instant) {
-        self.lease_end_ms.store(clock::millis(read_at + LEASE - self.created_at), SeqCst);
+        let (mut end, now) = (read_at + LEASE, Instant::now());
+        if end >= now + Duration::from_millis(1) {
+            self.late_reads.store(0, SeqCst);
+        } else if self.late_reads.fetch_add(1, SeqCst) + 1 >= MAX_LATE_READS {
+            end = now + SLOW_LINK_LEASE;
+        }
+        self.lease_end_ms.store(clock::millis(end - self.created_at), SeqCst);
         self.renewed.notify_waiters();
     }
 
@@ -120,13 +130,26 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_first_cancellation_ends_a_waiver() {
-        let (known, job) = (Cancellations::new(String::new()), Envelope::raw("job", "q", Box::default()));
+        let known = Cancellations::new(String::new());
         known.waive_lease();
         known.extend(&[]);
-        assert!(known.allows_start(&job));
+        assert!(known.has_lease());
         known.extend(&[Record { key: uuid::Uuid::nil(), at_ms: clock::now_ms() }]);
-        assert!(!known.allows_start(&job));
+        assert!(!known.has_lease());
         known.renew(Instant::now());
-        assert!(known.allows_start(&job));
+        assert!(known.has_lease());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_third_late_read_in_a_row_grants_a_lease() {
+        let known = Cancellations::new(String::new());
+        let mut leases = Vec::new();
+        for round_trip_ms in [300, 300, 10, 5_000, 300, 300, 300] {
+            let read_at = Instant::now();
+            tokio::time::sleep(Duration::from_millis(round_trip_ms)).await;
+            known.renew(read_at);
+            leases.push(known.has_lease());
+        }
+        assert_eq!(leases, [false, false, true, false, false, true, true]);
     }
 }

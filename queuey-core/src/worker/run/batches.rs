@@ -28,6 +28,7 @@ use crate::{
             reconciler::cancel_consumers,
             runner::CallShare,
         },
+        start::decide::{Facts, StartDecision, decide},
     },
 };
 
@@ -87,7 +88,7 @@ impl Executor {
             && let Some(pending) = self.scheduler.backlog.pop_member(queue, limit_index)
         {
             if !notify_if_lost(&self.shared, &pending) {
-                if !self.shared.settings.is_cancelled(pending.0.delivery.envelope()) {
+                if !matches!(decide(Facts::of(&pending.0, &self.shared)), StartDecision::Skip(_)) {
                     self.apply_rate_limit(queue, now);
                 }
                 members.push(pending);

@@ -40,6 +40,7 @@ use crate::{
         settings::Settings,
         settle::{context::DeliveryContext, operations::report_malformed},
         shared::WorkerShared,
+        start::decide::{Facts, StartDecision, decide},
     },
 };
 
@@ -168,16 +169,15 @@ impl Executor {
         while let Some((entry, slot)) =
             self.scheduler.next(now, |pending| notify_if_lost(&self.shared, pending))
         {
-            if self.needs_permit(&entry.item.0) {
-                self.claim(entry, slot);
-                continue;
+            let decision = decide(Facts::of(&entry.item.0, &self.shared));
+            if !matches!(decision, StartDecision::Skip(_)) {
+                if self.needs_permit(&entry.item.0) {
+                    self.claim(entry, slot, decision);
+                    continue;
+                }
+                self.apply_rate_limit(entry.arrival.queue, now);
             }
             let (execution, permit) = entry.item;
-            if execution.admission == Admission::Run
-                && !self.shared.settings.is_cancelled(execution.delivery.envelope())
-            {
-                self.apply_rate_limit(execution.queue, now);
-            }
             match slot.batch_role {
                 None => self.start(execution, permit, slot),
                 Some(_) => self.start_call((execution, permit), slot, now),

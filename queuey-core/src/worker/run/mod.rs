@@ -2,7 +2,6 @@
 
 pub(crate) mod attempt;
 mod batch_call;
-mod unhandled;
 mod mailbox;
 mod pipeline;
 mod runner;

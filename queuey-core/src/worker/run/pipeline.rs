@@ -8,31 +8,27 @@ use std::{sync::Arc, time::Duration};
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::{
-    backend::{Delivery, SettleError, Settlement},
-    dead_letter::DeadLetterCause,
-    error::format_error_chain,
     job_error::JobErrorKind,
-    observe::{JobOutcome, Operation},
+    observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight},
         handlers::registry::RegisteredHandler,
-        log::log,
         run::{
             attempt::{Attempt, run_attempt},
             mailbox::Mailbox,
-            unhandled::defer_unhandled,
         },
         settle::{
-            cancel::{apply_unless_cancelled, discard_cancelled, wait_for_cancellations},
+            cancel::apply_unless_cancelled,
             context::DeliveryContext,
-            judge::{Case, Outcome, Verdict, judge},
-            operations::{
-                acknowledge, acknowledge_linked, apply_verdict, discard_expired, requeue, requeue_unstarted,
-            },
-            reply::is_expired_question,
+            judge::{Case, Outcome, judge},
+            operations::{acknowledge, acknowledge_linked, requeue},
         },
         shared::WorkerShared,
+        start::{
+            decide::{Facts, Skip, StartDecision, decide},
+            skip::{Skipped, settle_skipped},
+        },
     },
 };
 
@@ -83,8 +79,7 @@ pub(super) enum Disposition {
 
 impl Pipeline {
     /// Takes one delivery from its start to its settlement. Only a possible poison job has a `gate`.
-    pub(super) async fn execute(&self, execution: Execution, gate: Option<IsolationGate>) -> Disposition {
-        let Execution { mut delivery, queue, handler, admission } = execution;
+    pub(super) async fn execute(&self, mut job: Execution, gate: Option<IsolationGate>) -> Disposition {
         let shared = &*self.shared;
 
         // 1. Prepare for a crash by a suspected poison job, which would lose unflushed settlements.
@@ -93,61 +88,18 @@ impl Pipeline {
             let _ = Box::pin(timeout(ISOLATION_FLUSH_TIMEOUT, shared.flush())).await;
         }
 
-        // 2. Check for a shutdown, which may have begun before this task was polled.
-        if shared.shutdown.is_cancelled() {
-            Box::pin(requeue_unstarted(shared, queue, delivery)).await;
-            return Disposition::Returned;
-        }
-
-        // 3. Discard a cancelled job or an expired question, and find the handler.
-        if shared
-            .settings
-            .cancellations
-            .as_ref()
-            .is_some_and(|known| !known.allows_start(delivery.envelope()))
-        {
-            match Box::pin(self.check_cancellation(queue, delivery)).await {
-                Ok(wanted) => delivery = wanted,
+        // 2. Decide again, because a shutdown or a cancellation may have come in between.
+        while let decision @ (None | Some(StartDecision::Skip(_) | StartDecision::Wait)) = self.decide(&job) {
+            match Box::pin(self.hold_back(job, decision)).await {
+                Ok(undecided) => job = undecided,
                 Err(disposition) => return disposition,
             }
         }
-        if is_expired_question(delivery.envelope()) {
-            self.report(Progress::Settling);
-            Box::pin(discard_expired(shared, queue, delivery)).await;
-            return Disposition::Finished;
-        }
-        let Some(registered) = handler.map(|index| shared.settings.registry.get(index)) else {
-            self.report(Progress::Settling);
-            Box::pin(defer_unhandled(shared, queue, delivery)).await;
-            return Disposition::Finished;
-        };
+
+        // 3. Decode the payload, and run the layers and the handler.
+        let Execution { delivery, queue, handler, .. } = job;
+        let registered = shared.settings.registry.get(handler.expect("a job without a handler is skipped"));
         let context = &mut DeliveryContext::new(shared, queue, Some(registered), registered.job, &*delivery);
-
-        // 4. Count a redelivery before the run, because the job may crash the process.
-        match admission {
-            Admission::Run => {}
-            Admission::Republish => match Box::pin(self.count_redelivery(context, delivery)).await {
-                // The failed publish may have outlasted the lease on the cancel log.
-                Some(uncounted) => match Box::pin(self.check_cancellation(queue, uncounted)).await {
-                    Ok(wanted) => delivery = wanted,
-                    Err(disposition) => return disposition,
-                },
-                None => return Disposition::Returned,
-            },
-            Admission::GiveUp { count } => {
-                self.report(Progress::Settling);
-                let reason = format!("delivered {count} times without being settled");
-                Box::pin(apply_verdict(
-                    context,
-                    delivery,
-                    Verdict::dead(DeadLetterCause::Redelivered, reason),
-                ))
-                .await;
-                return Disposition::Finished;
-            }
-        }
-
-        // 5. Decode the payload, and run the layers and the handler.
         let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery).await else {
             return Disposition::Aborted;
         };
@@ -155,10 +107,10 @@ impl Pipeline {
             shared.pauses.pause_for_rate_limit(queue, *delay, reason);
         }
 
-        // 6. Release the slot, so that the next job runs while this job waits for the broker.
+        // 4. Release the slot, so that the next job runs while this job waits for the broker.
         self.report(Progress::Settling);
 
-        // 7. Judge the outcome, and settle the delivery.
+        // 5. Judge the outcome, and settle the delivery.
         match attempt.outcome {
             Outcome::Succeeded => acknowledge(context, attempt.delivery).await,
             Outcome::Produced(output) => {
@@ -173,52 +125,61 @@ impl Pipeline {
         self.progress.send((self.runner, progress));
     }
 
-    /// Returns the delivery if its job may start, and otherwise the disposition. Discards a cancelled job.
-    async fn check_cancellation(
-        &self,
-        queue: usize,
-        delivery: Box<dyn Delivery>,
-    ) -> Result<Box<dyn Delivery>, Disposition> {
-        let delivery =
-            wait_for_cancellations(&self.shared, queue, delivery).await.ok_or(Disposition::Returned)?;
-        if !self.shared.settings.is_cancelled(delivery.envelope()) {
-            return Ok(delivery);
-        }
-        self.report(Progress::Settling);
-        let job_type = delivery.envelope().job_type.clone();
-        let mut context = DeliveryContext::for_job_type(&self.shared, queue, &job_type, &*delivery);
-        discard_cancelled(&mut context, delivery).await;
-        Err(Disposition::Finished)
+    /// Returns the decision on a job, or `None` during a shutdown.
+    fn decide(&self, job: &Execution) -> Option<StartDecision> {
+        (!self.shared.shutdown.is_cancelled()).then(|| decide(Facts::of(job, &self.shared)))
     }
 
-    /// Republishes a redelivered job with a higher redelivery count. Returns the delivery if the publish
-    /// failed and the delivery itself has to run.
-    async fn count_redelivery(
+    /// Settles a job that must not run, and returns its disposition as the error. Returns the job if it
+    /// needs another decision.
+    async fn hold_back(
         &self,
-        context: &DeliveryContext<'_>,
-        delivery: Box<dyn Delivery>,
-    ) -> Option<Box<dyn Delivery>> {
-        let next = delivery.envelope().redelivered();
-        let settling =
-            context.begin_settling(&*delivery, JobOutcome::Redelivered, Some(Operation::Redeliver));
-        let result = delivery.settle(Settlement::Redeliver { next }).await;
-        settling.finish(&result);
-        let Err(SettleError { error, delivery }) = result else {
-            self.report(Progress::Republished);
-            return None;
-        };
-        let error = format_error_chain(&error);
-        let Some(delivery) = delivery else {
-            log!(warn, context.job, error, "redelivery lost before it started");
-            return None;
-        };
-        if self.shared.shutdown.is_cancelled() {
-            requeue(context, delivery, JobOutcome::Requeued).await;
-            return None;
+        job: Execution,
+        decision: Option<StartDecision>,
+    ) -> Result<Execution, Disposition> {
+        let job_type = job.delivery.envelope().job_type.clone();
+        let context = &mut DeliveryContext::for_job_type(&self.shared, job.queue, &job_type, &*job.delivery);
+        match decision {
+            Some(StartDecision::Skip(skip)) => return self.skip(context, job, skip).await,
+            Some(_) if self.wait_for_lease(job.delivery.lost()).await => return Ok(job),
+            Some(_) => context.notify_dropped(&*job.delivery, JobOutcome::Lost),
+            None => requeue(context, job.delivery, JobOutcome::Requeued).await,
         }
-        log!(warn, context.job, error, "cannot republish the job to count its redelivery; running it anyway");
-        self.report(Progress::NotRepublished);
-        Some(delivery)
+        Err(Disposition::Returned)
+    }
+
+    /// Waits for a lease on the cancel log, or for a shutdown. Returns `false` if the delivery is lost first.
+    async fn wait_for_lease(&self, lost: impl Future<Output = ()>) -> bool {
+        let Some(known) = &self.shared.settings.cancellations else { return true };
+        tokio::select! {
+            biased;
+            () = self.shared.shutdown.cancelled() => true,
+            () = lost => false,
+            () = known.wait_for_lease() => true,
+        }
+    }
+
+    /// Settles a skipped job. Returns the job if it has to run after all.
+    async fn skip(
+        &self,
+        context: &mut DeliveryContext<'_>,
+        job: Execution,
+        skip: Skip,
+    ) -> Result<Execution, Disposition> {
+        // A redelivery keeps its slot, in case its copy is refused.
+        if skip != Skip::CountRedelivery {
+            self.report(Progress::Settling);
+        }
+        match settle_skipped(context, job.delivery, skip).await {
+            Skipped::Settled => return Err(Disposition::Finished),
+            Skipped::Republished => self.report(Progress::Republished),
+            Skipped::Returned => {}
+            Skipped::Uncounted(delivery) => {
+                self.report(Progress::NotRepublished);
+                return Ok(Execution { delivery, admission: Admission::Run, ..job });
+            }
+        }
+        Err(Disposition::Returned)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     observe::Observation,
     permits::message::{Decision, KeyLimit, Message, Reply},
     worker::{
-        backlog::{queues::Entry, redelivery::Admission, scheduler::Slot},
+        backlog::{queues::Entry, scheduler::Slot},
         delivery::{Execution, Pending},
         handlers::registry::RegisteredHandler,
         panic::catch_panic,
@@ -19,7 +19,7 @@ use crate::{
             claims::{Claim, Claims},
             executor::{Executor, notify_if_lost},
         },
-        settle::reply::is_expired_question,
+        start::decide::StartDecision,
     },
 };
 
@@ -38,22 +38,19 @@ impl Executor {
         self.claims = Claims::connect(backend, &self.shared.settings);
     }
 
-    /// Returns `true` if a handler will run the job, and a shared rate applies to the job.
+    /// Returns `true` if a shared rate applies to the job.
     pub(super) fn needs_permit(&self, job: &Execution) -> bool {
         let (Some(queue), Some(handler)) = (self.claims.queues.get(&job.queue), job.handler) else {
             return false;
         };
-        job.admission == Admission::Run
-            && !is_expired_question(job.delivery.envelope())
-            && !self.shared.settings.is_cancelled(job.delivery.envelope())
-            && (queue.rate.is_some() || self.shared.settings.registry.get(handler).rate.is_some())
+        queue.rate.is_some() || self.shared.settings.registry.get(handler).rate.is_some()
     }
 
     /// Adds a job to its queue's next request. Throttles the queue once its claims amount to one burst.
-    pub(super) fn claim(&mut self, entry: Entry<Pending>, slot: Slot) {
+    pub(super) fn claim(&mut self, entry: Entry<Pending>, slot: Slot, decision: StartDecision) {
         let (settings, job, queue) = (&self.shared.settings, &entry.item.0, entry.arrival.queue);
         // Jobs that waited for the cancel log with their permits would later start in one burst.
-        if settings.cancellations.as_ref().is_some_and(|known| !known.allows_start(job.delivery.envelope())) {
+        if decision == StartDecision::Wait {
             self.scheduler.backlog.throttle(queue, deadline_after(CANCEL_LOG_POLL_INTERVAL));
             return self.withdraw(Claim { entry, slot, limit: None });
         }

@@ -68,6 +68,10 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
+    pub(crate) fn discard(reason: impl Into<String>) -> Self {
+        Verdict { settlement: Settlement::Discard, reason: reason.into() }
+    }
+
     pub(crate) fn dead(cause: DeadLetterCause, reason: String) -> Self {
         Verdict { settlement: Settlement::DeadLetter { cause, reason: reason.clone() }, reason }
     }

@@ -13,7 +13,7 @@ use crate::{
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
     envelope::Envelope,
     error::{Error, format_error_chain, truncate_for_log},
-    observe::{JobOutcome, Observation, Operation, QuestionOutcome, Subject},
+    observe::{JobOutcome, Observation, Operation, Subject},
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         log::log,
@@ -22,7 +22,7 @@ use crate::{
             chain::continue_chain,
             context::DeliveryContext,
             judge::Verdict,
-            reply::{failure_reply, outlasts_question, reply_to, report_question, success_reply},
+            reply::{failure_reply, outlasts_question, reply_to, success_reply},
         },
         shared::WorkerShared,
     },
@@ -80,15 +80,6 @@ pub(crate) async fn acknowledge_linked(
     apply_verdict(context, delivery, verdict).await;
 }
 
-/// Discards a question whose time limit has passed.
-pub(crate) async fn discard_expired(shared: &WorkerShared, queue: usize, delivery: Box<dyn Delivery>) {
-    let job_type = delivery.envelope().job_type.clone();
-    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
-    report_question(&context, QuestionOutcome::Expired);
-    let reason = "the time limit of the question has passed".to_owned();
-    apply_verdict(&context, delivery, Verdict { settlement: Settlement::Discard, reason }).await;
-}
-
 /// Settles a delivery by its verdict. If that fails permanently, a republish falls back to a plain requeue,
 /// and any other settlement to a dead letter.
 pub(crate) async fn apply_verdict(
@@ -98,8 +89,7 @@ pub(crate) async fn apply_verdict(
 ) {
     // The question would block its key during the delay, and never run again.
     if context.queue.config.shards.is_some() && outlasts_question(delivery.envelope(), &verdict.settlement) {
-        let reason = format!("its next run would be after the time limit: {}", verdict.reason);
-        verdict = Verdict { settlement: Settlement::Discard, reason };
+        verdict = Verdict::discard(format!("its next run would be after the time limit: {}", verdict.reason));
     }
     let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
     let Some((error, delivery)) = try_settle(context, delivery, verdict).await else { return };

@@ -69,7 +69,7 @@ pub(super) async fn reply_to(context: &DeliveryContext<'_>, asker: &Asker, reply
     report_question(context, outcome);
 }
 
-pub(super) fn report_question(context: &DeliveryContext<'_>, outcome: QuestionOutcome) {
+pub(crate) fn report_question(context: &DeliveryContext<'_>, outcome: QuestionOutcome) {
     context.observers.tell(&Observation::QuestionEnded { queue: context.queue.name, outcome });
 }
 

@@ -1,4 +1,4 @@
-//! Settles the jobs that this worker has no handler for.
+//! Chooses the settlement of the jobs that this worker has no handler for.
 
 use std::time::Duration;
 
@@ -9,8 +9,7 @@ use crate::{
     duration::format_short,
     worker::{
         log::log,
-        settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
-        shared::WorkerShared,
+        settle::{context::DeliveryContext, judge::Verdict},
     },
 };
 
@@ -19,11 +18,9 @@ const UNHANDLED_DELAY_RANGE: (Duration, Duration) = (Duration::from_secs(5), Dur
 
 /// Defers a job without a handler, because a deploy may be running. After the time limit the job becomes a
 /// dead letter.
-pub(super) async fn defer_unhandled(shared: &WorkerShared, queue: usize, delivery: Box<dyn Delivery>) {
-    let envelope = delivery.envelope();
-    let job_type = envelope.job_type.clone();
-    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
-    let queue = context.queue;
+pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Delivery) -> Verdict {
+    let (DeliveryContext { shared, queue, .. }, envelope) = (context, delivery.envelope());
+    let job_type = context.job.job_type;
     let reason = format!("no handler for job `{job_type}` in this worker");
     let now = clock::now_ms();
     // Time spent behind other jobs in the queue does not count as waiting for a handler.
@@ -35,9 +32,9 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, queue: usize, deliver
     let may_wait =
         !job_type.is_empty() && shared.settings.registry.iter().any(|handler| handler.queue == queue.name);
     let delay = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
-    let verdict = match delay {
+    match delay {
         Some(delay) => {
-            if shared.unhandled_warnings.should_warn(&job_type) {
+            if shared.unhandled_warnings.should_warn(job_type) {
                 log!(
                     warn,
                     context.job,
@@ -49,8 +46,7 @@ pub(super) async fn defer_unhandled(shared: &WorkerShared, queue: usize, deliver
             Verdict { settlement: Settlement::Defer { next, delay }, reason }
         }
         None => Verdict::dead(DeadLetterCause::NoHandler, reason),
-    };
-    apply_verdict(&context, delivery, verdict).await;
+    }
 }
 
 /// Returns the next delay of a job without a handler. The delay doubles as `waited` grows, within

@@ -1,0 +1,104 @@
+//! The one rule for starting a job. The executor applies it before it spends a rate, and the runner applies
+//! it again before the handler, because time has passed.
+
+use crate::worker::{
+    backlog::redelivery::Admission, delivery::Execution, settle::reply::is_expired_question,
+    shared::WorkerShared,
+};
+
+/// Next step for a delivery that has a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StartDecision {
+    /// The job runs as soon as its rates allow.
+    Run,
+    /// The delivery is settled without the handler, and uses no rate.
+    Skip(Skip),
+    /// The job waits for a lease on the cancel log.
+    Wait,
+}
+
+/// Reason to settle a delivery without running its job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Skip {
+    Cancelled,
+    /// The job is a question that can't be answered in time.
+    Expired,
+    /// This worker has no handler for the job.
+    Unhandled,
+    /// A copy with a higher redelivery count must replace the delivery, because the job may crash the process.
+    CountRedelivery,
+    /// The job's redelivery `count` exceeds the limit.
+    GiveUp {
+        count: u32,
+    },
+}
+
+/// Input of [`decide`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Facts {
+    /// False if the worker may be missing a cancellation.
+    has_lease: bool,
+    is_cancelled: bool,
+    is_too_late: bool,
+    has_handler: bool,
+    admission: Admission,
+}
+
+impl Facts {
+    /// Reads the current facts of a job. Requests a renewal if the lease on the cancel log ends soon.
+    #[inline]
+    pub(crate) fn of(job: &Execution, shared: &WorkerShared) -> Self {
+        let (envelope, known) = (job.delivery.envelope(), shared.settings.cancellations.as_deref());
+        Facts {
+            // The lease is read first, because it covers only the cancellations that were known before.
+            has_lease: known.is_none_or(|known| known.has_lease()),
+            is_cancelled: known.is_some_and(|known| known.contains(envelope)),
+            is_too_late: is_expired_question(envelope),
+            has_handler: job.handler.is_some(),
+            admission: job.admission,
+        }
+    }
+}
+
+/// Decides by the first rule that applies.
+#[inline]
+pub(crate) fn decide(facts: Facts) -> StartDecision {
+    StartDecision::Skip(match facts {
+        Facts { has_lease: false, .. } => return StartDecision::Wait,
+        Facts { is_cancelled: true, .. } => Skip::Cancelled,
+        Facts { is_too_late: true, .. } => Skip::Expired,
+        Facts { has_handler: false, .. } => Skip::Unhandled,
+        Facts { admission: Admission::Republish, .. } => Skip::CountRedelivery,
+        Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
+        Facts { admission: Admission::Run, .. } => return StartDecision::Run,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_rule_precedes_all_later_rules() {
+        let mut facts = Facts {
+            has_lease: true,
+            is_cancelled: false,
+            is_too_late: false,
+            has_handler: true,
+            admission: Admission::Run,
+        };
+        assert_eq!(decide(facts), StartDecision::Run);
+        let rules: [(fn(&mut Facts), _); 5] = [
+            (|facts| facts.admission = Admission::Republish, Skip::CountRedelivery),
+            (|facts| facts.admission = Admission::GiveUp { count: 9 }, Skip::GiveUp { count: 9 }),
+            (|facts| facts.has_handler = false, Skip::Unhandled),
+            (|facts| facts.is_too_late = true, Skip::Expired),
+            (|facts| facts.is_cancelled = true, Skip::Cancelled),
+        ];
+        for (add_reason, skip) in rules {
+            add_reason(&mut facts);
+            assert_eq!(decide(facts), StartDecision::Skip(skip));
+        }
+        assert_eq!(decide(Facts { has_lease: false, ..facts }), StartDecision::Wait);
+    }
+}

@@ -1,0 +1,5 @@
+//! Decides whether a job starts, is skipped or waits.
+
+pub(crate) mod decide;
+mod unhandled;
+pub(crate) mod skip;

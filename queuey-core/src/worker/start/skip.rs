@@ -1,0 +1,74 @@
+//! Settles the deliveries whose jobs are skipped.
+
+use crate::{
+    backend::{Delivery, SettleError, Settlement},
+    dead_letter::DeadLetterCause,
+    error::format_error_chain,
+    observe::{JobOutcome, Operation, QuestionOutcome},
+    worker::{
+        log::log,
+        settle::{
+            cancel::discard_cancelled,
+            context::DeliveryContext,
+            judge::Verdict,
+            operations::{apply_verdict, requeue},
+            reply::report_question,
+        },
+        start::{decide::Skip, unhandled::judge_unhandled},
+    },
+};
+
+/// Result of [`settle_skipped`].
+pub(crate) enum Skipped {
+    /// The delivery was settled with an outcome of its job, or lost.
+    Settled,
+    /// A copy has replaced the redelivery.
+    Republished,
+    /// The redelivery was requeued or lost.
+    Returned,
+    /// The copy can't be published, so the redelivery itself has to run.
+    Uncounted(Box<dyn Delivery>),
+}
+
+/// Settles a delivery as its reason requires.
+pub(crate) async fn settle_skipped(
+    context: &mut DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    skip: Skip,
+) -> Skipped {
+    let verdict = match skip {
+        Skip::Cancelled => discard_cancelled(context),
+        Skip::Expired => {
+            report_question(context, QuestionOutcome::Expired);
+            Verdict::discard("the time limit of the question has passed")
+        }
+        Skip::Unhandled => judge_unhandled(context, &*delivery),
+        Skip::CountRedelivery => return count_redelivery(context, delivery).await,
+        Skip::GiveUp { count } => Verdict::dead(
+            DeadLetterCause::Redelivered,
+            format!("delivered {count} times without being settled"),
+        ),
+    };
+    apply_verdict(context, delivery, verdict).await;
+    Skipped::Settled
+}
+
+/// Republishes a redelivered job with a higher redelivery count.
+async fn count_redelivery(context: &DeliveryContext<'_>, delivery: Box<dyn Delivery>) -> Skipped {
+    let next = delivery.envelope().redelivered();
+    let settling = context.begin_settling(&*delivery, JobOutcome::Redelivered, Some(Operation::Redeliver));
+    let result = delivery.settle(Settlement::Redeliver { next }).await;
+    settling.finish(&result);
+    let Err(SettleError { error, delivery }) = result else { return Skipped::Republished };
+    let error = format_error_chain(&error);
+    let Some(delivery) = delivery else {
+        log!(warn, context.job, error, "redelivery lost before it started");
+        return Skipped::Returned;
+    };
+    if context.shared.shutdown.is_cancelled() {
+        requeue(context, delivery, JobOutcome::Requeued).await;
+        return Skipped::Returned;
+    }
+    log!(warn, context.job, error, "cannot republish the job to count its redelivery; running it anyway");
+    Skipped::Uncounted(delivery)
+}

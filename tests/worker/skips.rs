@@ -1,0 +1,137 @@
+//! Each reason to skip a job, with each feature that takes part in starting jobs.
+
+use std::{cell::Cell, time::Duration};
+
+use queuey::{Envelope, FnBatchHandler, QueueSet, Stats};
+use queuey_tests::{Running, shared_rate};
+use tokio::time::sleep;
+
+use super::*;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reason {
+    Cancelled,
+    Expired,
+    Unhandled,
+    CountRedelivery,
+    GiveUp,
+}
+
+/// Features of a queue that starts one job per hour.
+#[derive(Debug, Clone, Copy, Default)]
+struct Features {
+    has_shared_rate: bool,
+    has_batches: bool,
+    has_shards: bool,
+}
+
+thread_local! {
+    static FEATURES: Cell<Features> = Cell::default();
+}
+
+/// A queue with the [`FEATURES`] of this thread.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Work;
+
+impl QueueSet for Work {
+    fn all() -> &'static [Self] {
+        &[Work]
+    }
+
+    fn name(&self) -> &'static str {
+        "skips.work"
+    }
+
+    fn config(&self) -> QueueConfig {
+        let (features, queue) = (FEATURES.get(), QueueConfig::new(self.name()));
+        let queue = if features.has_shards { queue.kind(QueueKind::Quorum).shards(1) } else { queue };
+        if features.has_shared_rate { shared_rate(queue, "1/h") } else { queue.rate("1/h".parse().unwrap()) }
+    }
+
+    fn from_name(name: &str) -> Option<Self> {
+        (name == Work.name()).then_some(Work)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Task;
+
+impl Job for Task {
+    type Queue = Work;
+    const NAME: &'static str = "skips.task";
+    const QUEUE: Work = Work;
+}
+
+impl queuey::Question for Task {
+    type Answer = ();
+}
+
+/// Returns a worker whose jobs never end.
+async fn worker(backend: &Arc<MemoryBackend>) -> Worker<Work> {
+    let builder = Worker::<Work>::builder(backend.clone()).control(true);
+    let builder = match FEATURES.get().has_batches {
+        true => builder.batch_handler(FnBatchHandler::<Task, _>::new(2, |_| std::future::pending())),
+        false => builder.handler(FnHandler::<Task, _>::new(|_, _| std::future::pending())),
+    };
+    builder.build().await.unwrap()
+}
+
+/// Leaves one job on the broker that the next worker must skip.
+async fn enqueue_skipped(reason: Reason, backend: &Arc<MemoryBackend>, producer: &Producer<Work>) {
+    let mut job = Envelope::new(&Task).unwrap();
+    match reason {
+        Reason::Cancelled => producer.cancel(job.job_id).await.unwrap(),
+        Reason::Expired => return drop(producer.ask(&Task, MINUTE).await.unwrap_err()),
+        Reason::Unhandled => job.job_type = "skips.unknown".to_owned(),
+        Reason::CountRedelivery => {}
+        Reason::GiveUp => job.redeliveries = 1_000,
+    }
+    backend.publish(&job, None).await.unwrap();
+    if reason == Reason::CountRedelivery {
+        let crashing = Running::start_built(worker(backend).await);
+        sleep(MINUTE).await;
+        crashing.cut_off().await;
+        sleep(MINUTE * 120).await;
+    }
+}
+
+fn skipped(reason: Reason, stats: &Stats) -> u64 {
+    match reason {
+        Reason::Cancelled => stats.cancelled,
+        Reason::Expired => stats.discarded,
+        Reason::Unhandled => stats.deferred,
+        Reason::CountRedelivery => stats.redelivered,
+        Reason::GiveUp => stats.dead_total(),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_skipped_job_uses_no_rate() {
+    let reasons =
+        [Reason::Cancelled, Reason::Expired, Reason::Unhandled, Reason::CountRedelivery, Reason::GiveUp];
+    let mut wrong = Vec::new();
+    // `build()` refuses a shared rate for a batch handler.
+    for (has_shared_rate, has_batches) in [(false, false), (true, false), (false, true)] {
+        for (reason, has_shards) in reasons.into_iter().flat_map(|reason| [(reason, false), (reason, true)]) {
+            FEATURES.set(Features { has_shared_rate, has_batches, has_shards });
+            let backend = Arc::new(MemoryBackend::new());
+            let (producer, built) =
+                (Producer::<Work>::new(backend.clone()).await.unwrap(), worker(&backend).await);
+            enqueue_skipped(reason, &backend, &producer).await;
+            let worker = Running::start_built(built);
+            // The rate allows one call, with these jobs or with the copy of the redelivered job.
+            for _ in 0..2 {
+                producer.enqueue(&Task).await.unwrap();
+            }
+            sleep(MINUTE).await;
+            let counts = (skipped(reason, &worker.stats()), worker.stats().started);
+            if counts.0 == 0 || !(1..=1 + u64::from(has_batches)).contains(&counts.1) {
+                wrong.push(format!("{reason:?} with {:?}: skipped and started {counts:?}", FEATURES.get()));
+            }
+            worker.cut_off().await;
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
