@@ -6,6 +6,7 @@ mod batch_handlers;
 mod batches;
 mod blocking;
 mod build;
+mod cancel_lease;
 mod cancelling;
 mod crashes;
 mod endurance;
@@ -29,6 +30,7 @@ mod skips;
 mod subscribing;
 mod suspects;
 mod unknown_jobs;
+mod unreliable;
 mod waiting;
 
 use std::sync::Mutex;

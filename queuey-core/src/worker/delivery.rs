@@ -6,7 +6,10 @@ use std::sync::{
 };
 
 use futures_util::future::OptionFuture;
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
 use crate::{
     BoxFuture,
@@ -32,6 +35,10 @@ pub(crate) struct Execution {
 /// An execution in the backlog. The permit is last, so that a dropped delivery is requeued before the
 /// consumer may receive the next one.
 pub(crate) type Pending = (Execution, PrefetchPermit);
+
+/// Channel that closes once the worker has republished the suspects whose count a crash would raise. For
+/// a redelivered job of a batch handler, the channel closes once the handler's previous call is settled.
+pub(crate) type IsolationGate = oneshot::Receiver<()>;
 
 /// Current attempt of a runner, shared between its task, the `JobContext` and the executor.
 ///

@@ -231,8 +231,7 @@ impl Drop for RunObserver<'_> {
 
 /// Subscribes to the queues, runs jobs until a shutdown or a consumer failure, and drains.
 async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Result<()>, RunReport) {
-    let mut executor = Executor::new(shared.clone());
-    executor.share_rates(backend);
+    let mut executor = Executor::new(shared.clone(), backend);
     let _observer = RunObserver::begin(shared);
     let _listener = match &shared.control {
         Some(control) => Some(spawn_listener(backend, control).await),

@@ -8,5 +8,6 @@
 
 pub(crate) mod redelivery;
 pub(crate) mod batching;
+pub(crate) mod blocks;
 pub(crate) mod queues;
 pub(crate) mod scheduler;

@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use crate::worker::backlog::{
     batching::{BatchRole, Batching, is_ready},
+    blocks::Blocks,
     redelivery::PoisonRisk,
 };
 
@@ -26,8 +27,7 @@ pub(crate) struct Backlog<T> {
     next_sequence: u64,
     /// Lower bound on the `overdue_at` of all entries.
     next_overdue: Option<Instant>,
-    /// Lower bound on the `throttled_until` of all queues.
-    next_throttle_end: Option<Instant>,
+    pub(crate) blocks: Blocks,
     /// Time up to which batches are due. `None` until the first job of a batch handler arrives.
     batch_clock: Option<Instant>,
     has_batches: bool,
@@ -40,8 +40,6 @@ struct QueueBacklog<T> {
     /// Number of this queue's entries in `Backlog::suspects`.
     suspect_count: usize,
     is_paused: bool,
-    /// Time until which the queue's `rate` keeps its jobs from starting.
-    throttled_until: Option<Instant>,
 }
 
 /// Key that groups deliveries by handler limit, priority and redelivery state. The scheduler only has to
@@ -91,19 +89,15 @@ impl Arrival {
 
 impl<T> Backlog<T> {
     pub(crate) fn new(queues: usize) -> Self {
-        let queues = (0..queues).map(|_| QueueBacklog {
-            lanes: Vec::new(),
-            suspect_count: 0,
-            is_paused: false,
-            throttled_until: None,
-        });
+        let queues =
+            (0..queues).map(|_| QueueBacklog { lanes: Vec::new(), suspect_count: 0, is_paused: false });
         Backlog {
             queues: queues.collect(),
             round_robin: VecDeque::new(),
             suspects: Vec::new(),
             next_sequence: 0,
             next_overdue: None,
-            next_throttle_end: None,
+            blocks: Blocks::default(),
             batch_clock: None,
             has_batches: false,
         }
@@ -139,13 +133,13 @@ impl<T> Backlog<T> {
     }
 
     /// Removes the next ordinary job that is first in its lane and that `may_start` accepts. Skips paused
-    /// and throttled queues, and batches that are still filling. Returns `None` if no job qualifies.
+    /// and blocked queues, and batches that are still filling. Returns `None` if no job qualifies.
     pub(crate) fn pop(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
         for _ in 0..self.round_robin.len() {
             let index = self.round_robin.pop_front()?;
-            let queue = &mut self.queues[index];
+            let (can_start, queue) = (self.can_start(index), &mut self.queues[index]);
             let is_startable = |job: &Arrival| may_start(job) && queue.is_batch_ready(job, self.batch_clock);
-            let lane = if queue.can_start() { queue.next_lane(is_startable) } else { None };
+            let lane = if can_start { queue.next_lane(is_startable) } else { None };
             let taken = lane.and_then(|lane| queue.lanes[lane].1.pop_front());
             if queue.heads().next().is_some() {
                 self.round_robin.push_back(index);
@@ -181,13 +175,13 @@ impl<T> Backlog<T> {
         lanes.map(|(_, entries)| entries.len()).sum::<usize>() + self.suspect_count(queue)
     }
 
-    /// Removes the next suspected poison job that `may_start` accepts. Skips paused and throttled queues.
+    /// Removes the next suspected poison job that `may_start` accepts. Skips paused and blocked queues.
     ///
     /// Jobs that need no republish go first. Otherwise several republished jobs would wait at once, and one
     /// crash would raise the redelivery count of them all.
     pub(crate) fn pop_suspect(&mut self, may_start: impl Fn(&Arrival) -> bool) -> Option<Entry<T>> {
         let ready = self.suspects.iter().map(|entry| &entry.arrival).enumerate();
-        let ready = ready.filter(|(_, job)| self.queues[job.queue].can_start() && may_start(job));
+        let ready = ready.filter(|(_, job)| self.can_start(job.queue) && may_start(job));
         let (at, job) = ready.min_by_key(|(_, job)| job.needs_republish)?;
         self.queues[job.queue].suspect_count -= 1;
         Some(self.suspects.remove(at))
@@ -195,10 +189,10 @@ impl<T> Backlog<T> {
 
     /// Returns `true` if [`pop_suspect`](Self::pop_suspect) would return an entry.
     pub(crate) fn has_ready_suspect(&self, may_start: impl Fn(&Arrival) -> bool) -> bool {
-        self.suspects.iter().any(|job| self.queues[job.arrival.queue].can_start() && may_start(&job.arrival))
+        self.suspects.iter().any(|job| self.can_start(job.arrival.queue) && may_start(&job.arrival))
     }
 
-    /// Returns `true` if a suspect waits, even in a paused or throttled queue.
+    /// Returns `true` if a suspect waits, even in a paused or blocked queue.
     pub(crate) fn has_suspects(&self) -> bool {
         !self.suspects.is_empty()
     }
@@ -217,21 +211,9 @@ impl<T> Backlog<T> {
         self.queues[queue].is_paused
     }
 
-    /// Keeps the jobs of a queue from starting before `until`.
-    pub(crate) fn throttle(&mut self, queue: usize, until: Instant) {
-        self.queues[queue].throttled_until = Some(until);
-        self.next_throttle_end = Some(self.next_throttle_end.map_or(until, |from| from.min(until)));
-    }
-
-    /// Removes the throttles that have ended.
-    pub(crate) fn expire_throttles(&mut self, now: Instant) {
-        if self.next_throttle_end.is_none_or(|from| from > now) {
-            return;
-        }
-        for queue in &mut self.queues {
-            queue.throttled_until = queue.throttled_until.filter(|until| *until > now);
-        }
-        self.next_throttle_end = self.queues.iter().filter_map(|queue| queue.throttled_until).min();
+    /// Returns `false` while the queue is paused or blocked.
+    fn can_start(&self, queue: usize) -> bool {
+        !self.is_paused(queue) && !self.blocks.contains(queue)
     }
 
     /// Removes and returns the suspects that `selects` accepts, in order of arrival.
@@ -241,14 +223,14 @@ impl<T> Backlog<T> {
         taken.map(|entry| entry.item).collect()
     }
 
-    /// Returns a lower bound on the time at which a throttle ends, a batch becomes due or an entry becomes
+    /// Returns a lower bound on the time at which a block ends, a batch becomes due or an entry becomes
     /// overdue. `None` if none of these can happen.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let next_batch = self.batch_clock.and_then(|now| {
             let heads = self.round_robin.iter().flat_map(|queue| self.queues[*queue].heads());
             heads.filter_map(|head| Some(head.arrival.batching?.due_at)).filter(|due_at| *due_at > now).min()
         });
-        self.next_overdue.into_iter().chain(self.next_throttle_end).chain(next_batch).min()
+        self.next_overdue.into_iter().chain(self.blocks.next_end()).chain(next_batch).min()
     }
 
     /// Empties each queue that has an overdue entry. Returns one group per queue, in order of arrival.
@@ -289,11 +271,6 @@ impl<T> Backlog<T> {
 }
 
 impl<T> QueueBacklog<T> {
-    /// Returns `false` while the queue is paused or throttled by its `rate`.
-    fn can_start(&self) -> bool {
-        !self.is_paused && self.throttled_until.is_none()
-    }
-
     /// Returns the entries of a lane, and creates the lane if it is missing.
     fn lane(&mut self, wanted: Lane) -> &mut VecDeque<Entry<T>> {
         let at = self.lanes.iter().position(|(lane, _)| *lane == wanted).unwrap_or_else(|| {
@@ -330,6 +307,7 @@ impl<T> QueueBacklog<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::worker::backlog::blocks::Block;
     use std::time::Duration;
 
     fn arrival(queue: usize) -> Arrival {
@@ -402,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_paused_or_throttled_queue_is_skipped_and_keeps_its_entries() {
+    fn a_paused_or_blocked_queue_is_skipped_and_keeps_its_entries() {
         let mut backlog = Backlog::new(2);
         for (queue, item) in [(0, "a1"), (1, "b1"), (0, "a2")] {
             backlog.push(arrival(queue), item);
@@ -413,13 +391,13 @@ mod tests {
         assert!(!backlog.has_ready_suspect(|_| true) && backlog.pop_suspect(|_| true).is_none());
         backlog.set_paused(0, false);
         let now = Instant::now();
-        backlog.throttle(0, now + Duration::from_secs(1));
-        backlog.expire_throttles(now);
-        assert!(drain(&mut backlog).is_empty() && backlog.next_throttle_end.is_some());
-        backlog.expire_throttles(now + Duration::from_secs(1));
+        backlog.blocks.set(0, Block::Rate(now + Duration::from_secs(1)));
+        backlog.blocks.expire(now);
+        assert!(drain(&mut backlog).is_empty() && backlog.blocks.next_end().is_some());
+        backlog.blocks.expire(now + Duration::from_secs(1));
         assert_eq!(backlog.pop(|_| true).map(|entry| entry.item), Some("a1"));
         let left: Vec<_> = backlog.take(0);
-        assert_eq!((left, backlog.next_throttle_end), (vec!["a2", "a3"], None));
+        assert_eq!((left, backlog.blocks.next_end()), (vec!["a2", "a3"], None));
     }
 
     #[test]

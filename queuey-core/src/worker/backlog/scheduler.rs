@@ -7,7 +7,7 @@
 //! # Start order
 //!
 //! A *suspect* is a suspected poison job, and a *copy* is a redelivery that was republished with a higher
-//! count: see [`redelivery`](super::redelivery). Paused and throttled queues are always skipped.
+//! count: see [`redelivery`](super::redelivery). Paused and blocked queues are always skipped.
 //!
 //! Ordinary jobs start in the order of [`queues`](super::queues), within the limits of the worker and of
 //! their handlers. For a suspect, the scheduler stops starting jobs, waits until the worker is idle, and runs
@@ -174,6 +174,12 @@ impl<T> Scheduler<T> {
         }
     }
 
+    /// Returns an unstarted job to its place in the backlog, and frees its slot.
+    pub(crate) fn withdraw(&mut self, entry: Entry<T>, slot: Slot) {
+        self.on_released(slot);
+        self.backlog.insert(entry);
+    }
+
     /// Ends the expired waits for copies, and drops the suspects whose delivery is lost. If an isolation has
     /// reached its time limit, ends the isolation and returns the id of its job.
     pub(crate) fn on_timer(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<Uuid> {
@@ -212,7 +218,7 @@ impl<T> Scheduler<T> {
     /// Returns the next delivery to start with its slot, or `None` if nothing may start now. Drops the lost
     /// deliveries that it comes across, because the broker redelivers them.
     pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(Entry<T>, Slot)> {
-        self.backlog.expire_throttles(now);
+        self.backlog.blocks.expire(now);
         self.backlog.expire_batch_waits(now);
         while self.running < self.concurrency {
             let (entry, mode) = self.choose(now)?;
@@ -248,7 +254,7 @@ impl<T> Scheduler<T> {
         let blocked = self.queues_awaiting_copy();
         let is_ready = self.backlog.has_ready_suspect(|job| !blocked.contains(&job.queue));
         match self.phase {
-            // Keep counting while suspects are throttled, because a reset would starve them.
+            // Keep counting while suspects are blocked, because a reset would starve them.
             Phase::Open { .. } if !is_ready => self.pop_ordinary(|_| true),
             Phase::Open { starts } => self.pop_overtaking(starts, now).or_else(|| {
                 self.phase = Phase::Draining { since: now, next_poll: now + LOST_POLL_INTERVAL };

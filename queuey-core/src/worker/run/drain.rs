@@ -10,19 +10,29 @@ use crate::{
     observe::JobOutcome,
     worker::{
         delivery::{Execution, RunningAttempt},
+        receive::Consumers,
         report::RunReport,
-        run::{executor::Executor, pipeline::Progress},
+        run::{executor::Executor, pipeline::Progress, reconciler::cancel_consumers},
         settle::{context::DeliveryContext, operations::requeue},
         shared::WorkerShared,
     },
 };
 
 impl Executor {
+    /// Stops consuming the queues with batch handlers, and republishes their backlog. After a requeue, the
+    /// next worker would have to run these jobs one by one.
+    pub(crate) fn republish_batches(&mut self, consumers: &mut Consumers) {
+        for queue in self.shared.settings.batch_queues.clone() {
+            // The worker is stopping, so the failure of a consumer doesn't matter.
+            let _ = cancel_consumers(queue, consumers, self);
+            self.requeue_tasks.republish_all(self.starter.scheduler.backlog.take(queue));
+        }
+    }
+
     /// Requeues the whole backlog in background tasks.
     pub(crate) fn requeue_pending(&mut self) {
         self.isolation_gate = None;
-        self.withdraw_claims();
-        for group in self.scheduler.backlog.clear() {
+        for group in self.starter.clear() {
             self.requeue_tasks.requeue_all(group);
         }
     }
@@ -106,7 +116,6 @@ impl Drop for Executor {
     /// to tasks that handlers have spawned.
     fn drop(&mut self) {
         self.shared.shutdown.cancel();
-        self.withdraw_claims();
         for (runner, job) in self.assigned() {
             runner.abort();
             let Some(RunningAttempt { delivery, started_at, .. }) = runner.in_flight.attempt().take() else {
@@ -117,7 +126,7 @@ impl Drop for Executor {
             context.ran = started_at.map(|started_at| started_at.elapsed());
             context.notify_dropped(&*delivery, JobOutcome::Aborted);
         }
-        for (Execution { queue, delivery, .. }, _) in self.scheduler.backlog.clear().into_iter().flatten() {
+        for (Execution { queue, delivery, .. }, _) in self.starter.clear().into_iter().flatten() {
             DeliveryContext::for_job_type(&self.shared, queue, &delivery.envelope().job_type, &*delivery)
                 .notify_dropped(&*delivery, JobOutcome::Requeued);
         }

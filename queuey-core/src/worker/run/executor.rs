@@ -1,9 +1,9 @@
-//! Starts the jobs that the scheduler chooses, and processes their progress.
+//! Passes the jobs that the starter releases to runners, and processes their progress.
 //!
-//! Only the executor calls the scheduler, so scheduling needs no lock. Runners report their [`Progress`]
+//! Only the executor calls the starter, so scheduling needs no lock. Runners report their [`Progress`]
 //! through a [`Mailbox`], and the executor releases their slots and prefetch permits.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use slab::Slab;
 use tokio::{sync::oneshot, task::JoinSet, time::Instant};
@@ -11,52 +11,43 @@ use tracing::{Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
-    backend::Delivery,
+    backend::Backend,
     dead_letter::Malformed,
     error::{Error, Result, format_error_chain},
     job_span::job_span,
-    observe::{JobOutcome, Subject},
+    observe::Subject,
     propagator::Starting,
-    rate::RateLimiter,
     worker::{
         backlog::{
-            queues::Arrival,
-            redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision, redelivery_count},
-            scheduler::{QueueProperties, Scheduler, Slot, StartMode},
+            redelivery::{Admission, redelivery_count},
+            scheduler::StartMode,
         },
-        delivery::{Execution, Pending},
+        delivery::{Execution, IsolationGate},
         log::log,
         prefetch::PrefetchPermit,
         receive::Received,
         report::RunReport,
         run::{
-            claims::Claims,
+            batch_call::run_calls,
             mailbox::Mailbox,
-            pipeline::{Disposition, IsolationGate, Progress},
+            pipeline::{Disposition, Progress},
             requeue::RequeueTasks,
-            runner::{AssignedJob, CallShare, Runner},
-            timer::Timer,
+            runner::{AssignedJob, Runner},
         },
-        settings::Settings,
-        settle::{context::DeliveryContext, operations::report_malformed},
+        settle::operations::{notify_if_lost, report_malformed},
         shared::WorkerShared,
-        start::decide::{Facts, StartDecision, decide},
+        start::starter::{HeldSlot, Start, Starter},
     },
 };
 
-/// Owner of a worker's backlog and of the tasks that run its jobs.
+/// Owner of the starter and of the tasks that run a worker's jobs.
 pub(crate) struct Executor {
     pub(super) shared: Arc<WorkerShared>,
-    pub(super) scheduler: Scheduler<Pending>,
-    /// Limiter of job starts by queue index. `None` for a queue without a `rate` for each worker.
-    pub(super) rate_limiters: Vec<Option<RateLimiter>>,
-    pub(super) claims: Claims,
-    own_requeues: OwnRequeues,
+    pub(super) starter: Starter,
     /// Reports of the runners, each with its key in `runners`.
     pub(super) progress: Arc<Mailbox<(usize, Progress)>>,
     /// Buffer of `process_progress`, kept to reuse its allocation.
     progress_buffer: Vec<(usize, Progress)>,
-    timer: Timer,
     pub(super) runners: Slab<Runner>,
     /// Stack of the indexes of idle runners. The most recent one is reused first, because its memory is still
     /// cached.
@@ -66,37 +57,21 @@ pub(crate) struct Executor {
     pub(super) requeue_tasks: RequeueTasks,
     /// Queue of an isolated job that has yet to run, and the sender whose drop lets the job run.
     pub(super) isolation_gate: Option<(usize, oneshot::Sender<()>)>,
-    /// Gate that opens when the latest call of a batch handler is settled, by handler index.
-    pub(super) last_calls: BTreeMap<usize, IsolationGate>,
     /// Report of the shutdown, filled in during the drain.
     pub(super) report: RunReport,
 }
 
 impl Executor {
-    pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
-        let Settings { queues, registry, concurrency, .. } = &*shared.settings;
-        let properties = queues.iter().map(|queue| QueueProperties {
-            prefetch: queue.config.total_prefetch().into(),
-            copies_come_first: queue.config.max_priority.is_some() || queue.config.shards.is_some(),
-        });
-        let limiter = |rate| RateLimiter::with_burst(rate, Instant::now());
+    pub(crate) fn new(shared: Arc<WorkerShared>, backend: &Arc<dyn Backend>) -> Self {
         Executor {
-            rate_limiters: queues
-                .iter()
-                .map(|queue| queue.config.rate.filter(|_| queue.config.shared_rate().is_none()).map(limiter))
-                .collect(),
-            scheduler: Scheduler::new(*concurrency, registry.limits(), properties.collect()),
-            claims: Claims::default(),
-            own_requeues: OwnRequeues::default(),
+            starter: Starter::new(shared.clone(), backend),
             progress: Arc::new(Mailbox::new()),
             progress_buffer: Vec::new(),
-            timer: Timer::default(),
             runners: Slab::new(),
             idle_runners: Vec::new(),
             side_tasks: JoinSet::new(),
             requeue_tasks: RequeueTasks::new(shared.clone()),
             isolation_gate: None,
-            last_calls: BTreeMap::new(),
             report: RunReport::default(),
             shared,
         }
@@ -109,39 +84,12 @@ impl Executor {
         for Received { queue, message, permit } in batch.drain(..) {
             let name = self.shared.settings.queues[queue].name;
             match message {
-                Some(Ok(delivery)) => self.accept(queue, delivery, permit, now),
+                Some(Ok(delivery)) => self.starter.accept(queue, delivery, permit, now),
                 Some(Err(error)) => result = result.and(self.on_receive_error(queue, *error, permit)),
                 None => result = result.and(Err(Error::ConsumerStopped(name.to_owned()))),
             }
         }
         result
-    }
-
-    /// Adds a delivery to the backlog, with its handler and the decision to run, republish or dead-letter it.
-    fn accept(&mut self, queue: usize, delivery: Box<dyn Delivery>, permit: PrefetchPermit, now: Instant) {
-        let Settings { queues, registry, .. } = &*self.shared.settings;
-        let (consumed, envelope) = (&queues[queue], delivery.envelope());
-        let is_own_requeue = self.own_requeues.take(&*delivery);
-        let RedeliveryDecision { admission, poison_risk } =
-            RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
-        consumed.notify_delivered(&*delivery);
-        let handler = registry.index_of(&envelope.job_type);
-        let mut arrival = Arrival {
-            job_id: envelope.job_id,
-            queue,
-            limit_index: handler.and_then(|handler| registry.get(handler).limit_index),
-            priority: consumed.effective_priority(envelope.priority),
-            // A job without a handler never runs, so it can't crash this worker.
-            poison_risk: handler.map_or(PoisonRisk::None, |_| poison_risk),
-            needs_republish: handler.is_some() && admission == Admission::Republish,
-            goes_first: false,
-            batching: None,
-            overdue_at: now + consumed.max_pending_time(),
-        };
-        if let Some(handler) = handler {
-            arrival.set_batching(registry.get(handler), &*delivery, now);
-        }
-        self.scheduler.push(arrival, (Execution { delivery, queue, handler, admission }, permit));
     }
 
     /// Reports a malformed message. Returns any other error, which means that the consumer has failed.
@@ -161,38 +109,13 @@ impl Executor {
         Ok(())
     }
 
-    /// Records a heartbeat, processes progress, and starts every job that the scheduler allows.
+    /// Records a heartbeat, processes progress, and starts every job that may start.
     pub(crate) fn start_ready(&mut self) {
         let now = Instant::now();
         self.shared.health.liveness.record_heartbeat(now);
         self.process_progress(now);
-        while let Some((entry, slot)) =
-            self.scheduler.next(now, |pending| notify_if_lost(&self.shared, pending))
-        {
-            let decision = decide(Facts::of(&entry.item.0, &self.shared));
-            if !matches!(decision, StartDecision::Skip(_)) {
-                if self.needs_permit(&entry.item.0) {
-                    self.claim(entry, slot, decision);
-                    continue;
-                }
-                self.apply_rate_limit(entry.arrival.queue, now);
-            }
-            let (execution, permit) = entry.item;
-            match slot.batch_role {
-                None => self.start(execution, permit, slot),
-                Some(_) => self.start_call((execution, permit), slot, now),
-            }
-        }
-        self.claims.request(now);
-        self.record_waiting();
-    }
-
-    /// Counts a start against the queue's `rate`, and throttles the queue if the rate is used up.
-    pub(super) fn apply_rate_limit(&mut self, queue: usize, now: Instant) {
-        let Some(limiter) = &mut self.rate_limiters[queue] else { return };
-        limiter.record(1, now);
-        if limiter.next_allowed() > now {
-            self.scheduler.backlog.throttle(queue, limiter.next_allowed());
+        while let Some(start) = self.starter.next(now) {
+            self.start(start);
         }
     }
 
@@ -204,20 +127,19 @@ impl Executor {
     }
 
     fn on_progress(&mut self, runner: usize, progress: Progress, now: Instant) {
-        let frees_slot = matches!(progress, Progress::Settling | Progress::Done(_) | Progress::Died);
-        if frees_slot {
-            self.leave_call(runner);
-        }
-        let Some(job) = &mut self.runners[runner].job else { return };
-        let (job_id, queue) = (job.job_id, job.queue);
-        if frees_slot && let Some(slot) = job.slot.take() {
-            self.scheduler.on_released(slot);
+        let Runner { job: Some(job), in_flight, .. } = &mut self.runners[runner] else { return };
+        if matches!(progress, Progress::Settling | Progress::Done(_) | Progress::Died) {
+            if let Some(HeldSlot::Shared(_)) = job.slot {
+                // The permit is unused if the job ended before its layers, for example with an undecodable payload.
+                *in_flight.batch_permit() = None;
+            }
+            self.starter.release(job.queue, &mut job.slot);
         }
         match progress {
-            Progress::Republished => self.scheduler.on_republished(job_id, now),
+            Progress::Republished => self.starter.scheduler.on_republished(job.job_id, now),
             Progress::NotRepublished => {
-                self.scheduler.on_not_republished(job_id);
-                self.apply_rate_limit(queue, now);
+                self.starter.scheduler.on_not_republished(job.job_id);
+                self.starter.record_start(job.queue, now);
             }
             Progress::Settling => job.permit.begin_settling(),
             Progress::Done(disposition) => {
@@ -236,46 +158,46 @@ impl Executor {
         }
     }
 
-    /// Passes a job with its own slot to a runner.
-    pub(super) fn start(&mut self, execution: Execution, permit: PrefetchPermit, slot: Slot) {
-        let envelope = execution.delivery.envelope();
-        let queue_name = self.shared.settings.queues[execution.queue].name;
-        if slot.mode == StartMode::WaitTimedOut {
-            let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
-            warn!(
-                %job_id, job_type, queue = queue_name, attempt,
-                "other jobs still run after a minute; starting suspected poison jobs without isolation"
-            );
-        }
-        let gate = (slot.mode == StartMode::Isolated).then(|| {
-            let (sender, gate) = oneshot::channel();
-            self.isolation_gate = Some((execution.queue, sender));
-            gate
-        });
-        let (runner, span) = self.assign(&execution, permit, Some(slot), None);
-        runner.mailbox.send((execution, gate, span));
-    }
-
-    /// Opens the span of a job, and reserves an idle or a new runner for the job.
-    pub(super) fn assign(
-        &mut self,
-        execution: &Execution,
-        permit: PrefetchPermit,
-        slot: Option<Slot>,
-        call: Option<CallShare>,
-    ) -> (&Runner, Span) {
-        let envelope = execution.delivery.envelope();
-        let queue_name = self.shared.settings.queues[execution.queue].name;
-        let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(execution));
+    /// Opens the span of a job, and passes the job to an idle or a new runner.
+    fn start(&mut self, Start { job: (execution, permit), skip, mut slot }: Start) {
+        let (envelope, queue) = (execution.delivery.envelope(), execution.queue);
+        let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
-        let span = traced.unwrap_or_else(|| job_span(envelope, queue_name));
+        let span = traced.unwrap_or_else(|| job_span(envelope, self.shared.settings.queues[queue].name));
         let runner = self.idle_runners.pop().unwrap_or_else(|| {
             let key = self.runners.vacant_key();
             self.runners.insert(Runner::spawn(self.shared.clone(), key, self.progress.clone()))
         });
-        let (job_id, queue) = (envelope.job_id, execution.queue);
-        self.runners[runner].job = Some(AssignedJob { job_id, queue, slot, call, permit, trace_span });
-        (&self.runners[runner], span)
+        let gate = match &mut slot {
+            HeldSlot::Own(slot) => self.isolate(&execution, slot.mode),
+            HeldSlot::Shared(share) => {
+                *self.runners[runner].in_flight.batch_permit() = share.permit.take();
+                if let Some((handler, joining)) = execution.handler.zip(share.joining.take()) {
+                    self.side_tasks.spawn(run_calls(self.shared.clone(), handler, joining));
+                }
+                share.gate.take()
+            }
+        };
+        let runner = &mut self.runners[runner];
+        runner.job =
+            Some(AssignedJob { job_id: envelope.job_id, queue, slot: Some(slot), permit, trace_span });
+        runner.mailbox.send((execution, skip, gate, span));
+    }
+
+    /// Returns the gate of a job that runs in isolation. Warns if a suspect runs without isolation.
+    fn isolate(&mut self, execution: &Execution, mode: StartMode) -> Option<IsolationGate> {
+        if mode == StartMode::WaitTimedOut {
+            let (envelope, queue) =
+                (execution.delivery.envelope(), &self.shared.settings.queues[execution.queue]);
+            log!(
+                warn,
+                Subject::new(envelope, &envelope.job_type, queue.name),
+                "other jobs still run after a minute; starting suspected poison jobs without isolation"
+            );
+        }
+        let (sender, gate) = (mode == StartMode::Isolated).then(oneshot::channel)?;
+        self.isolation_gate = Some((execution.queue, sender));
+        Some(gate)
     }
 
     /// Describes a starting job, so that the propagator can open its span.
@@ -292,16 +214,20 @@ impl Executor {
         }
     }
 
-    /// Waits for permits, a runner's report, a finished background task or the scheduler's deadline. Handles
-    /// the permits and the deadline.
+    /// Waits for a change in the starter, a runner's report or a finished background task.
     pub(crate) async fn wait_for_progress(&mut self) {
         tokio::select! {
             biased;
-            (queue, reply) = self.claims.next_reply() => self.on_reply(queue, reply),
+            is_deadline = self.starter.wait_for_change() => match is_deadline {
+                true => self.on_timer(),
+                // Jobs with a permit start at once, before a pause or a shutdown can come in between.
+                false => while let Some(start) = self.starter.next_ready() {
+                    self.start(start);
+                },
+            },
             () = self.progress.readable() => {}
             Some(_) = self.side_tasks.join_next() => {}
             Some(()) = self.requeue_tasks.join_next() => {}
-            () = self.timer.sleep_until(self.scheduler.deadline()) => self.on_timer(),
         }
     }
 
@@ -309,12 +235,14 @@ impl Executor {
     /// republished.
     fn on_timer(&mut self) {
         let now = Instant::now();
-        if let Some(job_id) = self.scheduler.on_timer(now, |pending| notify_if_lost(&self.shared, pending)) {
+        if let Some(job_id) =
+            self.starter.scheduler.on_timer(now, |(job, _)| notify_if_lost(&self.shared, job))
+        {
             self.warn_of_long_isolation(job_id);
         }
-        for group in self.scheduler.backlog.take_overdue(now) {
+        for group in self.starter.scheduler.backlog.take_overdue(now) {
             let queue = group[0].0.queue;
-            if self.scheduler.backlog.is_paused(queue) {
+            if self.starter.scheduler.backlog.is_paused(queue) {
                 self.requeue_tasks.republish_all(group);
                 continue;
             }
@@ -325,7 +253,7 @@ impl Executor {
                 "deliveries waited too long for a slot and are requeued; lower the prefetch or raise the concurrency"
             );
             for (pending, _) in group.iter().filter(|(pending, _)| pending.admission == Admission::Run) {
-                self.own_requeues.remember(pending.delivery.envelope().job_id);
+                self.starter.own_requeues.remember(pending.delivery.envelope().job_id);
             }
             self.requeue_tasks.requeue_all(group);
         }
@@ -353,16 +281,4 @@ impl Executor {
     pub(super) fn assigned(&self) -> impl Iterator<Item = (&Runner, &AssignedJob)> {
         self.runners.iter().filter_map(|(_, runner)| Some((runner, runner.job.as_ref()?)))
     }
-}
-
-/// Returns true if a waiting delivery is lost, for example with its channel. The scheduler then drops the
-/// delivery, so the observers are notified here.
-pub(super) fn notify_if_lost(shared: &WorkerShared, (execution, _): &Pending) -> bool {
-    let delivery = &*execution.delivery;
-    let is_lost = delivery.is_lost();
-    if is_lost {
-        DeliveryContext::for_job_type(shared, execution.queue, &delivery.envelope().job_type, delivery)
-            .notify_dropped(delivery, JobOutcome::Lost);
-    }
-    is_lost
 }

@@ -5,14 +5,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::{sync::oneshot, time::timeout};
+use futures_util::future::OptionFuture;
+use tokio::time::timeout;
 
 use crate::{
     job_error::JobErrorKind,
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
-        delivery::{Execution, InFlight},
+        delivery::{Execution, InFlight, IsolationGate},
         handlers::registry::RegisteredHandler,
         run::{
             attempt::{Attempt, run_attempt},
@@ -22,7 +23,7 @@ use crate::{
             cancel::apply_unless_cancelled,
             context::DeliveryContext,
             judge::{Case, Outcome, judge},
-            operations::{acknowledge, acknowledge_linked, requeue},
+            operations::{acknowledge, acknowledge_linked, republish_unstarted, requeue},
         },
         shared::WorkerShared,
         start::{
@@ -37,10 +38,6 @@ const ISOLATION_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum time that an isolated job waits for its [`IsolationGate`].
 const ISOLATION_GATE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Channel that closes once the worker has republished the suspects whose count a crash would raise. For
-/// a redelivered job of a batch handler, the channel closes once the handler's previous call is settled.
-pub(super) type IsolationGate = oneshot::Receiver<()>;
 
 /// State that a runner's task uses for all its jobs.
 pub(super) struct Pipeline {
@@ -77,9 +74,24 @@ pub(super) enum Disposition {
     Aborted,
 }
 
+/// Reason why a job in a runner doesn't run.
+#[derive(Clone, Copy)]
+enum Obstacle {
+    Shutdown,
+    Skip(Skip),
+    /// The lease on the cancel log has ended since the starter's decision.
+    Wait,
+}
+
 impl Pipeline {
-    /// Takes one delivery from its start to its settlement. Only a possible poison job has a `gate`.
-    pub(super) async fn execute(&self, mut job: Execution, gate: Option<IsolationGate>) -> Disposition {
+    /// Takes one delivery from its start to its settlement. `skip` is the starter's decision. Only
+    /// a possible poison job has a `gate`.
+    pub(super) async fn execute(
+        &self,
+        mut job: Execution,
+        mut skip: Option<Skip>,
+        gate: Option<IsolationGate>,
+    ) -> Disposition {
         let shared = &*self.shared;
 
         // 1. Prepare for a crash by a suspected poison job, which would lose unflushed settlements.
@@ -89,8 +101,8 @@ impl Pipeline {
         }
 
         // 2. Decide again, because a shutdown or a cancellation may have come in between.
-        while let decision @ (None | Some(StartDecision::Skip(_) | StartDecision::Wait)) = self.decide(&job) {
-            match Box::pin(self.hold_back(job, decision)).await {
+        while let Some(obstacle) = self.find_obstacle(&job, skip.take()) {
+            match Box::pin(self.hold_back(job, obstacle)).await {
                 Ok(undecided) => job = undecided,
                 Err(disposition) => return disposition,
             }
@@ -125,38 +137,53 @@ impl Pipeline {
         self.progress.send((self.runner, progress));
     }
 
-    /// Returns the decision on a job, or `None` during a shutdown.
-    fn decide(&self, job: &Execution) -> Option<StartDecision> {
-        (!self.shared.shutdown.is_cancelled()).then(|| decide(Facts::of(job, &self.shared)))
+    /// Returns the reason why a job must not run now, if there is one.
+    #[inline]
+    fn find_obstacle(&self, job: &Execution, skip: Option<Skip>) -> Option<Obstacle> {
+        if self.shared.shutdown.is_cancelled() {
+            return Some(Obstacle::Shutdown);
+        }
+        match skip.map_or_else(|| decide(Facts::of(job, &self.shared)), StartDecision::Skip) {
+            StartDecision::Run => None,
+            StartDecision::Skip(skip) => Some(Obstacle::Skip(skip)),
+            StartDecision::Wait(_) => Some(Obstacle::Wait),
+        }
     }
 
     /// Settles a job that must not run, and returns its disposition as the error. Returns the job if it
     /// needs another decision.
-    async fn hold_back(
-        &self,
-        job: Execution,
-        decision: Option<StartDecision>,
-    ) -> Result<Execution, Disposition> {
+    async fn hold_back(&self, job: Execution, obstacle: Obstacle) -> Result<Execution, Disposition> {
         let job_type = job.delivery.envelope().job_type.clone();
         let context = &mut DeliveryContext::for_job_type(&self.shared, job.queue, &job_type, &*job.delivery);
-        match decision {
-            Some(StartDecision::Skip(skip)) => return self.skip(context, job, skip).await,
-            Some(_) if self.wait_for_lease(job.delivery.lost()).await => return Ok(job),
-            Some(_) => context.notify_dropped(&*job.delivery, JobOutcome::Lost),
-            None => requeue(context, job.delivery, JobOutcome::Requeued).await,
+        match obstacle {
+            Obstacle::Skip(skip) => return self.skip(context, job, skip).await,
+            Obstacle::Wait => return self.wait(job).await.ok_or(Disposition::Returned),
+            Obstacle::Shutdown => requeue(context, job.delivery, JobOutcome::Requeued).await,
         }
         Err(Disposition::Returned)
     }
 
-    /// Waits for a lease on the cancel log, or for a shutdown. Returns `false` if the delivery is lost first.
-    async fn wait_for_lease(&self, lost: impl Future<Output = ()>) -> bool {
-        let Some(known) = &self.shared.settings.cancellations else { return true };
+    /// Waits in the slot for a lease on the cancel log, or for a shutdown. Returns `None` if the delivery was
+    /// lost, or republished because its queue was paused meanwhile.
+    async fn wait(&self, job: Execution) -> Option<Execution> {
+        let (shared, lost) = (&*self.shared, job.delivery.lost());
+        let known = shared.settings.cancellations.as_ref();
         tokio::select! {
             biased;
-            () = self.shared.shutdown.cancelled() => true,
-            () = lost => false,
-            () = known.wait_for_lease() => true,
+            () = shared.shutdown.cancelled() => return Some(job),
+            () = lost => {
+                DeliveryContext::for_job_type(shared, job.queue, &job.delivery.envelope().job_type, &*job.delivery)
+                    .notify_dropped(&*job.delivery, JobOutcome::Lost);
+                return None;
+            }
+            Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => {}
         }
+        if shared.pauses.current()[job.queue].is_none() {
+            return Some(job);
+        }
+        self.report(Progress::Settling);
+        republish_unstarted(shared, job.queue, job.delivery, job.admission).await;
+        None
     }
 
     /// Settles a skipped job. Returns the job if it has to run after all.

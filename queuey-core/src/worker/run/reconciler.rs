@@ -99,7 +99,7 @@ impl PauseReconciler {
                 let consumed = &self.settings.queues[queue];
                 info!(queue = consumed.name, "queue resumed");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
-                executor.scheduler.backlog.set_paused(queue, false);
+                executor.starter.scheduler.backlog.set_paused(queue, false);
                 if !consumed.is_suspended.load(Relaxed) {
                     consumers.reopen(backend, &self.settings, queue);
                 }
@@ -119,8 +119,8 @@ impl PauseReconciler {
         consumers: &mut Consumers,
         executor: &mut Executor,
     ) -> Result<()> {
-        if self.isolated != executor.scheduler.isolated_job() {
-            self.isolated = executor.scheduler.isolated_job();
+        if self.isolated != executor.starter.scheduler.isolated_job() {
+            self.isolated = executor.starter.scheduler.isolated_job();
             for (queue, consumed) in self.settings.queues.iter().enumerate() {
                 if consumed.is_suspended.swap(false, Relaxed) && !self.is_paused(queue) {
                     consumers.reopen(backend, &self.settings, queue);
@@ -133,14 +133,15 @@ impl PauseReconciler {
         for (queue, consumed) in self.settings.queues.iter().enumerate() {
             // The isolated job's own queue may have suspects in transit.
             let is_own = executor.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
-            let is_at_risk = is_own || executor.scheduler.backlog.suspect_count(queue) > 0;
+            let is_at_risk = is_own || executor.starter.scheduler.backlog.suspect_count(queue) > 0;
             if is_at_risk
                 && consumed.config.kind == QueueKind::Quorum
                 && consumed.config.shards.is_none()
                 && !consumed.is_suspended.swap(true, Relaxed)
             {
                 cancel_consumers(queue, consumers, executor)?;
-                let suspects = executor.scheduler.backlog.take_suspects(|(job, _)| job.queue == queue);
+                let suspects =
+                    executor.starter.scheduler.backlog.take_suspects(|(job, _)| job.queue == queue);
                 executor.requeue_tasks.republish_all(suspects);
             }
         }
@@ -166,9 +167,9 @@ impl PauseReconciler {
         let (consumed, now) = (&self.settings.queues[queue], clock::now_ms());
         info!(queue = consumed.name, "queue {}", pause.told(now));
         consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: true });
-        executor.scheduler.backlog.set_paused(queue, true);
+        executor.starter.scheduler.backlog.set_paused(queue, true);
         if !can_wait_in_backlog(pause, consumed, now) {
-            executor.requeue_tasks.republish_all(executor.scheduler.backlog.take(queue));
+            executor.requeue_tasks.republish_all(executor.starter.scheduler.backlog.take(queue));
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     backend::DeliveryStream,
     worker::{
         delivery::{Execution, Pending},
-        settle::operations::{defer_unstarted, republish_received, republish_unstarted, requeue_unstarted},
+        settle::operations::{republish_received, republish_unstarted, requeue_unstarted},
         shared::WorkerShared,
     },
 };
@@ -45,13 +45,6 @@ impl RequeueTasks {
     pub(crate) fn republish_all(&mut self, group: Vec<Pending>) {
         self.spawn(group, |shared, job| async move {
             republish_unstarted(&shared, job.queue, job.delivery, job.admission).await;
-        });
-    }
-
-    /// Defers a job that is above its rate.
-    pub(crate) fn defer(&mut self, job: Pending, delay: Duration) {
-        self.spawn(vec![job], |shared, job| async move {
-            defer_unstarted(&shared, job.queue, job.delivery, delay).await;
         });
     }
 

@@ -8,51 +8,43 @@
 
 use std::sync::Arc;
 
-use tokio::{sync::oneshot, task::JoinHandle};
+use tokio::task::JoinHandle;
 use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
 use crate::worker::{
-    backlog::scheduler::Slot,
-    delivery::{Execution, InFlight},
+    delivery::{Execution, InFlight, IsolationGate},
     prefetch::PrefetchPermit,
     run::{
         mailbox::Mailbox,
-        pipeline::{Disposition, IsolationGate, Pipeline, Progress},
+        pipeline::{Disposition, Pipeline, Progress},
     },
     shared::WorkerShared,
+    start::{decide::Skip, starter::HeldSlot},
 };
 
 /// Task that runs one job after the other; aborted on drop.
 pub(super) struct Runner {
     /// Holds at most one job, because only an idle runner gets a job.
-    pub(super) mailbox: Arc<Mailbox<(Execution, Option<IsolationGate>, Span)>>,
+    pub(super) mailbox: Arc<Mailbox<Assignment>>,
     pub(super) task: JoinHandle<()>,
     pub(super) in_flight: Arc<InFlight>,
     /// `None` while the runner is idle.
     pub(super) job: Option<AssignedJob>,
 }
 
+/// Arguments of [`Pipeline::execute`], and the span of the job.
+type Assignment = (Execution, Option<Skip>, Option<IsolationGate>, Span);
+
 /// Resources of a job that the executor holds until the runner reports its [`Progress`].
 pub(super) struct AssignedJob {
     pub(super) job_id: Uuid,
     pub(super) queue: usize,
-    /// `None` once the job settles, and if `call` has the slot.
-    pub(super) slot: Option<Slot>,
-    /// `None` for a suspect, and for a job without a batch handler.
-    pub(super) call: Option<CallShare>,
+    /// `None` once a job with its own slot settles.
+    pub(super) slot: Option<HeldSlot>,
     pub(super) permit: PrefetchPermit,
     /// Span that the settlement of an aborted job is recorded in; `Span::none()` without a propagator.
     pub(super) trace_span: Span,
-}
-
-/// Resources that the jobs in one call of a batch handler share.
-#[derive(Clone)]
-pub(super) struct CallShare {
-    /// `None` once this job settles.
-    pub(super) slot: Option<Arc<Slot>>,
-    /// Sender whose drop shows that all jobs of the call are settled.
-    pub(super) _settled: Arc<oneshot::Sender<()>>,
 }
 
 /// Guard that reports the end of a job on drop, also after an abort or a panic.
@@ -80,15 +72,15 @@ impl Runner {
     }
 }
 
-async fn run_jobs(pipeline: Pipeline, mailbox: Arc<Mailbox<(Execution, Option<IsolationGate>, Span)>>) {
+async fn run_jobs(pipeline: Pipeline, mailbox: Arc<Mailbox<Assignment>>) {
     loop {
-        let (execution, gate, span) = mailbox.wait_for(Vec::pop).await;
+        let (execution, skip, gate, span) = mailbox.wait_for(Vec::pop).await;
         // The executor must learn of a job's end only after the delivery and the span were dropped.
         let mut end = EndGuard(&pipeline, Progress::Died);
         // Instrumenting copies the whole future.
         let disposition = match span.is_disabled() {
-            true => pipeline.execute(execution, gate).await,
-            false => pipeline.execute(execution, gate).instrument(span).await,
+            true => pipeline.execute(execution, skip, gate).await,
+            false => pipeline.execute(execution, skip, gate).instrument(span).await,
         };
         end.finish(disposition);
     }

@@ -16,6 +16,7 @@ use crate::{
     observe::{JobOutcome, Observation, Operation, Subject},
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
+        delivery::Execution,
         log::log,
         panic::panic_message,
         settle::{
@@ -122,6 +123,17 @@ async fn dead_letter_undeliverable(
     requeue(context, delivery, JobOutcome::Requeued).await;
 }
 
+/// Returns `true` if a waiting delivery is lost, for example with its channel. The caller then drops the
+/// delivery, so the observers are notified here.
+pub(crate) fn notify_if_lost(shared: &WorkerShared, Execution { delivery, queue, .. }: &Execution) -> bool {
+    let is_lost = delivery.is_lost();
+    if is_lost {
+        DeliveryContext::for_job_type(shared, *queue, &delivery.envelope().job_type, &**delivery)
+            .notify_dropped(&**delivery, JobOutcome::Lost);
+    }
+    is_lost
+}
+
 /// Requeues a delivery whose job has not started.
 pub(crate) async fn requeue_unstarted(shared: &WorkerShared, queue: usize, delivery: Box<dyn Delivery>) {
     let job_type = delivery.envelope().job_type.clone();
@@ -150,22 +162,6 @@ pub(crate) async fn republish_unstarted(
     let job_type = next.job_type.clone();
     let reason = if shared.shutdown.is_cancelled() { "the worker shuts down" } else { "its queue is paused" };
     let verdict = Verdict { settlement: Settlement::Redeliver { next }, reason: reason.to_owned() };
-    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
-    apply_verdict(&context, delivery, verdict).await;
-}
-
-/// Defers a job that is above its rate. The job keeps its counters and its priority.
-pub(crate) async fn defer_unstarted(
-    shared: &WorkerShared,
-    queue: usize,
-    delivery: Box<dyn Delivery>,
-    delay: Duration,
-) {
-    let mut next = delivery.envelope().clone();
-    (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(&*delivery), None);
-    let job_type = next.job_type.clone();
-    let verdict =
-        Verdict { settlement: Settlement::Defer { next, delay }, reason: "its rate is used up".to_owned() };
     let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
     apply_verdict(&context, delivery, verdict).await;
 }

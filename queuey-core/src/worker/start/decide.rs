@@ -1,8 +1,12 @@
-//! The one rule for starting a job. The executor applies it before it spends a rate, and the runner applies
+//! The one rule for starting a job. The starter applies it before it spends a rate, and the runner applies
 //! it again before the handler, because time has passed.
 
+use std::time::Duration;
+
 use crate::worker::{
-    backlog::redelivery::Admission, delivery::Execution, settle::reply::is_expired_question,
+    backlog::{blocks::Block, redelivery::Admission},
+    delivery::Execution,
+    settle::reply::is_expired_question,
     shared::WorkerShared,
 };
 
@@ -13,8 +17,8 @@ pub(crate) enum StartDecision {
     Run,
     /// The delivery is settled without the handler, and uses no rate.
     Skip(Skip),
-    /// The job waits for a lease on the cancel log.
-    Wait,
+    /// The job returns to the backlog, and its queue is blocked.
+    Wait(Block),
 }
 
 /// Reason to settle a delivery without running its job.
@@ -31,6 +35,15 @@ pub(crate) enum Skip {
     GiveUp {
         count: u32,
     },
+    /// The leader has deferred the job by this time, because its key is at its rate.
+    OverRate(Duration),
+}
+
+impl StartDecision {
+    /// Returns the reason to skip the job, if there is one.
+    pub(crate) fn skip(self) -> Option<Skip> {
+        if let StartDecision::Skip(skip) = self { Some(skip) } else { None }
+    }
 }
 
 /// Input of [`decide`].
@@ -64,7 +77,7 @@ impl Facts {
 #[inline]
 pub(crate) fn decide(facts: Facts) -> StartDecision {
     StartDecision::Skip(match facts {
-        Facts { has_lease: false, .. } => return StartDecision::Wait,
+        Facts { has_lease: false, .. } => return StartDecision::Wait(Block::CancelLog),
         Facts { is_cancelled: true, .. } => Skip::Cancelled,
         Facts { is_too_late: true, .. } => Skip::Expired,
         Facts { has_handler: false, .. } => Skip::Unhandled,
@@ -99,6 +112,6 @@ mod tests {
             add_reason(&mut facts);
             assert_eq!(decide(facts), StartDecision::Skip(skip));
         }
-        assert_eq!(decide(Facts { has_lease: false, ..facts }), StartDecision::Wait);
+        assert_eq!(decide(Facts { has_lease: false, ..facts }), StartDecision::Wait(Block::CancelLog));
     }
 }

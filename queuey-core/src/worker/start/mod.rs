@@ -1,5 +1,11 @@
-//! Decides whether a job starts, is skipped or waits.
+//! Decides whether a job starts, is skipped or waits. The [`starter`] applies the rule of [`decide`] to the
+//! jobs that the backlog chooses, and takes them through their [`rates`] and [`batches`].
 
 pub(crate) mod decide;
 mod unhandled;
 pub(crate) mod skip;
+mod timer;
+mod claims;
+mod rates;
+pub(crate) mod batches;
+pub(crate) mod starter;

@@ -6,6 +6,7 @@ use crate::{
     error::format_error_chain,
     observe::{JobOutcome, Operation, QuestionOutcome},
     worker::{
+        backlog::redelivery::redelivery_count,
         log::log,
         settle::{
             cancel::discard_cancelled,
@@ -48,6 +49,15 @@ pub(crate) async fn settle_skipped(
             DeadLetterCause::Redelivered,
             format!("delivered {count} times without being settled"),
         ),
+        Skip::OverRate(delay) => {
+            // The job keeps its counters and its priority.
+            let mut next = delivery.envelope().clone();
+            (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(&*delivery), None);
+            Verdict {
+                settlement: Settlement::Defer { next, delay },
+                reason: "its rate is used up".to_owned(),
+            }
+        }
     };
     apply_verdict(context, delivery, verdict).await;
     Skipped::Settled

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
+use crate::worker::backlog::blocks::Block;
 
 const LIMITS: [usize; 2] = [1, 2];
 
@@ -498,7 +499,7 @@ fn a_suspect_gets_its_turn_on_a_throttled_queue() {
     let starts = (0..50).map(|round| {
         let now = start + pause * round;
         let (Entry { item, .. }, slot) = scheduler.next(now, |_| false).expect("nothing runs");
-        scheduler.backlog.throttle(0, now + pause);
+        scheduler.backlog.blocks.set(0, Block::Rate(now + pause));
         assert!(scheduler.next(now, |_| false).is_none());
         scheduler.on_released(slot);
         item

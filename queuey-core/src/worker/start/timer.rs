@@ -1,4 +1,4 @@
-//! Reusable timer for the scheduler's deadline.
+//! Reusable timer for a deadline that rarely changes.
 
 use std::pin::Pin;
 

@@ -18,8 +18,8 @@ use crate::{
     worker::{
         backlog::{queues::Entry, scheduler::Slot},
         delivery::Pending,
-        run::timer::Timer,
         settings::Settings,
+        start::timer::Timer,
     },
 };
 

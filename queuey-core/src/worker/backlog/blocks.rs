@@ -1,0 +1,58 @@
+//! The reasons for which queues start no jobs.
+
+use std::collections::BTreeMap;
+
+use tokio::time::Instant;
+
+/// Reason why the jobs of a queue stay in the backlog, without a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Block {
+    /// The queue's rate is used up until this time.
+    Rate(Instant),
+    /// A whole burst of jobs waits for the leader's reply.
+    Permits,
+    /// The last request for permits has timed out.
+    NoLeader,
+    /// The lease on the cancel log has ended.
+    CancelLog,
+}
+
+/// The latest block of each queue that has one, by queue index.
+#[derive(Default)]
+pub(crate) struct Blocks {
+    by_queue: BTreeMap<usize, Block>,
+    /// Lower bound on the ends of all rate blocks.
+    next_end: Option<Instant>,
+}
+
+impl Blocks {
+    pub(crate) fn set(&mut self, queue: usize, block: Block) {
+        self.by_queue.insert(queue, block);
+        if let Block::Rate(until) = block {
+            self.next_end = Some(self.next_end.map_or(until, |end| end.min(until)));
+        }
+    }
+
+    pub(crate) fn contains(&self, queue: usize) -> bool {
+        self.by_queue.contains_key(&queue)
+    }
+
+    /// Removes `block` from all queues.
+    pub(crate) fn lift(&mut self, block: Block) {
+        self.by_queue.retain(|_, own| *own != block);
+    }
+
+    /// Removes the rate blocks that have ended.
+    pub(crate) fn expire(&mut self, now: Instant) {
+        if self.next_end.take_if(|end| *end <= now).is_some() {
+            let end = |block: &Block| if let Block::Rate(until) = *block { Some(until) } else { None };
+            self.by_queue.retain(|_, block| end(block).is_none_or(|until| until > now));
+            self.next_end = self.by_queue.values().filter_map(end).min();
+        }
+    }
+
+    /// Returns a lower bound on the end of the first rate block, or `None` if no queue has one.
+    pub(crate) fn next_end(&self) -> Option<Instant> {
+        self.next_end
+    }
+}

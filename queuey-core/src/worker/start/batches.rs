@@ -1,0 +1,99 @@
+//! The calls of batch handlers: classifies arriving jobs, and lets the jobs of a call share one slot.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::Instant,
+};
+
+use crate::{
+    backend::Delivery,
+    worker::{
+        backlog::{
+            batching::{BatchRole, Batching},
+            queues::Arrival,
+            redelivery::PoisonRisk,
+            scheduler::Slot,
+        },
+        delivery::IsolationGate,
+        handlers::{
+            batch::{BatchMember, BatchPermit},
+            registry::RegisteredHandler,
+        },
+    },
+};
+
+/// Time for which repeatedly redelivered jobs gather, so that they can start in a random order.
+const SHUFFLE_WAIT: Duration = Duration::from_millis(100);
+
+/// Number of random priorities that shuffle those jobs.
+const SHUFFLE_PRIORITIES: u8 = 16;
+
+impl Arrival {
+    /// Chooses the role of a job that has a batch handler. Leaves other jobs and suspects unchanged.
+    pub(super) fn set_batching(
+        &mut self,
+        handler: &RegisteredHandler,
+        delivery: &dyn Delivery,
+        now: Instant,
+    ) {
+        let Some(batch) = &handler.batch else { return };
+        // `build()` has checked that both numbers fit.
+        let single = BatchRole::Single { slots: handler.concurrency.unwrap_or(1) as u16 };
+        let (role, wait) = match self.poison_risk {
+            PoisonRisk::None => (BatchRole::Member { size: batch.size as u16 }, batch.within),
+            // A quorum queue counts each crash for all waiting jobs. In a fixed order, the whole prefetch
+            // would stay behind the poison job and need isolation too.
+            PoisonRisk::Redelivered if delivery.delivery_count() > Some(1) => {
+                self.priority = u8::MAX - fastrand::u8(..SHUFFLE_PRIORITIES);
+                (single, SHUFFLE_WAIT)
+            }
+            PoisonRisk::Redelivered => (single, Duration::ZERO),
+            PoisonRisk::Suspect => return,
+        };
+        self.batching = Some(Batching { role, due_at: now + wait });
+    }
+}
+
+/// Gate that opens when the latest call of a batch handler is settled, by handler index.
+#[derive(Default)]
+pub(super) struct BatchCalls(BTreeMap<usize, IsolationGate>);
+
+/// One job's part in a call of a batch handler.
+pub(crate) struct CallShare {
+    /// Slot of the whole call. `None` once this job settles.
+    pub(crate) slot: Option<Arc<Slot>>,
+    /// Sender whose drop shows that all jobs of the call are settled.
+    _settled: Arc<oneshot::Sender<()>>,
+    /// `None` for a job that runs by itself.
+    pub(crate) permit: Option<BatchPermit>,
+    /// Receiver for the task that makes the call. Only the first job of a batch has it.
+    pub(crate) joining: Option<mpsc::Receiver<BatchMember>>,
+    /// Gate of the previous call, for a job that runs by itself. Such a job may crash the process, so the acks
+    /// of that call must reach the broker first.
+    pub(crate) gate: Option<IsolationGate>,
+}
+
+impl BatchCalls {
+    /// Begins a call of `handler` on `slot`, and returns a share for each of its `jobs`.
+    pub(super) fn begin(
+        &mut self,
+        handler: usize,
+        slot: Slot,
+        jobs: usize,
+    ) -> impl Iterator<Item = CallShare> + use<> {
+        let is_batch = matches!(slot.batch_role, Some(BatchRole::Member { .. }));
+        let (settled, gate) = oneshot::channel();
+        let mut gate = self.0.insert(handler, gate).filter(|_| !is_batch);
+        let (call, mut joining) = is_batch.then(|| mpsc::channel(jobs)).unzip();
+        let (slot, settled) = (Arc::new(slot), Arc::new(settled));
+        (0..jobs).map(move |position| CallShare {
+            slot: Some(slot.clone()),
+            _settled: settled.clone(),
+            permit: call.clone().map(|call| BatchPermit { position, call }),
+            joining: joining.take(),
+            gate: gate.take(),
+        })
+    }
+}

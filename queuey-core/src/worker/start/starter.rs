@@ -1,0 +1,238 @@
+//! Takes deliveries from their arrival to their start: through the backlog, the decision and the rates.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use futures_util::future::OptionFuture;
+use tokio::time::Instant;
+
+use crate::{
+    backend::{Backend, Delivery},
+    worker::{
+        backlog::{
+            batching::BatchRole,
+            blocks::Block,
+            queues::{Arrival, Entry},
+            redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision},
+            scheduler::{QueueProperties, Scheduler, Slot, StartMode},
+        },
+        delivery::{Execution, Pending},
+        prefetch::PrefetchPermit,
+        settings::Settings,
+        settle::operations::notify_if_lost,
+        shared::WorkerShared,
+        start::{
+            batches::{BatchCalls, CallShare},
+            decide::{Facts, Skip, StartDecision, decide},
+            rates::Rates,
+            timer::Timer,
+        },
+    },
+};
+
+/// Owner of the deliveries that have yet to start.
+pub(crate) struct Starter {
+    shared: Arc<WorkerShared>,
+    pub(crate) scheduler: Scheduler<Pending>,
+    pub(crate) own_requeues: OwnRequeues,
+    rates: Rates,
+    calls: BatchCalls,
+    /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
+    ready: VecDeque<Start>,
+    /// True while a queue is blocked for the cancel log.
+    awaits_lease: bool,
+    timer: Timer,
+}
+
+/// A job for a runner.
+pub(crate) struct Start {
+    pub(crate) job: Pending,
+    /// `None` if the job has used its rate, and should run.
+    pub(crate) skip: Option<Skip>,
+    pub(crate) slot: HeldSlot,
+}
+
+/// The slot that a job takes.
+pub(crate) enum HeldSlot {
+    Own(Slot),
+    Shared(Box<CallShare>),
+}
+
+impl Starter {
+    pub(crate) fn new(shared: Arc<WorkerShared>, backend: &Arc<dyn Backend>) -> Self {
+        let Settings { queues, registry, concurrency, .. } = &*shared.settings;
+        let properties = queues.iter().map(|queue| QueueProperties {
+            prefetch: queue.config.total_prefetch().into(),
+            copies_come_first: queue.config.max_priority.is_some() || queue.config.shards.is_some(),
+        });
+        Starter {
+            scheduler: Scheduler::new(*concurrency, registry.limits(), properties.collect()),
+            own_requeues: OwnRequeues::default(),
+            rates: Rates::new(shared.clone(), backend),
+            calls: BatchCalls::default(),
+            ready: VecDeque::new(),
+            awaits_lease: false,
+            timer: Timer::default(),
+            shared,
+        }
+    }
+
+    /// Adds a delivery to the backlog, with its handler and the decision to run, republish or dead-letter it.
+    pub(crate) fn accept(
+        &mut self,
+        queue: usize,
+        delivery: Box<dyn Delivery>,
+        permit: PrefetchPermit,
+        now: Instant,
+    ) {
+        let Settings { queues, registry, .. } = &*self.shared.settings;
+        let (consumed, envelope) = (&queues[queue], delivery.envelope());
+        let is_own_requeue = self.own_requeues.take(&*delivery);
+        let RedeliveryDecision { admission, poison_risk } =
+            RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
+        consumed.notify_delivered(&*delivery);
+        let handler = registry.index_of(&envelope.job_type);
+        let mut arrival = Arrival {
+            job_id: envelope.job_id,
+            queue,
+            limit_index: handler.and_then(|handler| registry.get(handler).limit_index),
+            priority: consumed.effective_priority(envelope.priority),
+            // A job without a handler never runs, so it can't crash this worker.
+            poison_risk: handler.map_or(PoisonRisk::None, |_| poison_risk),
+            needs_republish: handler.is_some() && admission == Admission::Republish,
+            goes_first: false,
+            batching: None,
+            overdue_at: now + consumed.max_pending_time(),
+        };
+        if let Some(handler) = handler {
+            arrival.set_batching(registry.get(handler), &*delivery, now);
+        }
+        self.scheduler.push(arrival, (Execution { delivery, queue, handler, admission }, permit));
+    }
+
+    /// Returns the next job for a runner. If no job may start, requests the missing permits and returns `None`.
+    #[inline]
+    pub(crate) fn next(&mut self, now: Instant) -> Option<Start> {
+        while self.ready.is_empty() {
+            let Some((entry, slot)) = self.scheduler.next(now, |(job, _)| notify_if_lost(&self.shared, job))
+            else {
+                self.rates.claims.request(now);
+                self.record_waiting();
+                return None;
+            };
+            match decide(Facts::of(&entry.item.0, &self.shared)) {
+                // A suspect waits in its slot. In the backlog, it would have to wait for isolation again.
+                StartDecision::Wait(block) if slot.mode == StartMode::Concurrent => {
+                    self.block(entry, slot, block);
+                }
+                StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
+                _ if self.rates.needs_permit(&entry.item.0) => {
+                    self.rates.claim(entry, slot, &mut self.scheduler.backlog.blocks);
+                }
+                _ => {
+                    self.record_start(entry.arrival.queue, now);
+                    return self.start(entry.item, None, slot, now);
+                }
+            }
+        }
+        self.next_ready()
+    }
+
+    /// Returns the next job that has its slot and its permit, if any.
+    pub(crate) fn next_ready(&mut self) -> Option<Start> {
+        self.ready.pop_front()
+    }
+
+    /// Counts a start against the queue's own rate.
+    pub(crate) fn record_start(&mut self, queue: usize, now: Instant) {
+        self.rates.record_start(queue, &mut self.scheduler.backlog.blocks, now);
+    }
+
+    /// Waits for a leader's reply or a lease, and applies it. Returns `true` at the scheduler's deadline.
+    pub(crate) async fn wait_for_change(&mut self) -> bool {
+        let known = self.shared.settings.cancellations.as_ref().filter(|_| self.awaits_lease);
+        tokio::select! {
+            biased;
+            (queue, reply) = self.rates.claims.next_reply() => match reply {
+                Some(reply) => for (claim, skip) in self.rates.on_reply(queue, &reply, &mut self.scheduler) {
+                    self.ready.push_back(Start { job: claim.entry.item, skip, slot: HeldSlot::Own(claim.slot) });
+                },
+                None => self.rates.on_timeout(queue, &mut self.scheduler),
+            },
+            Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => {
+                self.scheduler.backlog.blocks.lift(Block::CancelLog);
+                self.awaits_lease = false;
+            }
+            () = self.timer.sleep_until(self.scheduler.deadline()) => return true,
+        }
+        false
+    }
+
+    /// Removes all unstarted deliveries. Returns one group per queue.
+    pub(crate) fn clear(&mut self) -> Vec<Vec<Pending>> {
+        self.rates.withdraw_claims(&mut self.scheduler);
+        self.scheduler.backlog.clear()
+    }
+
+    /// Frees the slot of a job of `queue`. The last job of a call frees the call's slot.
+    pub(crate) fn release(&mut self, queue: usize, slot: &mut Option<HeldSlot>) {
+        let Some(HeldSlot::Shared(share)) = slot else {
+            let Some(HeldSlot::Own(slot)) = slot.take() else { return };
+            return self.scheduler.on_released(slot);
+        };
+        match share.slot.take().map(Arc::into_inner) {
+            Some(Some(slot)) => self.scheduler.on_released(slot),
+            Some(None) => _ = self.shared.settings.queues[queue].batches.sharing_slots.fetch_sub(1, Relaxed),
+            None => {}
+        }
+    }
+
+    fn block(&mut self, entry: Entry<Pending>, slot: Slot, block: Block) {
+        self.awaits_lease |= block == Block::CancelLog;
+        self.scheduler.backlog.blocks.set(entry.arrival.queue, block);
+        self.scheduler.withdraw(entry, slot);
+    }
+
+    /// Returns the start of a job. If the job begins a call of a batch handler, the other jobs follow in `ready`.
+    #[inline]
+    fn start(&mut self, job: Pending, skip: Option<Skip>, slot: Slot, now: Instant) -> Option<Start> {
+        if slot.batch_role.is_none() {
+            return Some(Start { job, skip, slot: HeldSlot::Own(slot) });
+        }
+        self.begin_call(vec![(job, skip)], slot, now);
+        self.ready.pop_front()
+    }
+
+    /// Fills a call that has its first job with the handler's next jobs, and makes all of them ready.
+    fn begin_call(&mut self, mut jobs: Vec<(Pending, Option<Skip>)>, slot: Slot, now: Instant) {
+        let Execution { queue, handler: Some(handler), .. } = jobs[0].0.0 else {
+            unreachable!("a job with a batch role has a handler")
+        };
+        let limit_index = self.shared.settings.registry.get(handler).limit_index;
+        while matches!(slot.batch_role, Some(BatchRole::Member { size }) if jobs.len() < size.into())
+            && let Some(job) = self.scheduler.backlog.pop_member(queue, limit_index)
+        {
+            if !notify_if_lost(&self.shared, &job.0) {
+                let skip = decide(Facts::of(&job.0, &self.shared)).skip();
+                if skip.is_none() {
+                    self.record_start(queue, now);
+                }
+                jobs.push((job, skip));
+            }
+        }
+        self.shared.settings.queues[queue].batches.sharing_slots.fetch_add(jobs.len() as u64 - 1, Relaxed);
+        for (share, (job, skip)) in self.calls.begin(handler, slot, jobs.len()).zip(jobs) {
+            self.ready.push_back(Start { job, skip, slot: HeldSlot::Shared(Box::new(share)) });
+        }
+    }
+
+    /// Records the backlog of each queue with a batch handler, for the worker's report.
+    fn record_waiting(&self) {
+        for &queue in &self.shared.settings.batch_queues {
+            let waiting = self.scheduler.backlog.count(queue) as u64;
+            self.shared.settings.queues[queue].batches.waiting.store(waiting, Relaxed);
+        }
+    }
+}

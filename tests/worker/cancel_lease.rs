@@ -1,0 +1,97 @@
+//! Jobs that wait for the cancel log, together with rates and pauses.
+
+use std::time::Duration;
+
+use queuey_tests::{Running, Starts, queue_set, shared_rate};
+use tokio::time::sleep;
+
+use super::{
+    unreliable::{Link, Unreliable},
+    *,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const SILENT: Link = Link { latency: Duration::ZERO, is_silent: true, refused: None };
+
+/// Declares `Set` with one queue, and its job `Call`.
+macro_rules! calls {
+    ($with:expr) => {
+        queue_set!(Set { Work: $with });
+        #[derive(Default, Serialize, Deserialize, Job)]
+        #[job(queue = Set::Work, name = "call")]
+        struct Call {}
+    };
+}
+
+/// Starts a worker, changes the link once the lease has ended, and enqueues 100 jobs.
+async fn start<J: Job + Default>(link: Link) -> (Unreliable, Running, Starts) {
+    let (backend, starts) = (Unreliable::default(), Starts::default());
+    let builder = Worker::<J::Queue>::builder(Arc::new(backend.clone())).control(true);
+    let worker = Running::start(builder.handler(starts.handler::<J>())).await;
+    sleep(SECOND).await;
+    backend.set(link);
+    let producer = Producer::<J::Queue>::new(Arc::new(backend.clone())).await.unwrap();
+    for _ in 0..100 {
+        producer.enqueue(&J::default()).await.unwrap();
+    }
+    (backend, worker, starts)
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_waited_for_the_cancel_log_keep_the_rate() {
+    calls!(|queue| queue.rate("2/s".parse().unwrap()));
+    let (backend, _worker, starts) = start::<Call>(SILENT).await;
+    sleep(SECOND * 20).await;
+    assert_eq!(starts.count(), 0);
+    backend.set(Link::default());
+    sleep(SECOND * 10).await;
+    assert_eq!((starts.peak(SECOND), starts.count().min(20)), (2, 20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_waited_for_the_cancel_log_obey_a_new_pause() {
+    calls!(|queue| queue);
+    let (backend, worker, starts) = start::<Call>(SILENT).await;
+    sleep(SECOND).await;
+    worker.handle.pause(Set::Work).unwrap();
+    sleep(SECOND).await;
+    backend.set(Link::default());
+    sleep(SECOND).await;
+    assert_eq!(starts.count(), 0);
+    worker.handle.resume(Set::Work).unwrap();
+    worker.until_ended(100).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suspect_that_waited_in_its_slot_obeys_a_new_pause() {
+    calls!(|queue| queue.redelivery_limit(4));
+    let (backend, worker, starts) = start::<Call>(Link::default()).await;
+    worker.until_ended(100).await;
+    sleep(SECOND).await;
+    backend.set(SILENT);
+    let mut suspect = queuey::Envelope::new(&Call::default()).unwrap();
+    suspect.redeliveries = 3;
+    backend.publish(&suspect, None).await.unwrap();
+    sleep(SECOND).await;
+    worker.handle.pause(Set::Work).unwrap();
+    backend.set(Link::default());
+    sleep(SECOND).await;
+    assert_eq!(starts.count(), 100);
+    worker.handle.resume(Set::Work).unwrap();
+    worker.until_ended(101).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_start_although_every_read_outlasts_the_lease() {
+    let slow = Link { latency: SECOND * 3 / 10, ..Link::default() };
+    let own = {
+        calls!(|queue| queue.rate("5/s".parse().unwrap()));
+        start::<Call>(slow).await
+    };
+    calls!(|queue| shared_rate(queue, "5/s"));
+    let shared = start::<Call>(slow).await;
+    sleep(SECOND * 20).await;
+    for (.., starts) in [own, shared] {
+        assert!(starts.count() >= 15 && starts.peak(SECOND) <= 5, "{}", starts.count());
+    }
+}
