@@ -8,7 +8,7 @@ use crate::{
     health::WorkerHealth,
     pause::{Pause, PauseSource},
     queue::QueueName,
-    worker::{report::RunReport, settings::read_counters, shared::WorkerShared, stats::Stats},
+    worker::{queue_state::read_counters, report::RunReport, shared::WorkerShared, stats::Stats},
 };
 
 /// Handle to stop, pause and inspect a worker from any task. Cheap to clone.
@@ -96,7 +96,7 @@ impl WorkerHandle {
 
     /// Returns a snapshot of the worker's counters.
     pub fn stats(&self) -> Stats {
-        let mut stats = read_counters(&self.0.settings.queues);
+        let mut stats = read_counters(&self.0.states);
         stats.paused = self.paused().into_keys().collect();
         stats
     }

@@ -37,7 +37,7 @@ mod panic;
 mod report;
 mod stats;
 mod cancel;
-mod order_status;
+mod queue_state;
 mod handlers;
 mod settings;
 mod backlog;
@@ -237,15 +237,14 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
         Some(control) => Some(spawn_listener(backend, control).await),
         None => None,
     };
-    let cancellations = shared.settings.cancellations.as_ref();
+    let cancellations = shared.cancellations.as_ref();
     let _follower =
         spawn_follower(backend, cancellations, &shared.settings.observers, &shared.shutdown).await;
-    let mut reconciler =
-        PauseReconciler::begin(shared.settings.clone(), shared.pauses.clone(), &mut executor);
+    let mut reconciler = PauseReconciler::begin(shared.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
         () = shared.shutdown.cancelled() => return (Ok(()), RunReport::default()),
-        opened = Consumers::open(backend, &shared.settings, |queue| reconciler.is_paused(queue)) => opened,
+        opened = Consumers::open(backend, shared, |queue| reconciler.is_paused(queue)) => opened,
     };
     let mut consumers = match opened {
         Ok(consumers) => consumers,

@@ -1,30 +1,17 @@
 //! Settings of a worker: everything that `build()` has resolved, and that stays the same while the worker
 //! runs.
 
-use std::{
-    path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 use crate::{
     backend::Delivery,
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
-    envelope::Envelope,
     layer::Layers,
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
     queue::{QueueConfig, QueueKind},
-    worker::{
-        cancel::state::Cancellations,
-        handlers::registry::Registry,
-        order_status::OrderStatus,
-        stats::{Counters, Stats, snapshot},
-    },
+    worker::handlers::registry::Registry,
 };
 
 /// RabbitMQ's default limit on how long a delivery may stay unacknowledged.
@@ -43,8 +30,6 @@ pub(crate) struct Settings {
     pub(crate) find_queue: fn(&str) -> Option<QueueConfig>,
     pub(crate) registry: Registry,
     pub(crate) layers: Layers,
-    /// `None` if the worker has no cancel log.
-    pub(crate) cancellations: Option<Arc<Cancellations>>,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,
     /// Observers of the worker as a whole.
     pub(crate) observers: Observers,
@@ -60,67 +45,21 @@ pub(crate) struct Settings {
     pub(crate) close_backend: bool,
 }
 
-impl Settings {
-    /// Returns `true` if the worker knows a cancellation of the job.
-    pub(crate) fn is_cancelled(&self, job: &Envelope) -> bool {
-        self.cancellations.as_ref().is_some_and(|known| known.contains(job))
-    }
-}
-
 /// A queue this worker consumes.
 pub(crate) struct ConsumedQueue {
     pub(crate) name: &'static str,
     pub(crate) config: QueueConfig,
-    pub(crate) counters: Counters,
-    pub(crate) batches: BatchGauges,
-    /// True while the consumers are cancelled for the isolation of a suspected poison job.
-    pub(crate) is_suspended: AtomicBool,
-    pub(crate) order: OrderStatus,
     /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
 }
 
-/// Job counts of a queue with a batch handler. The executor writes them.
-#[derive(Default)]
-pub(crate) struct BatchGauges {
-    /// Number of jobs in the backlog.
-    pub(crate) waiting: AtomicU64,
-    /// Number of running jobs beyond the first job of each batch.
-    pub(crate) sharing_slots: AtomicU64,
-}
-
-impl Settings {
-    /// Returns the number of slots that `running` jobs take.
-    pub(crate) fn busy_slots(&self, running: u64) -> u64 {
-        running
-            .saturating_sub(self.queues.iter().map(|queue| queue.batches.sharing_slots.load(Relaxed)).sum())
-    }
-
-    /// Returns the number of jobs in a queue's backlog, or `None` if the queue has no batch handler.
-    pub(crate) fn waiting_for_batches(&self, name: &str) -> Option<u64> {
-        let queue =
-            self.batch_queues.iter().map(|index| &self.queues[*index]).find(|queue| queue.name == name)?;
-        Some(queue.batches.waiting.load(Relaxed))
-    }
-}
-
 impl ConsumedQueue {
     pub(crate) fn new(name: &'static str, config: QueueConfig, observers: &Observers) -> Self {
-        let observers = observers.within(Scope::Queue(name));
-        ConsumedQueue {
-            name,
-            config,
-            counters: Counters::default(),
-            is_suspended: false.into(),
-            order: OrderStatus::default(),
-            batches: BatchGauges::default(),
-            observers,
-        }
+        ConsumedQueue { name, config, observers: observers.within(Scope::Queue(name)) }
     }
 
-    /// Reports an event to the queue's counters and observers. Events of a job go through `DeliveryContext`.
+    /// Reports an event to the queue's observers. Events of a job go through `DeliveryContext`.
     pub(crate) fn notify(&self, observation: &Observation<'_>) {
-        self.counters.observe(observation);
         self.observers.tell(observation);
     }
 
@@ -153,9 +92,4 @@ impl ConsumedQueue {
             _ => priority.min(self.config.max_priority.unwrap_or(0)),
         }
     }
-}
-
-/// Reads the counters of all queues. `Stats::paused` stays empty.
-pub(crate) fn read_counters(queues: &[ConsumedQueue]) -> Stats {
-    snapshot(queues.iter().map(|queue| (queue.name, &queue.counters)))
 }

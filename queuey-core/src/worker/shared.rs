@@ -6,17 +6,21 @@ use futures_util::future::join_all;
 
 use crate::{
     BoxFuture,
+    backend::Backend,
     cancellation::Cancellation,
+    envelope::Envelope,
     health::BackendProbe,
     queue::QueueConfig,
     worker::{
+        cancel::state::Cancellations,
         control::{control_log::ControlLog, state::Control},
         handlers::unhandled::UnhandledWarnings,
         health::monitor::HealthMonitor,
         pause::state::Pauses,
+        queue_state::QueueState,
         report::RunReport,
         schedules::table::{QueueSchedules, Schedules},
-        settings::Settings,
+        settings::{ConsumedQueue, Settings},
     },
 };
 
@@ -26,6 +30,10 @@ use crate::{
 /// struct.
 pub(crate) struct WorkerShared {
     pub(crate) settings: Arc<Settings>,
+    /// State of each queue, in the order of `Settings::queues`.
+    pub(crate) states: Arc<[QueueState]>,
+    /// `None` if the worker has no cancel log.
+    pub(crate) cancellations: Option<Arc<Cancellations>>,
     pub(crate) pauses: Arc<Pauses>,
     pub(crate) schedules: Arc<Schedules>,
     /// `None` if the worker ignores control messages.
@@ -46,18 +54,37 @@ impl WorkerShared {
         settings: Settings,
         schedules: Vec<QueueSchedules>,
         control_log: Option<ControlLog>,
+        cancellations: Option<Arc<Cancellations>>,
         probe: BackendProbe,
     ) -> Self {
         let settings = Arc::new(settings);
         let shutdown = Arc::<Cancellation>::default();
         let pauses = Arc::new(Pauses::new(settings.queues.len()));
         let schedules = Arc::new(Schedules::new(schedules, settings.clone(), shutdown.clone()));
+        let state = |queue: &ConsumedQueue| QueueState { name: queue.name, ..QueueState::default() };
+        let states: Arc<[_]> = settings.queues.iter().map(state).collect();
         let control = control_log.map(|log| {
-            Arc::new(Control::new(log, settings.clone(), pauses.clone(), schedules.clone(), shutdown.clone()))
+            let (settings, states, pauses) = (settings.clone(), states.clone(), pauses.clone());
+            Arc::new(Control {
+                log,
+                settings,
+                states,
+                pauses,
+                schedules: schedules.clone(),
+                shutdown: shutdown.clone(),
+            })
         });
-        let health = Arc::new(HealthMonitor::new(probe, settings.clone(), pauses.clone(), shutdown.clone()));
+        let health = Arc::new(HealthMonitor::new(
+            probe,
+            settings.clone(),
+            states.clone(),
+            pauses.clone(),
+            shutdown.clone(),
+        ));
         WorkerShared {
             settings,
+            states,
+            cancellations,
             pauses,
             schedules,
             control,
@@ -69,10 +96,20 @@ impl WorkerShared {
         }
     }
 
+    /// Returns the backend, or `None` if it was dropped.
+    pub(crate) fn backend(&self) -> Option<Arc<dyn Backend>> {
+        self.health.probe.upgrade()
+    }
+
+    /// Returns `true` if the worker knows a cancellation of the job.
+    pub(crate) fn is_cancelled(&self, job: &Envelope) -> bool {
+        self.cancellations.as_ref().is_some_and(|known| known.contains(job))
+    }
+
     /// Waits until the broker has received all settlements. Errors are ignored: the broker then redelivers
     /// those jobs.
     pub(crate) fn flush(&self) -> BoxFuture<'static, ()> {
-        let Some(backend) = self.health.liveness.backend.upgrade() else { return Box::pin(async {}) };
+        let Some(backend) = self.backend() else { return Box::pin(async {}) };
         let configs: Vec<QueueConfig> =
             self.settings.queues.iter().map(|queue| queue.config.clone()).collect();
         Box::pin(async move {

@@ -75,8 +75,8 @@ async fn forced_stop_deadline(shared: &WorkerShared) {
 /// Waits until the broker has received all settlements, or until `deadline`. Failures are logged.
 async fn flush(backend: &dyn Backend, shared: &WorkerShared, deadline: Instant) {
     let flushed = tokio::time::timeout_at(deadline, async {
-        for queue in &shared.settings.queues {
-            queue.order.tasks.closed().await;
+        for (queue, state) in shared.settings.queues.iter().zip(&*shared.states) {
+            state.order_tasks.closed().await;
             if let Err(error) = backend.flush(&queue.config).await {
                 error!(
                     queue = queue.name,

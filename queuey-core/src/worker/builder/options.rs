@@ -193,7 +193,6 @@ impl WorkerOptions {
                 find_queue: set.find_queue,
                 registry,
                 layers: self.layers.into(),
-                cancellations,
                 dead_letter_hook: self.hook,
                 observers: self.observers,
                 propagation: self.propagation,
@@ -206,7 +205,7 @@ impl WorkerOptions {
             warn_of_risky_settings(&settings, &self.queue_overrides);
             // The default concurrency and the warnings count slots, so they use the declared prefetch.
             raise_prefetches(&mut settings);
-            Ok(WorkerShared::new(settings, schedules, control, probe))
+            Ok(WorkerShared::new(settings, schedules, control, cancellations, probe))
         })
     }
 

@@ -1,6 +1,9 @@
 //! The parts of a worker that control messages read and change.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use tokio::time::timeout;
 
@@ -12,8 +15,9 @@ use crate::{
     worker::{
         control::control_log::ControlLog,
         pause::state::Pauses,
+        queue_state::{QueueState, read_counters},
         schedules::table::Schedules,
-        settings::{Settings, read_counters},
+        settings::Settings,
     },
 };
 
@@ -22,24 +26,15 @@ const RUN_TIME_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Control log of a worker, and the state that its messages act on.
 pub(crate) struct Control {
-    pub(super) log: ControlLog,
-    pub(super) settings: Arc<Settings>,
-    pub(super) pauses: Arc<Pauses>,
-    pub(super) schedules: Arc<Schedules>,
-    pub(super) shutdown: Arc<Cancellation>,
+    pub(crate) log: ControlLog,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) states: Arc<[QueueState]>,
+    pub(crate) pauses: Arc<Pauses>,
+    pub(crate) schedules: Arc<Schedules>,
+    pub(crate) shutdown: Arc<Cancellation>,
 }
 
 impl Control {
-    pub(crate) fn new(
-        log: ControlLog,
-        settings: Arc<Settings>,
-        pauses: Arc<Pauses>,
-        schedules: Arc<Schedules>,
-        shutdown: Arc<Cancellation>,
-    ) -> Self {
-        Control { log, settings, pauses, schedules, shutdown }
-    }
-
     /// Applies the difference between two control states: pauses, changes or resumes each affected queue.
     pub(super) fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
         for (index, queue) in self.settings.queues.iter().enumerate() {
@@ -65,24 +60,20 @@ impl Control {
     /// Builds this worker's reply to a report request.
     pub(super) async fn worker_report(&self) -> WorkerReport {
         let oldest = timeout(RUN_TIME_QUERY_TIMEOUT, self.pauses.longest_run_time()).await.ok().flatten();
-        let stats = read_counters(&self.settings.queues);
+        let stats = read_counters(&self.states);
         let mut paused = self.pauses.by_name(&self.settings.queues);
-        let queues = stats.queues.iter().map(|(name, counts)| {
+        let queues = self.settings.queues.iter().enumerate().map(|(index, queue)| {
+            let (counts, waiting) = (&stats.queues[queue.name], &self.states[index].waiting_for_batches);
             let report = QueueReport {
                 running: counts.in_flight,
-                waiting: self.settings.waiting_for_batches(name),
+                waiting: self.settings.batch_queues.contains(&index).then(|| waiting.load(Relaxed)),
                 succeeded: counts.succeeded,
                 failed: counts.retried + counts.dead_total(),
                 latency_ms: counts.latency.map(clock::millis),
-                paused: paused.remove(name),
-                shards: self
-                    .settings
-                    .queues
-                    .iter()
-                    .find(|queue| queue.name == *name)
-                    .and_then(|queue| queue.config.shards),
+                paused: paused.remove(queue.name),
+                shards: queue.config.shards,
             };
-            ((*name).to_owned(), report)
+            (queue.name.to_owned(), report)
         });
         WorkerReport {
             id: self.log.worker_id.clone(),

@@ -10,15 +10,10 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{
-    cancellation::Cancellation,
-    clock,
-    health::{BackendProbe, ExitReason},
-};
+use crate::{cancellation::Cancellation, clock, health::ExitReason};
 
 /// Stage and heartbeats of a worker.
 pub(crate) struct Liveness {
-    pub(crate) backend: BackendProbe,
     /// Signal that fires when `run` has returned, panicked or been dropped.
     pub(crate) ended: Cancellation,
     built_at: Instant,
@@ -43,10 +38,9 @@ pub(crate) enum RunStage {
 }
 
 impl Liveness {
-    pub(crate) fn new(backend: BackendProbe) -> Self {
+    pub(crate) fn new() -> Self {
         let built_at = Instant::now();
         Liveness {
-            backend,
             ended: Cancellation::default(),
             built_at,
             heartbeat_ms: AtomicU64::new(0),

@@ -17,7 +17,8 @@ use crate::{
     worker::{
         health::liveness::{Liveness, RunStage, lock},
         pause::state::Pauses,
-        settings::{Settings, read_counters},
+        queue_state::{QueueState, busy_slots, read_counters},
+        settings::Settings,
         stats::Stats,
     },
 };
@@ -28,7 +29,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
 /// Liveness of a worker, and the other state that a health check reads.
 pub(crate) struct HealthMonitor {
     pub(crate) liveness: Liveness,
+    pub(crate) probe: BackendProbe,
     pub(super) settings: Arc<Settings>,
+    states: Arc<[QueueState]>,
     pauses: Arc<Pauses>,
     shutdown: Arc<Cancellation>,
     snapshots: Mutex<Snapshots>,
@@ -46,36 +49,45 @@ impl HealthMonitor {
     pub(crate) fn new(
         probe: BackendProbe,
         settings: Arc<Settings>,
+        states: Arc<[QueueState]>,
         pauses: Arc<Pauses>,
         shutdown: Arc<Cancellation>,
     ) -> Self {
-        Self { liveness: Liveness::new(probe), settings, pauses, shutdown, snapshots: Mutex::default() }
+        Self {
+            liveness: Liveness::new(),
+            probe,
+            settings,
+            states,
+            pauses,
+            shutdown,
+            snapshots: Mutex::default(),
+        }
     }
 
     /// Evaluates the worker's health and updates the history. Durations count from the first check that saw a
     /// condition, so a running worker calls this regularly.
     pub(crate) fn check(&self) -> WorkerHealth {
-        self.liveness.backend.check(|health, lasted| Some(self.facts(health, lasted)))
+        self.probe.check(|health, lasted| Some(self.facts(health, lasted)))
     }
 
     fn facts(&self, health: Option<&Health>, lasted: Lasted<'_>) -> WorkerFacts {
         // Lock before reading the counters, so that the snapshots are never newer than `stats`.
         let mut snapshots = lock(&self.snapshots);
-        let (stats, now) = (read_counters(&self.settings.queues), Instant::now());
+        let (stats, now) = (read_counters(&self.states), Instant::now());
         let baseline = snapshots.baseline(&stats, now);
         let (phase, total) = (self.phase(now), self.settings.concurrency);
         let full_for =
-            (self.settings.busy_slots(stats.in_flight) >= total as u64).then(|| lasted(Problem::SlotsFull));
-        let queues = self.settings.queues.iter().zip(self.pauses.current()).map(|(queue, pause)| {
+            (busy_slots(&self.states, stats.in_flight) >= total as u64).then(|| lasted(Problem::SlotsFull));
+        let queues = self.states.iter().zip(self.pauses.current()).map(|(queue, pause)| {
             let needs_consumer = pause.is_none()
                 && !queue.is_suspended.load(Relaxed)
                 && matches!(phase, Phase::Working { .. });
             let recent = runs_between(baseline, &stats, queue.name);
             let mut facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
-            if let Some(why) = queue.order.subscribe_error.borrow().clone().filter(|_| needs_consumer) {
+            if let Some(why) = queue.subscribe_error.borrow().clone().filter(|_| needs_consumer) {
                 facts.suspended.get_or_insert_with(|| (lasted(Problem::Suspended(queue.name)), why));
             }
-            facts.is_shard_blocked = queue.order.is_blocked.load(Relaxed);
+            facts.is_shard_blocked = queue.is_shard_blocked.load(Relaxed);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
         });
         let panicked = self.liveness.last_panic(now);

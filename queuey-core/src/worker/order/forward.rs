@@ -15,7 +15,7 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result, format_error_chain},
     queue::QueueConfig,
-    worker::settings::Settings,
+    worker::shared::WorkerShared,
 };
 
 /// Pauses after a failed publish to a shard.
@@ -25,34 +25,34 @@ const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Dura
 /// unchanged if the queue has no shards.
 pub(crate) fn forward_to_shards(
     backend: &Arc<dyn Backend>,
-    settings: &Arc<Settings>,
+    shared: &Arc<WorkerShared>,
     queue: usize,
     deliveries: DeliveryStream,
 ) -> DeliveryStream {
-    let QueueConfig { shards: Some(_), prefetch, .. } = settings.queues[queue].config else {
+    let QueueConfig { shards: Some(_), prefetch, .. } = shared.settings.queues[queue].config else {
         return deliveries;
     };
-    let (backend, settings) = (backend.clone(), settings.clone());
+    let (backend, shared) = (backend.clone(), shared.clone());
     let chunks = deliveries.ready_chunks(prefetch.into());
-    Box::pin(chunks.flat_map(move |chunk| forward_chunk(backend.clone(), settings.clone(), queue, chunk)))
+    Box::pin(chunks.flat_map(move |chunk| forward_chunk(backend.clone(), shared.clone(), queue, chunk)))
 }
 
 /// Moves jobs in a task, so that a shutdown can't separate a publish from its ack. The stream then yields the
 /// errors in `chunk`.
 fn forward_chunk(
     backend: Arc<dyn Backend>,
-    settings: Arc<Settings>,
+    shared: Arc<WorkerShared>,
     queue: usize,
     chunk: Vec<Result<Box<dyn Delivery>>>,
 ) -> DeliveryStream {
     let (jobs, errors): (Vec<_>, Vec<_>) = chunk.into_iter().partition(Result::is_ok);
     let (mut jobs, dropped) = (Vec::from_iter(jobs.into_iter().flatten()), CancellationToken::new());
     let (task_guard, stream_guard) =
-        (settings.queues[queue].order.tasks.subscribe(), dropped.clone().drop_guard());
+        (shared.states[queue].order_tasks.subscribe(), dropped.clone().drop_guard());
     let task = tokio::spawn(async move {
         let mut pause = RETRY_PAUSE;
         loop {
-            jobs = publish_and_ack(&*backend, &settings.queues[queue].config, jobs).await;
+            jobs = publish_and_ack(&*backend, &shared.settings.queues[queue].config, jobs).await;
             let sleep = tokio::time::sleep(pause.next_pause());
             if jobs.is_empty() || dropped.run_until_cancelled(sleep).await.is_none() {
                 return drop((jobs, task_guard));

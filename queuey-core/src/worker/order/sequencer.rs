@@ -31,7 +31,7 @@ use crate::{
     clock,
     error::{Result, format_error_chain},
     observe::Observation,
-    worker::settings::{ConsumedQueue, Settings},
+    worker::{queue_state::QueueState, settings::ConsumedQueue, shared::WorkerShared},
 };
 
 /// Interval of the checks for blocked shards and for reasons to resubscribe.
@@ -47,21 +47,31 @@ const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(10);
 /// `stop` fires or the stream is dropped.
 pub(crate) fn consume_shards(
     backend: &dyn Backend,
-    settings: Arc<Settings>,
+    shared: Arc<WorkerShared>,
     queue: usize,
     stop: CancellationToken,
 ) -> Option<DeliveryStream> {
-    let ConsumedQueue { config, order, .. } = &settings.queues[queue];
+    let config = &shared.settings.queues[queue].config;
     let transport = config.shards.and_then(|_| backend.shard_transport())?;
     let (output, mut jobs) = mpsc::channel(config.total_prefetch().into());
-    let (task_guard, stop_guard) = (order.tasks.subscribe(), stop.clone().drop_guard());
+    let (task_guard, stop_guard) = (shared.states[queue].order_tasks.subscribe(), stop.clone().drop_guard());
     tokio::spawn(async move {
-        let queue = &settings.queues[queue];
+        let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
         let (lanes, completions) = (Lanes::new(queue.config.on_retry), mpsc::unbounded_channel());
         let output = Some(output);
-        Sequencer { settings: &settings, queue, transport, stop, output, completions, lanes, session: None }
-            .run()
-            .await;
+        Sequencer {
+            shared: &shared,
+            queue,
+            state,
+            transport,
+            stop,
+            output,
+            completions,
+            lanes,
+            session: None,
+        }
+        .run()
+        .await;
         drop(task_guard);
     });
     Some(Box::pin(stream::poll_fn(move |cx| {
@@ -71,8 +81,9 @@ pub(crate) fn consume_shards(
 }
 
 struct Sequencer<'a> {
-    settings: &'a Settings,
+    shared: &'a WorkerShared,
     queue: &'a ConsumedQueue,
+    state: &'a QueueState,
     transport: Arc<dyn ShardTransport>,
     stop: CancellationToken,
     /// `None` after the stop.
@@ -116,7 +127,7 @@ impl Sequencer<'_> {
     async fn subscribe(&mut self) -> Option<Session> {
         let result = self.stop.run_until_cancelled(Session::open(self.transport.clone(), self.queue)).await?;
         let error = result.as_ref().err().map(|error| format_error_chain(error));
-        if self.queue.order.subscribe_error.send_replace(error.clone()) != error && error.is_some() {
+        if self.state.subscribe_error.send_replace(error.clone()) != error && error.is_some() {
             warn!(queue = self.queue.name, error, "cannot subscribe to the shards; retrying");
         }
         result.ok()
@@ -159,7 +170,7 @@ impl Sequencer<'_> {
     /// Runs the periodic checks. Returns `None` if they find no reason to end the subscription.
     async fn check(&mut self) -> Option<End> {
         // The worker discards a cancelled job, which frees its key.
-        self.lanes.end_delays(Instant::now(), |job| self.settings.is_cancelled(job.delivery.envelope()));
+        self.lanes.end_delays(Instant::now(), |job| self.shared.is_cancelled(job.delivery.envelope()));
         let (queue, prefetch) = (self.queue, self.queue.config.prefetch.into());
         self.set_blocked(self.session.as_ref()?.is_blocked(prefetch));
         let is_overdue = self.lanes.delayed().any(|job| needs_renewal(job, queue));
@@ -197,7 +208,7 @@ impl Sequencer<'_> {
     }
 
     fn set_blocked(&self, is_blocked: bool) {
-        if self.queue.order.is_blocked.swap(is_blocked, Relaxed) != is_blocked {
+        if self.state.is_shard_blocked.swap(is_blocked, Relaxed) != is_blocked {
             self.queue.notify(&Observation::ShardBlocked { queue: self.queue.name, is_blocked });
         }
     }

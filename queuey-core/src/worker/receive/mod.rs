@@ -22,7 +22,7 @@ use crate::{
         order::{forward::forward_to_shards, sequencer::consume_shards},
         prefetch::{Prefetch, PrefetchPermit},
         receive::old_queue::consume_old_queue,
-        settings::Settings,
+        shared::WorkerShared,
     },
 };
 
@@ -71,43 +71,44 @@ impl Consumers {
     /// later.
     pub(crate) async fn open(
         backend: &Arc<dyn Backend>,
-        settings: &Arc<Settings>,
+        shared: &Arc<WorkerShared>,
         paused: impl Fn(usize) -> bool,
     ) -> Result<Self> {
-        let limits =
-            || settings.queues.iter().map(|queue| Prefetch::new(queue.config.total_prefetch())).collect();
+        let limits = || {
+            shared.settings.queues.iter().map(|queue| Prefetch::new(queue.config.total_prefetch())).collect()
+        };
         let (prefetches, old_prefetches): (Vec<_>, _) = (limits(), limits());
-        let queues: Vec<usize> = (0..settings.queues.len()).filter(|queue| !paused(*queue)).collect();
+        let queues: Vec<usize> = (0..shared.settings.queues.len()).filter(|queue| !paused(*queue)).collect();
         let opened = queues
             .iter()
             .copied()
-            .map(|queue| Consumer::open(backend.clone(), settings.clone(), queue, prefetches[queue].clone()));
+            .map(|queue| Consumer::open(backend.clone(), shared.clone(), queue, prefetches[queue].clone()));
         let opened = stream::iter(opened.collect::<Vec<_>>()).buffered(MAX_CONCURRENT_SUBSCRIBES);
         let opened: Vec<Consumer> = opened.try_collect().await?;
         let streams = opened.into_iter().map(|consumer| consumer.ready_chunks(MAX_BATCH_PER_QUEUE)).collect();
         let mut consumers = Consumers { streams, prefetches, old_prefetches, shard_prefetches: limits() };
         for queue in queues {
-            consumers.open_old_queue(backend, settings, queue);
-            consumers.open_shards(backend, settings, queue);
+            consumers.open_old_queue(backend, shared, queue);
+            consumers.open_shards(backend, shared, queue);
         }
         Ok(consumers)
     }
 
     /// Subscribes to the old queue that `queue` drains, if it has one.
-    fn open_old_queue(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
+    fn open_old_queue(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
         let stop = CancellationToken::new();
-        let Some(stream) = consume_old_queue(backend.clone(), settings.clone(), queue, stop.clone()) else {
+        let Some(stream) = consume_old_queue(backend.clone(), shared.clone(), queue, stop.clone()) else {
             return;
         };
-        let stream = forward_to_shards(backend, settings, queue, stream);
+        let stream = forward_to_shards(backend, shared, queue, stream);
         let consumer = Consumer::new(queue, stream, self.old_prefetches[queue].clone(), stop);
         self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
 
     /// Subscribes to the shards of `queue`, if it has any.
-    fn open_shards(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
+    fn open_shards(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
         let stop = CancellationToken::new();
-        let Some(stream) = consume_shards(&**backend, settings.clone(), queue, stop.clone()) else { return };
+        let Some(stream) = consume_shards(&**backend, shared.clone(), queue, stop.clone()) else { return };
         let consumer = Consumer::new(queue, stream, self.shard_prefetches[queue].clone(), stop);
         self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
@@ -126,20 +127,22 @@ impl Consumers {
 
     /// Subscribes to a resumed queue. Declares the queue first, because it may have been deleted during the
     /// pause.
-    pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, settings: &Arc<Settings>, queue: usize) {
-        self.open_old_queue(backend, settings, queue);
-        self.open_shards(backend, settings, queue);
-        let (backend, settings, stop) = (backend.clone(), settings.clone(), CancellationToken::new());
+    pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
+        self.open_old_queue(backend, shared, queue);
+        self.open_shards(backend, shared, queue);
+        let (backend, shared, stop) = (backend.clone(), shared.clone(), CancellationToken::new());
         let consumer_stop = stop.clone();
         let subscribing = async move {
-            if let Err(error) = backend.declare(std::slice::from_ref(&settings.queues[queue].config)).await {
+            if let Err(error) =
+                backend.declare(std::slice::from_ref(&shared.settings.queues[queue].config)).await
+            {
                 warn!(
-                    queue = settings.queues[queue].name,
+                    queue = shared.settings.queues[queue].name,
                     error = format_error_chain(&error),
                     "cannot declare the resumed queue; subscribing anyway"
                 );
             }
-            subscribe(backend, settings, queue, &consumer_stop, SubscribeReason::Resume).await
+            subscribe(backend, shared, queue, &consumer_stop, SubscribeReason::Resume).await
         };
         let stream = Box::pin(subscribing.try_flatten_stream());
         let consumer = Consumer::new(queue, stream, self.prefetches[queue].clone(), stop);
@@ -175,12 +178,12 @@ enum SubscribeReason {
 /// backend is disconnected and has stopped reconnecting.
 async fn subscribe(
     backend: Arc<dyn Backend>,
-    settings: Arc<Settings>,
+    shared: Arc<WorkerShared>,
     queue: usize,
     stop: &CancellationToken,
     reason: SubscribeReason,
 ) -> Result<DeliveryStream> {
-    let (index, queue) = (queue, &settings.queues[queue]);
+    let (index, queue) = (queue, &shared.settings.queues[queue]);
     let mut pause = RETRY_PAUSE;
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
@@ -196,7 +199,7 @@ async fn subscribe(
             {
                 error
             }
-            result => return Ok(forward_to_shards(&backend, &settings, index, result?)),
+            result => return Ok(forward_to_shards(&backend, &shared, index, result?)),
         };
         tokio::time::sleep(pause.next_pause()).await;
         let health = backend.health().await;
@@ -227,14 +230,14 @@ struct Consumer {
 impl Consumer {
     async fn open(
         backend: Arc<dyn Backend>,
-        settings: Arc<Settings>,
+        shared: Arc<WorkerShared>,
         queue: usize,
         prefetch: Arc<Prefetch>,
     ) -> Result<Self> {
         let stop = CancellationToken::new();
         let consumer_stop = stop.clone();
         let mut subscribing = Box::pin(async move {
-            subscribe(backend, settings, queue, &consumer_stop, SubscribeReason::Startup).await
+            subscribe(backend, shared, queue, &consumer_stop, SubscribeReason::Startup).await
         });
         let stream = match tokio::time::timeout(FIRST_SUBSCRIBE_TIMEOUT, &mut subscribing).await {
             Ok(subscribed) => subscribed?,

@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use crate::{
     backend::{Backend, DeliveryStream, RetryPause},
     error::{Error, Result, format_error_chain},
-    worker::settings::Settings,
+    worker::shared::WorkerShared,
 };
 
 /// Pauses before subscribing to the old queue again. Retries never stop, because an outdated program may
@@ -20,16 +20,16 @@ const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_secs(1), Duration
 /// drains no queue. The stream lasts until `stop` fires, even if the old queue is deleted.
 pub(super) fn consume_old_queue(
     backend: Arc<dyn Backend>,
-    settings: Arc<Settings>,
+    shared: Arc<WorkerShared>,
     queue: usize,
     stop: CancellationToken,
 ) -> Option<DeliveryStream> {
-    let old: Arc<str> = settings.queues[queue].config.drains.as_deref()?.into();
+    let old: Arc<str> = shared.settings.queues[queue].config.drains.as_deref()?.into();
     let subscriptions = stream::unfold((Duration::ZERO, RETRY_PAUSE), move |(delay, mut pause)| {
-        let (backend, settings, old, stop) = (backend.clone(), settings.clone(), old.clone(), stop.clone());
+        let (backend, shared, old, stop) = (backend.clone(), shared.clone(), old.clone(), stop.clone());
         async move {
             stop.run_until_cancelled(tokio::time::sleep(delay)).await?;
-            let config = &settings.queues[queue].config;
+            let config = &shared.settings.queues[queue].config;
             Some(match backend.consume_old(config, &old, Box::pin(stop.cancelled_owned())).await {
                 Ok(deliveries) => {
                     info!(queue = config.name, %old, "draining the old queue");

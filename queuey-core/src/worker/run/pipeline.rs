@@ -167,7 +167,7 @@ impl Pipeline {
     /// lost, or republished because its queue was paused meanwhile.
     async fn wait(&self, job: Execution) -> Option<Execution> {
         let (shared, lost) = (&*self.shared, job.delivery.lost());
-        let known = shared.settings.cancellations.as_ref();
+        let known = shared.cancellations.as_ref();
         tokio::select! {
             biased;
             () = shared.shutdown.cancelled() => return Some(job),

@@ -16,20 +16,14 @@ use crate::{
     observe::Observation,
     pause::Pause,
     queue::QueueKind,
-    worker::{
-        pause::state::Pauses,
-        receive::Consumers,
-        run::executor::Executor,
-        settings::{ConsumedQueue, Settings},
-    },
+    worker::{receive::Consumers, run::executor::Executor, settings::ConsumedQueue, shared::WorkerShared},
 };
 
 /// Tracker of the applied pauses, which brings them in line with the requested ones. On drop, it reports all
 /// paused queues as resumed to the observers.
 pub(crate) struct PauseReconciler {
-    settings: Arc<Settings>,
-    requested: Arc<Pauses>,
-    /// Revision of `requested` that was applied last.
+    shared: Arc<WorkerShared>,
+    /// Revision of the requested pauses that was applied last.
     applied_revision: u64,
     /// Applied pause by queue index. `None` for an active queue.
     applied: Vec<Option<Pause>>,
@@ -41,15 +35,13 @@ pub(crate) struct PauseReconciler {
 
 impl PauseReconciler {
     /// Creates the reconciler, and applies the pauses that were requested before the worker started.
-    pub(crate) fn begin(settings: Arc<Settings>, requested: Arc<Pauses>, executor: &mut Executor) -> Self {
-        let applied = vec![None; settings.queues.len()];
+    pub(crate) fn begin(shared: Arc<WorkerShared>, executor: &mut Executor) -> Self {
+        let applied = vec![None; shared.settings.queues.len()];
         let mut reconciler = PauseReconciler {
-            settings,
-            requested,
+            shared,
             applied_revision: u64::MAX,
             applied,
             next_expiry: None,
-
             isolated: None,
         };
         for queue in reconciler.refresh() {
@@ -71,7 +63,7 @@ impl PauseReconciler {
             }
         };
         tokio::select! {
-            () = self.requested.changed() => {}
+            () = self.shared.pauses.changed() => {}
             () = next_expiry => {}
         }
     }
@@ -85,10 +77,10 @@ impl PauseReconciler {
         executor: &mut Executor,
     ) -> Result<()> {
         let has_expired = self.next_expiry.is_some_and(|next_expiry| next_expiry <= Instant::now());
-        if self.applied_revision == self.requested.revision() && !has_expired {
+        if self.applied_revision == self.shared.pauses.revision() && !has_expired {
             return Ok(());
         }
-        for reply in self.requested.take_run_time_queries() {
+        for reply in self.shared.pauses.take_run_time_queries() {
             let _ = reply.send(executor.longest_run_time());
         }
         for queue in self.refresh() {
@@ -96,12 +88,12 @@ impl PauseReconciler {
                 cancel_consumers(queue, consumers, executor)?;
                 self.pause(queue, executor);
             } else {
-                let consumed = &self.settings.queues[queue];
+                let consumed = &self.shared.settings.queues[queue];
                 info!(queue = consumed.name, "queue resumed");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
                 executor.starter.scheduler.backlog.set_paused(queue, false);
-                if !consumed.is_suspended.load(Relaxed) {
-                    consumers.reopen(backend, &self.settings, queue);
+                if !self.shared.states[queue].is_suspended.load(Relaxed) {
+                    consumers.reopen(backend, &self.shared, queue);
                 }
             }
         }
@@ -121,23 +113,23 @@ impl PauseReconciler {
     ) -> Result<()> {
         if self.isolated != executor.starter.scheduler.isolated_job() {
             self.isolated = executor.starter.scheduler.isolated_job();
-            for (queue, consumed) in self.settings.queues.iter().enumerate() {
-                if consumed.is_suspended.swap(false, Relaxed) && !self.is_paused(queue) {
-                    consumers.reopen(backend, &self.settings, queue);
+            for (queue, state) in self.shared.states.iter().enumerate() {
+                if state.is_suspended.swap(false, Relaxed) && !self.is_paused(queue) {
+                    consumers.reopen(backend, &self.shared, queue);
                 }
             }
         }
         if self.isolated.is_none() {
             return Ok(());
         }
-        for (queue, consumed) in self.settings.queues.iter().enumerate() {
+        for (queue, consumed) in self.shared.settings.queues.iter().enumerate() {
             // The isolated job's own queue may have suspects in transit.
             let is_own = executor.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
             let is_at_risk = is_own || executor.starter.scheduler.backlog.suspect_count(queue) > 0;
             if is_at_risk
                 && consumed.config.kind == QueueKind::Quorum
                 && consumed.config.shards.is_none()
-                && !consumed.is_suspended.swap(true, Relaxed)
+                && !self.shared.states[queue].is_suspended.swap(true, Relaxed)
             {
                 cancel_consumers(queue, consumers, executor)?;
                 let suspects =
@@ -151,8 +143,8 @@ impl PauseReconciler {
 
     /// Loads the requested pauses. Returns the queues whose pause has begun, changed or ended.
     fn refresh(&mut self) -> Vec<usize> {
-        self.applied_revision = self.requested.revision();
-        let before = std::mem::replace(&mut self.applied, self.requested.current());
+        self.applied_revision = self.shared.pauses.revision();
+        let before = std::mem::replace(&mut self.applied, self.shared.pauses.current());
         let now = clock::now_ms();
         let ends = self.applied.iter().flatten().filter_map(|pause| pause.until_ms).min();
         self.next_expiry =
@@ -164,7 +156,7 @@ impl PauseReconciler {
     /// short.
     fn pause(&self, queue: usize, executor: &mut Executor) {
         let Some(pause) = &self.applied[queue] else { return };
-        let (consumed, now) = (&self.settings.queues[queue], clock::now_ms());
+        let (consumed, now) = (&self.shared.settings.queues[queue], clock::now_ms());
         info!(queue = consumed.name, "queue {}", pause.told(now));
         consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: true });
         executor.starter.scheduler.backlog.set_paused(queue, true);
@@ -176,7 +168,8 @@ impl PauseReconciler {
 
 impl Drop for PauseReconciler {
     fn drop(&mut self) {
-        for (queue, _) in self.settings.queues.iter().zip(&self.applied).filter(|(_, pause)| pause.is_some())
+        for (queue, _) in
+            self.shared.settings.queues.iter().zip(&self.applied).filter(|(_, pause)| pause.is_some())
         {
             queue.notify(&Observation::Paused { queue: queue.name, is_paused: false });
         }

@@ -57,8 +57,7 @@ impl Runner {
         runner: usize,
         progress: Arc<Mailbox<(usize, Progress)>>,
     ) -> Self {
-        let in_flight =
-            Arc::new(InFlight::new(shared.shutdown.clone(), shared.settings.cancellations.clone()));
+        let in_flight = Arc::new(InFlight::new(shared.shutdown.clone(), shared.cancellations.clone()));
         let pipeline = Pipeline { shared, in_flight: in_flight.clone(), runner, progress };
         let mailbox = Arc::new(Mailbox::new());
         Runner { task: tokio::spawn(run_jobs(pipeline, mailbox.clone())), mailbox, in_flight, job: None }

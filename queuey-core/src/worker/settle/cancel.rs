@@ -18,7 +18,7 @@ pub(crate) async fn apply_unless_cancelled(
     mut verdict: Verdict,
 ) {
     let is_final = matches!(verdict.settlement, Settlement::Discard | Settlement::DeadLetter { .. });
-    if !is_final && context.shared.settings.is_cancelled(delivery.envelope()) {
+    if !is_final && context.shared.is_cancelled(delivery.envelope()) {
         verdict = discard_cancelled(context);
     }
     apply_verdict(context, delivery, verdict).await;

@@ -14,13 +14,17 @@ use tokio::time::Instant;
 use crate::{
     backend::{Delivery, SettleError, Settlement},
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
-    worker::{handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared},
+    worker::{
+        handlers::registry::RegisteredHandler, queue_state::QueueState, settings::ConsumedQueue,
+        shared::WorkerShared,
+    },
 };
 
 /// Job, queue, retry limit and observers of one delivery, for reporting its outcome.
 pub(crate) struct DeliveryContext<'a> {
     pub(crate) shared: &'a WorkerShared,
     pub(crate) queue: &'a ConsumedQueue,
+    pub(crate) state: &'a QueueState,
     /// Identity of the job in logs and observations.
     pub(crate) job: Subject<'a>,
     /// Attempt limit of the job's retry policy, for the dead-letter hook.
@@ -59,12 +63,13 @@ impl<'a> DeliveryContext<'a> {
         job_type: &'a str,
         delivery: &dyn Delivery,
     ) -> Self {
-        let queue = &shared.settings.queues[queue];
+        let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
         // A job that arrives on another queue than its own is reported like an unknown job of that queue.
         let own = registered.filter(|registered| registered.queue == queue.name);
         DeliveryContext {
             shared,
             queue,
+            state,
             job: Subject::new(delivery.envelope(), job_type, queue.name),
             max_attempts: registered
                 .map_or(queue.config.retry.max_attempts, |job| job.policy.max_attempts.max(1)),
@@ -88,7 +93,7 @@ impl<'a> DeliveryContext<'a> {
     /// Reports an event to the queue's counters, then to the observers.
     #[inline]
     pub(crate) fn notify(&self, observation: &Observation<'_>) {
-        self.queue.counters.observe(observation);
+        self.state.counters.observe(observation);
         if !self.observers.is_empty() {
             self.observers.tell(observation);
         }

@@ -336,8 +336,10 @@ async fn call_dead_letter_hook(context: &DeliveryContext<'_>, dead: DeadLetter) 
 
 /// Counts and logs a malformed message, and passes it to the dead-letter hook.
 pub(crate) async fn report_malformed(shared: &WorkerShared, queue: usize, malformed: Malformed) {
-    let queue = &shared.settings.queues[queue];
-    queue.notify(&Observation::Malformed { queue: queue.name });
+    let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
+    let event = Observation::Malformed { queue: queue.name };
+    state.counters.observe(&event);
+    queue.notify(&event);
     // The reason may quote the message body, so only the hook and the dead letter get it.
     let bytes = malformed.body.len();
     error!(queue = queue.name, bytes, "malformed message dead-lettered; the dead letter has the reason");

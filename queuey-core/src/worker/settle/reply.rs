@@ -76,7 +76,7 @@ pub(crate) fn report_question(context: &DeliveryContext<'_>, outcome: QuestionOu
 /// Publishes a reply until the asker's deadline. Returns `false` if the asker has stopped waiting.
 async fn publish(context: &DeliveryContext<'_>, asker: &Asker, reply: &Reply) -> Result<bool> {
     let Some(time_left) = asker.time_left(clock::now_ms()) else { return Ok(false) };
-    let backend = context.shared.health.liveness.backend.upgrade().ok_or(Error::ShutDown)?;
+    let backend = context.shared.backend().ok_or(Error::ShutDown)?;
     let publishing = backend.publish_reply(&asker.reply_to, context.job.job_id, reply.to_bytes());
     tokio::time::timeout(time_left, publishing).await.unwrap_or(Ok(false))
 }

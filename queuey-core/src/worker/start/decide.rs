@@ -61,7 +61,7 @@ impl Facts {
     /// Reads the current facts of a job. Requests a renewal if the lease on the cancel log ends soon.
     #[inline]
     pub(crate) fn of(job: &Execution, shared: &WorkerShared) -> Self {
-        let (envelope, known) = (job.delivery.envelope(), shared.settings.cancellations.as_deref());
+        let (envelope, known) = (job.delivery.envelope(), shared.cancellations.as_deref());
         Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
             has_lease: known.is_none_or(|known| known.has_lease()),

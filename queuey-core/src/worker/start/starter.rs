@@ -152,7 +152,7 @@ impl Starter {
 
     /// Waits for a leader's reply or a lease, and applies it. Returns `true` at the scheduler's deadline.
     pub(crate) async fn wait_for_change(&mut self) -> bool {
-        let known = self.shared.settings.cancellations.as_ref().filter(|_| self.awaits_lease);
+        let known = self.shared.cancellations.as_ref().filter(|_| self.awaits_lease);
         tokio::select! {
             biased;
             (queue, reply) = self.rates.claims.next_reply() => match reply {
@@ -184,7 +184,7 @@ impl Starter {
         };
         match share.slot.take().map(Arc::into_inner) {
             Some(Some(slot)) => self.scheduler.on_released(slot),
-            Some(None) => _ = self.shared.settings.queues[queue].batches.sharing_slots.fetch_sub(1, Relaxed),
+            Some(None) => _ = self.shared.states[queue].sharing_slots.fetch_sub(1, Relaxed),
             None => {}
         }
     }
@@ -222,7 +222,7 @@ impl Starter {
                 jobs.push((job, skip));
             }
         }
-        self.shared.settings.queues[queue].batches.sharing_slots.fetch_add(jobs.len() as u64 - 1, Relaxed);
+        self.shared.states[queue].sharing_slots.fetch_add(jobs.len() as u64 - 1, Relaxed);
         for (share, (job, skip)) in self.calls.begin(handler, slot, jobs.len()).zip(jobs) {
             self.ready.push_back(Start { job, skip, slot: HeldSlot::Shared(Box::new(share)) });
         }
@@ -232,7 +232,7 @@ impl Starter {
     fn record_waiting(&self) {
         for &queue in &self.shared.settings.batch_queues {
             let waiting = self.scheduler.backlog.count(queue) as u64;
-            self.shared.settings.queues[queue].batches.waiting.store(waiting, Relaxed);
+            self.shared.states[queue].waiting_for_batches.store(waiting, Relaxed);
         }
     }
 }

@@ -1,0 +1,36 @@
+//! The state of a consumed queue that outlives its subscriptions.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use tokio::sync::watch;
+
+use crate::worker::stats::{Counters, Stats, snapshot};
+
+/// Counters and flags of one queue in a worker.
+#[derive(Default)]
+pub(crate) struct QueueState {
+    pub(crate) name: &'static str,
+    pub(crate) counters: Counters,
+    /// Number of jobs in the backlog. Zero unless the queue has a batch handler.
+    pub(crate) waiting_for_batches: AtomicU64,
+    /// Number of running jobs beyond the first job of each batch.
+    pub(crate) sharing_slots: AtomicU64,
+    /// True while the consumers are cancelled for the isolation of a suspected poison job.
+    pub(crate) is_suspended: AtomicBool,
+    /// Error of the last subscribe to the shards. `None` if the subscribe succeeded.
+    pub(crate) subscribe_error: watch::Sender<Option<String>>,
+    /// True while waiting jobs fill the prefetch of a shard.
+    pub(crate) is_shard_blocked: AtomicBool,
+    /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.
+    pub(crate) order_tasks: watch::Sender<()>,
+}
+
+/// Reads the counters of all queues. `Stats::paused` stays empty.
+pub(crate) fn read_counters(states: &[QueueState]) -> Stats {
+    snapshot(states.iter().map(|state| (state.name, &state.counters)))
+}
+
+/// Returns the number of slots that `running` jobs take.
+pub(crate) fn busy_slots(states: &[QueueState], running: u64) -> u64 {
+    running.saturating_sub(states.iter().map(|state| state.sharing_slots.load(Relaxed)).sum())
+}
