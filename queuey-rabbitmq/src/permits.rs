@@ -4,7 +4,7 @@
 //! unreachable leader within seconds. All operations use one channel, which keeps their order and stops a
 //! replaced leader from replying.
 
-use std::{future::ready, sync::Arc, time::Duration};
+use std::{future::ready, sync::Arc};
 
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use lapin::{
@@ -20,8 +20,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
     amqp::{
-        channels::{Channel, Channels},
-        connection::Dialler,
+        channels::Channel,
+        connection::{Dialler, LiveConnection},
         message::short_name,
     },
     error::{describe, failure},
@@ -30,9 +30,6 @@ use crate::{
 
 /// Heartbeat interval. RabbitMQ closes a silent connection after three intervals.
 const HEARTBEAT_SECONDS: u16 = 2;
-
-/// Timeout for closing the connection.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
 const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
@@ -60,24 +57,23 @@ pub(crate) async fn join_permits(
 ) -> Result<Subscription> {
     let (spec, closed) = (permit_queue_spec(config)?, closed.child_token());
     let close_guard = closed.clone().drop_guard();
-    let channel = connect(dialler, closed).await?.open().await.map_err(|error| lost(&error))?;
+    let channel = connect(dialler, closed).await?.channel().await.map_err(|error| lost(&error))?;
     declare_queue(&channel, &spec).await.map_err(|error| failure(error.why()))?;
     let subscriber = Subscriber { channel, queue: spec.name, _close_guard: close_guard };
     let incoming = subscriber.consume().await.map_err(|error| lost(&error))?;
     Ok((Box::new(subscriber), incoming))
 }
 
-/// Opens a connection, and spawns the task that closes it.
-async fn connect(dialler: &Dialler, closed: CancellationToken) -> Result<Arc<Channels>> {
-    let dialled = Dialler { heartbeat: HEARTBEAT_SECONDS, ..dialler.named("rates") }.dial().await?;
-    let (channels, socket) = (Arc::new(Channels::new(dialled.connection)), dialled.socket);
-    let open = channels.clone();
+/// Opens a connection that renews its password, and spawns the task that closes it.
+async fn connect(dialler: &Dialler, closed: CancellationToken) -> Result<Arc<LiveConnection>> {
+    let dialler = Dialler { heartbeat: HEARTBEAT_SECONDS, ..dialler.named("rates") };
+    let live = dialler.dial_unsupervised("rates").await?;
+    let open = live.clone();
     tokio::spawn(async move {
         closed.cancelled().await;
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, open.close()).await;
-        socket.shutdown();
+        open.close().await;
     });
-    Ok(channels)
+    Ok(live)
 }
 
 impl Subscriber {

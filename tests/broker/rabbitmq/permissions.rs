@@ -201,3 +201,23 @@ async fn a_replaced_connection_gets_new_passwords_as_well() {
     assert_eq!(crate::scene::drain(&mut stream, 1).await, ["a"]);
     assert_eq!(events.lost(), 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_connection_for_a_shared_rate_gets_new_passwords_as_well() {
+    let Some(node) = Node::start().await else { return };
+    let calls = Arc::new(Mutex::new(0));
+    let counted = calls.clone();
+    // Only the login after the backend's own two expires.
+    let options = RabbitMqOptions::default().credentials(move || {
+        let mut calls = counted.lock().unwrap();
+        *calls += 1;
+        let credentials = Credentials::new("guest", "guest");
+        std::future::ready(Ok(if *calls == 3 { credentials.valid_for(2 * SECOND) } else { credentials }))
+    });
+    let (backend, _) = connect(node.url(), options).await;
+    let work = queuey_tests::shared_rate(QueueConfig::new(unique("permissions", "rates")), "1/s");
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let _stream = backend.consume(&work).await.unwrap();
+    let _subscription = backend.permit_transport().unwrap().join_permits(&work).await.unwrap();
+    eventually("the password is renewed", async || *calls.lock().unwrap() == 4).await;
+}
