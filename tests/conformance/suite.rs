@@ -99,6 +99,7 @@ macro_rules! suite {
                 pauses_keep_the_order_and_repeat_no_job,
                 replayed_delayed_and_keyless_jobs_reach_the_shards,
                 new_shards_start_when_the_former_shards_are_empty,
+                a_job_that_no_shard_accepts_passes_the_dead_letter_hook,
                 a_key_without_shards_and_a_long_retry_are_refused,
             }
             cases::rates {

@@ -250,3 +250,25 @@ pub(crate) async fn a_key_without_shards_and_a_long_retry_are_refused(world: Wor
         Worker::<Set>::builder(world.backend.clone()).handler(FnHandler::<Book, _>::new(async |_, _| Ok(())));
     assert!(builder.build().await.unwrap_err().to_string().contains("half of `ack_timeout`"));
 }
+
+pub(crate) async fn a_job_that_no_shard_accepts_passes_the_dead_letter_hook(world: World) {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Task;
+    let causes: Log<queuey::DeadLetterCause> = Log::default();
+    let hook_causes = causes.clone();
+    let hook = queuey::FnDeadLetterHook::new(move |dead: queuey::DeadLetter| {
+        note(&hook_causes, dead.cause);
+        std::future::ready(())
+    });
+    let builder = Worker::<Set>::builder(world.backend.clone()).on_dead_letter(hook);
+    let worker = Running::start(builder.handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))).await;
+    // Another client may publish what no backend of queuey accepts.
+    let job = queuey::Envelope::new(&Task).unwrap().with_correlation_id("x".repeat(256));
+    world.operator.publish_bytes(Set::Work.name(), &job.to_bytes()).await;
+    worker.until_ended(1).await;
+    assert_eq!(noted(&causes), [queuey::DeadLetterCause::Undeliverable]);
+    assert_eq!(dead_reasons(&world, Set::Work).await.len(), 1);
+    worker.stop().await;
+}

@@ -15,7 +15,10 @@ use crate::{
     envelope::Envelope,
     error::{Error, Result, format_error_chain},
     queue::QueueConfig,
-    worker::shared::WorkerShared,
+    worker::{
+        settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
+        shared::WorkerShared,
+    },
 };
 
 /// Pauses after a failed publish to a shard.
@@ -52,7 +55,7 @@ fn forward_chunk(
     let task = tokio::spawn(async move {
         let mut pause = RETRY_PAUSE;
         loop {
-            jobs = publish_and_ack(&*backend, &shared.settings.queues[queue].config, jobs).await;
+            jobs = publish_and_ack(&*backend, &shared, queue, jobs).await;
             let sleep = tokio::time::sleep(pause.next_pause());
             if jobs.is_empty() || dropped.run_until_cancelled(sleep).await.is_none() {
                 return drop((jobs, task_guard));
@@ -70,12 +73,14 @@ fn forward_chunk(
 /// Publishes jobs to their shards, and acks the confirmed jobs. Returns the jobs to try again.
 async fn publish_and_ack(
     backend: &dyn Backend,
-    config: &QueueConfig,
+    shared: &WorkerShared,
+    queue: usize,
     mut jobs: Vec<Box<dyn Delivery>>,
 ) -> Vec<Box<dyn Delivery>> {
+    let config = &shared.settings.queues[queue].config;
     jobs.retain(|job| !job.is_lost());
     let envelopes: Vec<_> = jobs.iter().map(|job| for_shard(job.envelope().clone(), config)).collect();
-    let (results, mut failed) = (backend.publish_many(&envelopes).await, Vec::new());
+    let (results, mut failed, mut refused) = (backend.publish_many(&envelopes).await, Vec::new(), Vec::new());
     for (job, result) in jobs.into_iter().zip(results) {
         let Err(error) = result else {
             let _ = job.settle(Settlement::Ack).await;
@@ -83,13 +88,18 @@ async fn publish_and_ack(
         };
         let (job_id, reason) = (job.envelope().job_id, format_error_chain(&error));
         if matches!(error, Error::TooLarge { .. } | Error::InvalidOption { .. }) {
-            warn!(queue = config.name, %job_id, reason, "cannot move the job to its shard; dead-lettering it");
-            let _ =
-                job.settle(Settlement::DeadLetter { cause: DeadLetterCause::Undeliverable, reason }).await;
+            refused.push((job, reason));
         } else {
             warn!(queue = config.name, %job_id, reason, "cannot move the job to its shard; retrying");
             failed.push(job);
         }
+    }
+    // The acks come first, because a dead-letter hook may be slow.
+    for (job, reason) in refused {
+        shared.settings.queues[queue].notify_delivered(&*job);
+        let job_type = job.envelope().job_type.clone();
+        let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*job);
+        apply_verdict(&context, job, Verdict::dead(DeadLetterCause::Undeliverable, reason)).await;
     }
     failed
 }
