@@ -20,6 +20,7 @@ mod logging;
 mod looks;
 mod observing;
 mod order;
+mod outages;
 mod pausing;
 mod probes;
 mod random_shutdowns;

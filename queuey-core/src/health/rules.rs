@@ -57,6 +57,8 @@ pub(crate) struct WorkerFacts {
     pub(crate) phase: Phase,
     /// Time since the last task panic that the worker recovered from, if any.
     pub(crate) panicked: Option<Duration>,
+    /// Duration and reason, if the worker can't subscribe to the control log or the cancel log.
+    pub(crate) outage: Option<(Duration, String)>,
     pub(crate) slots: SlotUsage,
     pub(crate) queues: Vec<QueueFacts>,
 }
@@ -103,6 +105,8 @@ pub(crate) struct QueueFacts {
     pub(crate) no_consumer: Option<Duration>,
     /// Duration and reason, if deliveries can't be settled.
     pub(crate) settle_blocked: Option<(Duration, String)>,
+    /// Duration and reason, if the worker can't subscribe to a companion, such as the schedule queue.
+    pub(crate) outage: Option<(Duration, String)>,
     /// True if waiting jobs fill the prefetch of a shard.
     pub(crate) is_shard_blocked: bool,
     pub(crate) recent: RunCounts,
@@ -146,7 +150,7 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
         health.checks.push(Check { name: name.to_owned(), state, since, detail });
     };
     if let Some(worker) = &facts.worker {
-        add("worker", check_worker(worker.phase, worker.panicked));
+        add("worker", check_worker(worker));
         add("dispatcher", check_dispatcher(worker.phase));
     }
     add("connection", check_connection(&facts.connection));
@@ -160,9 +164,12 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
     health
 }
 
-fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
-    match phase {
-        Phase::Starting(since) => problem(NotReady, since, "it does not consume yet"),
+fn check_worker(WorkerFacts { phase, panicked, outage, .. }: &WorkerFacts) -> Finding {
+    match *phase {
+        Phase::Starting(since) => {
+            let why = outage.as_ref().map_or(String::new(), |(_, why)| format!(": {why}"));
+            problem(NotReady, since, format!("it does not consume yet{why}"))
+        }
         Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => {
             problem(NotLive, since, format!("it should have shut down within {}", format_short(limit)))
         }
@@ -171,9 +178,15 @@ fn check_worker(phase: Phase, panicked: Option<Duration>) -> Finding {
         Phase::Ended(since, ExitReason::Panicked) => problem(NotLive, since, "it panicked"),
         Phase::Ended(since, ExitReason::Dropped) => problem(NotLive, since, "its future was dropped"),
         Phase::Working { is_stopping: true, .. } => problem(NotReady, Duration::ZERO, "it is shutting down"),
-        Phase::Working { .. } => panicked.filter(|since| *since < PANIC_REPORT_WINDOW).map_or(OK, |since| {
-            problem(Degraded, since, "a task panicked; its job was requeued, and other jobs are unaffected")
-        }),
+        Phase::Working { .. } => match (outage, panicked.filter(|since| *since < PANIC_REPORT_WINDOW)) {
+            (Some((since, why)), _) => problem(Degraded, *since, why),
+            (None, Some(since)) => problem(
+                Degraded,
+                since,
+                "a task panicked; its job was requeued, and other jobs are unaffected",
+            ),
+            (None, None) => OK,
+        },
     }
 }
 
@@ -225,6 +238,8 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         unready_after(NO_CONSUMER_GRACE, since, "it has no consumer")
     } else if let Some((since, why)) = &facts.settle_blocked {
         problem(Degraded, *since, format!("its deliveries can't be settled: {why}"))
+    } else if let Some((since, why)) = &facts.outage {
+        problem(Degraded, *since, why)
     } else if facts.is_shard_blocked {
         Finding(Degraded, None, "waiting keys fill the prefetch of a shard and block its other keys".into())
     } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {

@@ -25,7 +25,7 @@ const JITTER_PER_WORKER: Duration = Duration::from_millis(10);
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// State of one subscription. It stays empty until the broker makes the subscription the active consumer.
-pub(super) struct Leader {
+pub(crate) struct Leader {
     term: Uuid,
     /// Time from which this leader grants permits. `None` until its first own record arrives, which follows
     /// the records of all former leaders.
@@ -38,13 +38,13 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub(super) fn new(term: Uuid, random: fastrand::Rng, now: Instant) -> Self {
+    pub(crate) fn new(term: Uuid, random: fastrand::Rng, now: Instant) -> Self {
         let (ledger, journal) = (Ledger::new(now), Journal::default());
         Leader { term, ready_at: None, ledger, journal, waiting: HashMap::new(), random }
     }
 
     /// Handles a message of the permit queue. An unknown message is only acknowledged.
-    pub(super) fn on_delivery(&mut self, tag: u64, reply_to: String, body: &[u8], now: Now) -> Vec<Outgoing> {
+    pub(crate) fn on_delivery(&mut self, tag: u64, reply_to: String, body: &[u8], now: Now) -> Vec<Outgoing> {
         let mut operations = Vec::new();
         match serde_json::from_slice(body) {
             Ok(Message::Request(request)) => operations = self.on_request(&request, reply_to, now),
@@ -65,7 +65,7 @@ impl Leader {
     }
 
     /// Forgets expired state, and replaces records.
-    pub(super) fn sweep(&mut self, now: Now) -> Vec<Outgoing> {
+    pub(crate) fn sweep(&mut self, now: Now) -> Vec<Outgoing> {
         self.ledger.sweep(now.at);
         self.waiting.retain(|_, until| *until > now.at);
         let (grants, tags) = self.journal.compact(now);

@@ -25,9 +25,9 @@ const MAX_ENTRIES: usize = 1_000_000;
 
 /// The current time on the monotonic clock, and in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Now {
-    pub(super) at: Instant,
-    pub(super) ms: u64,
+pub(crate) struct Now {
+    pub(crate) at: Instant,
+    pub(crate) ms: u64,
 }
 
 /// The permits in use, for all limits of one queue.

@@ -82,6 +82,6 @@ impl KeyLimit {
     }
 }
 
-pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
+pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(message).unwrap_or_else(|error| unreachable!("these types always serialize: {error}"))
 }

@@ -14,9 +14,8 @@
 pub(crate) mod message;
 mod transport;
 mod window;
-mod ledger;
+pub(crate) mod ledger;
 mod journal;
-mod leader;
-pub(crate) mod task;
+pub(crate) mod leader;
 
 pub use transport::{Incoming, Outgoing, PERMIT_QUEUE_SUFFIX, PermitLink, PermitTransport, Subscription};

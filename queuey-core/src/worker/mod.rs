@@ -38,6 +38,7 @@ mod report;
 mod stats;
 mod cancel;
 mod queue_state;
+mod subscription;
 mod handlers;
 mod settings;
 mod backlog;
@@ -234,12 +235,13 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     let mut executor = Executor::new(shared.clone(), backend);
     let _observer = RunObserver::begin(shared);
     let _listener = match &shared.control {
-        Some(control) => Some(spawn_listener(backend, control).await),
+        Some(control) => Some(spawn_listener(backend, control, &shared.outages).await),
         None => None,
     };
     let cancellations = shared.cancellations.as_ref();
     let _follower =
-        spawn_follower(backend, cancellations, &shared.settings.observers, &shared.shutdown).await;
+        spawn_follower(backend, cancellations, &shared.settings.observers, &shared.outages, &shared.shutdown)
+            .await;
     let mut reconciler = PauseReconciler::begin(shared.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
@@ -252,7 +254,7 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     };
     info!(queues = ?shared.settings.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
     shared.health.liveness.set_stage(RunStage::Working);
-    let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules);
+    let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules, &shared.outages);
     let stopped = main_loop(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A consumer failure also leads to a graceful shutdown.
     shared.shutdown.cancel();

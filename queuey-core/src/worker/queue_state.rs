@@ -17,8 +17,6 @@ pub(crate) struct QueueState {
     pub(crate) sharing_slots: AtomicU64,
     /// True while the consumers are cancelled for the isolation of a suspected poison job.
     pub(crate) is_suspended: AtomicBool,
-    /// Error of the last subscribe to the shards. `None` if the subscribe succeeded.
-    pub(crate) subscribe_error: watch::Sender<Option<String>>,
     /// True while waiting jobs fill the prefetch of a shard.
     pub(crate) is_shard_blocked: AtomicBool,
     /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.

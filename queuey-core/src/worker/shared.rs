@@ -21,6 +21,7 @@ use crate::{
         report::RunReport,
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, Settings},
+        subscription::Outages,
     },
 };
 
@@ -34,6 +35,7 @@ pub(crate) struct WorkerShared {
     pub(crate) states: Arc<[QueueState]>,
     /// `None` if the worker has no cancel log.
     pub(crate) cancellations: Option<Arc<Cancellations>>,
+    pub(crate) outages: Arc<Outages>,
     pub(crate) pauses: Arc<Pauses>,
     pub(crate) schedules: Arc<Schedules>,
     /// `None` if the worker ignores control messages.
@@ -85,6 +87,7 @@ impl WorkerShared {
             settings,
             states,
             cancellations,
+            outages: health.outages.clone(),
             pauses,
             schedules,
             control,

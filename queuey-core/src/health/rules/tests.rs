@@ -16,6 +16,7 @@ fn well() -> HealthFacts {
         name,
         suspended: None,
         no_consumer: None,
+        outage: None,
         is_shard_blocked: false,
         settle_blocked: None,
         recent: RunCounts { succeeded: 100, failed: 2 },
@@ -25,6 +26,7 @@ fn well() -> HealthFacts {
         worker: Some(WorkerFacts {
             phase: Phase::Working { heartbeat_age: seconds(5), is_stopping: false },
             panicked: None,
+            outage: None,
             slots: SlotUsage { total: 4, full_for: None },
             queues: vec![queue("mails"), queue("orders")],
         }),

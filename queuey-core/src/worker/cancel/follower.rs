@@ -4,23 +4,22 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 use tracing::warn;
 
 use super::{state::Cancellations, subscription::Subscription};
 use crate::{
-    backend::{Backend, RetryPause},
+    backend::Backend,
     cancel::{CancelStreams, cancel_stream_names},
     cancellation::Cancellation,
     error::{Error, Result, format_error_chain},
     observe::{Observation, Observers},
+    worker::subscription::{Outages, Resubscribe, Topic},
 };
 
 /// Maximum time that `build()` waits for the declares.
 const DECLARE_TIMEOUT: Duration = Duration::from_secs(10);
-
-const RESUBSCRIBE_DELAY: RetryPause = RetryPause::new(Duration::from_millis(50), Duration::from_secs(2));
 
 /// Outage of a log without cancellations after which jobs start again.
 const MAX_UNUSED_OUTAGE: Duration = Duration::from_secs(10);
@@ -47,11 +46,13 @@ pub(crate) async fn spawn_follower(
     backend: &Arc<dyn Backend>,
     known: Option<&Arc<Cancellations>>,
     observers: &Observers,
+    outages: &Arc<Outages>,
     shutdown: &Cancellation,
 ) -> JoinSet<()> {
     let mut task = JoinSet::new();
     if let Some(known) = known {
-        task.spawn(follow(backend.clone(), known.clone(), observers.clone()));
+        let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&known.control_log)[0]);
+        task.spawn(follow(backend.clone(), known.clone(), observers.clone(), tries));
         tokio::select! {
             () = known.wait_for_lease() => {}
             () = shutdown.cancelled() => {}
@@ -63,37 +64,53 @@ pub(crate) async fn spawn_follower(
 }
 
 /// Resubscribes after each failure, until the backend is closed or has given up.
-async fn follow(backend: Arc<dyn Backend>, known: Arc<Cancellations>, observers: Observers) {
+async fn follow(
+    backend: Arc<dyn Backend>,
+    known: Arc<Cancellations>,
+    observers: Observers,
+    mut tries: Resubscribe,
+) {
     let Some(streams) = backend.cancel_streams() else { return };
-    let (control_log, mut delay, mut lost_at) = (known.control_log.as_str(), RESUBSCRIBE_DELAY, None);
-    loop {
-        let opening = async {
-            declare(&*streams, control_log).await?;
-            Subscription::open(&*backend, &*streams, &known).await
-        };
-        match opening.await {
-            Ok(subscription) => {
-                observers.tell(&Observation::CancelLog { is_readable: true });
-                let Err(error) = subscription.follow().await;
-                tracing::debug!(control_log, %error, "lost the subscription to the cancel log");
-                (delay, lost_at) = (RESUBSCRIBE_DELAY, Some(Instant::now()));
-            }
-            Err(Error::ShutDown | Error::GaveUp { .. }) => return,
-            Err(error) => {
-                let is_lasting =
-                    is_permanent(&error) || lost_at.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
-                // A program that has never cancelled a job must not depend on the log.
-                let jobs_wait = known.is_used() || !is_lasting;
-                if !jobs_wait {
-                    known.waive_lease();
-                }
-                let error = format_error_chain(&error);
-                warn!(control_log, error, jobs_wait, "cannot subscribe to the cancel log; retrying");
-            }
-        }
+    let mut lost_at = None;
+    while let Some(subscription) =
+        tries.next(|| open(&*backend, &*streams, &known, &observers, lost_at)).await
+    {
+        observers.tell(&Observation::CancelLog { is_readable: true });
+        let Err(error) = subscription.follow().await;
+        tracing::debug!(control_log = known.control_log, %error, "lost the subscription to the cancel log");
         observers.tell(&Observation::CancelLog { is_readable: false });
-        sleep(delay.next_pause()).await;
+        lost_at = Some(Instant::now());
     }
+}
+
+/// Subscribes to the log. Returns `None` if the backend is closed or has given up. After a lasting failure,
+/// waives the lease on a log without cancellations, because a program that never cancels must not depend on it.
+async fn open<'a>(
+    backend: &'a dyn Backend,
+    streams: &'a dyn CancelStreams,
+    known: &'a Cancellations,
+    observers: &Observers,
+    lost_at: Option<Instant>,
+) -> Result<Option<Subscription<'a>>> {
+    let opening = async {
+        declare(streams, &known.control_log).await?;
+        Subscription::open(backend, streams, known).await
+    };
+    let error = match opening.await {
+        Err(Error::ShutDown | Error::GaveUp { .. }) => return Ok(None),
+        Err(error) => error,
+        Ok(subscription) => return Ok(Some(subscription)),
+    };
+    let is_lasting = is_permanent(&error) || lost_at.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
+    if is_lasting && !known.is_used() && !known.has_lease() {
+        warn!(
+            control_log = known.control_log,
+            "jobs start without the cancel log, in which this worker has seen no cancellation"
+        );
+        known.waive_lease();
+    }
+    observers.tell(&Observation::CancelLog { is_readable: false });
+    Err(error)
 }
 
 async fn declare(streams: &dyn CancelStreams, control_log: &str) -> Result<()> {

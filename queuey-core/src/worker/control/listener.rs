@@ -13,19 +13,19 @@ use tokio::{sync::oneshot, task::JoinHandle};
 use tracing::{info, warn};
 
 use crate::{
-    backend::{Backend, RetryPause},
+    backend::Backend,
     clock,
     control::{Change, ControlState, Event, Member, Request},
     error::format_error_chain,
     pause::Pause,
-    worker::control::state::Control,
+    worker::{
+        control::state::Control,
+        subscription::{Outages, Resubscribe, Topic},
+    },
 };
 
 /// Maximum time that a starting worker waits to learn which queues are paused.
 const INITIAL_STATE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// First and longest delay before rejoining the control log.
-const REJOIN_DELAY: RetryPause = RetryPause::new(Duration::from_millis(50), Duration::from_secs(10));
 
 /// Interval between checks for the marker queues `{queue}.paused`.
 const MARKER_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -41,10 +41,17 @@ impl Drop for ListenerTask {
 
 /// Spawns the listener and waits for the initial state, so that no job of a paused queue starts. Stops
 /// waiting on shutdown or after [`INITIAL_STATE_TIMEOUT`].
-pub(crate) async fn spawn_listener(backend: &Arc<dyn Backend>, control: &Arc<Control>) -> ListenerTask {
+pub(crate) async fn spawn_listener(
+    backend: &Arc<dyn Backend>,
+    control: &Arc<Control>,
+    outages: &Arc<Outages>,
+) -> ListenerTask {
     let (ready, is_ready) = oneshot::channel();
     let task = ListenerTask(match &control.log.name {
-        Some(log) => tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), ready)),
+        Some(log) => {
+            let tries = Resubscribe::new(outages, Topic::ControlLog, log);
+            tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), tries, ready))
+        }
         None => tokio::spawn(poll_markers(backend.clone(), control.clone(), ready)),
     });
     tokio::select! {
@@ -61,33 +68,18 @@ async fn follow_log(
     backend: Arc<dyn Backend>,
     control: Arc<Control>,
     log: String,
+    mut tries: Resubscribe,
     ready: oneshot::Sender<()>,
 ) {
-    let (mut ready, mut state, mut delay) = (Some(ready), ControlState::default(), REJOIN_DELAY);
+    let (mut ready, mut state) = (Some(ready), ControlState::default());
     loop {
-        match Member::join(&*backend, &log, state.clone()).await {
-            Ok(member) => {
-                control.apply_shared_pauses(&state, member.state());
-                ready.take().map(|ready| ready.send(()));
-                delay = REJOIN_DELAY;
-                state = ControlListener {
-                    control: &control,
-                    member,
-                    pending_rate_limits: BTreeMap::new(),
-                    published_revision: 0,
-                }
-                .listen()
-                .await;
-            }
-            Err(error) => {
-                warn!(
-                    log,
-                    error = format_error_chain(&error),
-                    "cannot subscribe to the control log; retrying"
-                );
-            }
-        }
-        tokio::time::sleep(delay.next_pause()).await;
+        let member = tries.next(|| Member::join(&*backend, &log, state.clone())).await;
+        control.apply_shared_pauses(&state, member.state());
+        ready.take().map(|ready| ready.send(()));
+        let pending_rate_limits = BTreeMap::new();
+        state = ControlListener { control: &control, member, pending_rate_limits, published_revision: 0 }
+            .listen()
+            .await;
     }
 }
 

@@ -20,6 +20,7 @@ use crate::{
         queue_state::{QueueState, busy_slots, read_counters},
         settings::Settings,
         stats::Stats,
+        subscription::{Outages, Topic},
     },
 };
 
@@ -30,6 +31,7 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct HealthMonitor {
     pub(crate) liveness: Liveness,
     pub(crate) probe: BackendProbe,
+    pub(crate) outages: Arc<Outages>,
     pub(super) settings: Arc<Settings>,
     states: Arc<[QueueState]>,
     pauses: Arc<Pauses>,
@@ -56,6 +58,7 @@ impl HealthMonitor {
         Self {
             liveness: Liveness::new(),
             probe,
+            outages: Arc::default(),
             settings,
             states,
             pauses,
@@ -84,14 +87,21 @@ impl HealthMonitor {
                 && matches!(phase, Phase::Working { .. });
             let recent = runs_between(baseline, &stats, queue.name);
             let mut facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
-            if let Some(why) = queue.subscribe_error.borrow().clone().filter(|_| needs_consumer) {
-                facts.suspended.get_or_insert_with(|| (lasted(Problem::Suspended(queue.name)), why));
-            }
+            let shards = || self.outages.find(|topic, name| topic == Topic::Shards && name == queue.name);
+            facts.suspended = facts.suspended.or_else(shards).filter(|_| needs_consumer);
+            facts.outage = self.outages.find(|_, name| name == queue.name);
             facts.is_shard_blocked = queue.is_shard_blocked.load(Relaxed);
             QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
         });
         let panicked = self.liveness.last_panic(now);
-        WorkerFacts { phase, panicked, slots: SlotUsage { total, full_for }, queues: queues.collect() }
+        let outage = self.outages.find(|topic, _| matches!(topic, Topic::ControlLog | Topic::CancelLog));
+        WorkerFacts {
+            phase,
+            panicked,
+            outage,
+            slots: SlotUsage { total, full_for },
+            queues: queues.collect(),
+        }
     }
 
     fn phase(&self, now: Instant) -> Phase {
@@ -145,5 +155,14 @@ fn queue_facts(
     let settle_blocked = health.and_then(|health| find(Problem::SettleBlocked(name), &health.held_up));
     let has_no_consumer = health.is_some_and(|health| health.consuming.iter().all(|queue| queue != name));
     let no_consumer = has_no_consumer.then(|| lasted(Problem::NoConsumer(name)));
-    QueueFacts { name, suspended, no_consumer, settle_blocked, is_shard_blocked: false, recent, paused: None }
+    QueueFacts {
+        name,
+        suspended,
+        no_consumer,
+        settle_blocked,
+        outage: None,
+        is_shard_blocked: false,
+        recent,
+        paused: None,
+    }
 }

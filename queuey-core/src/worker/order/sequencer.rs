@@ -16,7 +16,7 @@ use futures_util::{
 };
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -27,21 +27,20 @@ use super::{
     session::Session,
 };
 use crate::{
-    backend::{Backend, Delivery, DeliveryStream, RetryPause, ShardMessage, ShardTransport},
+    backend::{Backend, Delivery, DeliveryStream, ShardMessage, ShardTransport},
     clock,
     error::{Result, format_error_chain},
     observe::Observation,
-    worker::{queue_state::QueueState, settings::ConsumedQueue, shared::WorkerShared},
+    worker::{
+        queue_state::QueueState,
+        settings::ConsumedQueue,
+        shared::WorkerShared,
+        subscription::{Resubscribe, Topic},
+    },
 };
 
 /// Interval of the checks for blocked shards and for reasons to resubscribe.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Pauses after a failed subscribe or a lost subscription.
-const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Duration::from_secs(5));
-
-/// Lifetime of a subscription after which the retry pause is reset.
-const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(10);
 
 /// Returns the jobs of a queue's shards, or `None` if the queue has no shards. The handover begins when
 /// `stop` fires or the stream is dropped.
@@ -107,30 +106,17 @@ impl Sequencer<'_> {
     /// Subscribes and passes on jobs until the stop. Errors are retried without a limit, because the consumer
     /// of the queue itself stops the worker if the backend fails permanently.
     async fn run(mut self) {
-        let (stop, mut pause) = (self.stop.clone(), RETRY_PAUSE);
-        while !stop.is_cancelled() {
-            self.session = self.subscribe().await;
-            let since = Instant::now();
-            let end = self.serve().await;
+        let (stop, transport, queue) = (self.stop.clone(), self.transport.clone(), self.queue);
+        let mut tries = Resubscribe::new(&self.shared.outages, Topic::Shards, queue.name);
+        let open = || Session::open(transport.clone(), queue);
+        while let Some(session) = stop.run_until_cancelled(tries.next(open)).await {
+            self.session = Some(session);
+            if self.serve().await == End::Leave {
+                tries.end_subscription();
+            }
             self.hand_over().await;
-            if since.elapsed() >= MIN_HEALTHY_UPTIME {
-                pause = RETRY_PAUSE;
-            }
-            if end == End::Lost {
-                stop.run_until_cancelled(sleep(pause.next_pause())).await;
-            }
         }
         self.set_blocked(false);
-    }
-
-    /// Subscribes, and records the result for health checks. Returns `None` after an error or a stop.
-    async fn subscribe(&mut self) -> Option<Session> {
-        let result = self.stop.run_until_cancelled(Session::open(self.transport.clone(), self.queue)).await?;
-        let error = result.as_ref().err().map(|error| format_error_chain(error));
-        if self.state.subscribe_error.send_replace(error.clone()) != error && error.is_some() {
-            warn!(queue = self.queue.name, error, "cannot subscribe to the shards; retrying");
-        }
-        result.ok()
     }
 
     /// Passes on jobs until the subscription must end.

@@ -16,13 +16,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
-    backend::{Backend, Delivery, DeliveryStream, RetryPause},
+    backend::{Backend, Delivery, DeliveryStream},
     error::{Error, Result, format_error_chain},
     worker::{
         order::{forward::forward_to_shards, sequencer::consume_shards},
         prefetch::{Prefetch, PrefetchPermit},
         receive::old_queue::consume_old_queue,
         shared::WorkerShared,
+        subscription::{Resubscribe, Topic},
     },
 };
 
@@ -40,9 +41,6 @@ const MAX_BATCH_PER_QUEUE: usize = 16;
 /// Maximum time that startup waits for one subscription. The worker then starts, and keeps trying to
 /// subscribe.
 const FIRST_SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Pauses before a failed subscribe is retried.
-const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// Consumers of all queues of a worker; cancelled on drop.
 pub(crate) struct Consumers {
@@ -184,7 +182,7 @@ async fn subscribe(
     reason: SubscribeReason,
 ) -> Result<DeliveryStream> {
     let (index, queue) = (queue, &shared.settings.queues[queue]);
-    let mut pause = RETRY_PAUSE;
+    let mut tries = Resubscribe::new(&shared.outages, Topic::Queue, queue.name);
     loop {
         let error = match backend.consume_until(&queue.config, Box::pin(stop.clone().cancelled_owned())).await
         {
@@ -201,16 +199,12 @@ async fn subscribe(
             }
             result => return Ok(forward_to_shards(&backend, &shared, index, result?)),
         };
-        tokio::time::sleep(pause.next_pause()).await;
+        tries.pause().await;
         let health = backend.health().await;
         if !health.connected && health.reconnecting.is_none() {
             return Err(error);
         }
-        warn!(
-            queue = queue.name,
-            error = format_error_chain(&error),
-            "cannot subscribe to the queue; retrying"
-        );
+        tries.record_failure(&error);
     }
 }
 

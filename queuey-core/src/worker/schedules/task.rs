@@ -10,7 +10,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::{
     BoxFuture,
-    backend::{Backend, RetryPause},
+    backend::Backend,
     cancellation::Cancellation,
     clock,
     envelope::Envelope,
@@ -20,12 +20,9 @@ use crate::{
     worker::{
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
+        subscription::{Outages, Resubscribe, Topic},
     },
 };
-
-/// First and longest delay before subscribing to the schedule queue again.
-const RESUBSCRIBE_DELAY: RetryPause = RetryPause::new(Duration::from_millis(50), MAX_RESUBSCRIBE_DELAY);
-const MAX_RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 
 /// Maximum time to wait for outstanding confirms before leaving the schedule queue.
 const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,10 +52,14 @@ const JOIN_TIMEOUT: Duration = Duration::from_millis(250);
 pub(crate) struct ScheduleTasks(JoinSet<()>);
 
 /// Spawns one task for each queue that has schedules.
-pub(crate) fn spawn_schedule_tasks(backend: &Arc<dyn Backend>, schedules: &Arc<Schedules>) -> ScheduleTasks {
+pub(crate) fn spawn_schedule_tasks(
+    backend: &Arc<dyn Backend>,
+    schedules: &Arc<Schedules>,
+    outages: &Arc<Outages>,
+) -> ScheduleTasks {
     let mut schedule_tasks = JoinSet::new();
     for index in 0..schedules.by_queue.len() {
-        schedule_tasks.spawn(run_for_queue(backend.clone(), schedules.clone(), index));
+        schedule_tasks.spawn(run_for_queue(backend.clone(), schedules.clone(), outages.clone(), index));
     }
     ScheduleTasks(schedule_tasks)
 }
@@ -73,36 +74,24 @@ impl ScheduleTasks {
 
 /// Runs the schedules of `by_queue[index]` until the shutdown. Resubscribes with backoff when the
 /// subscription ends.
-async fn run_for_queue(backend: Arc<dyn Backend>, schedules: Arc<Schedules>, index: usize) {
+async fn run_for_queue(
+    backend: Arc<dyn Backend>,
+    schedules: Arc<Schedules>,
+    outages: Arc<Outages>,
+    index: usize,
+) {
     let of_queue = &schedules.by_queue[index];
     let queue = &schedules.settings.queues[of_queue.queue];
-    let (mut carryover, mut delay) = (Carryover::default(), RESUBSCRIBE_DELAY);
-    while !schedules.shutdown.is_cancelled() {
-        let subscribed = tokio::select! {
-            subscribed = backend.take_seat(&queue.config) => subscribed,
+    let (mut carryover, mut tries) =
+        (Carryover::default(), Resubscribe::new(&outages, Topic::Schedules, queue.name));
+    loop {
+        let (subscription, notices) = tokio::select! {
+            biased;
             () = schedules.shutdown.cancelled() => return,
+            subscribed = tries.next(|| backend.take_seat(&queue.config)) => subscribed,
         };
-        match subscribed {
-            Ok((subscription, notices)) => {
-                let since = Instant::now();
-                let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*subscription, carryover);
-                carryover = task.run(notices).await;
-                if since.elapsed() > MAX_RESUBSCRIBE_DELAY {
-                    delay = RESUBSCRIBE_DELAY;
-                }
-            }
-            Err(error) => {
-                warn!(
-                    queue = queue.name,
-                    error = format_error_chain(&error),
-                    "cannot subscribe to the schedule queue; retrying"
-                );
-            }
-        }
-        tokio::select! {
-            () = tokio::time::sleep(delay.next_pause()) => {}
-            () = schedules.shutdown.cancelled() => {}
-        }
+        let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*subscription, carryover);
+        carryover = task.run(notices).await;
     }
 }
 

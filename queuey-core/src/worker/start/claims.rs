@@ -10,16 +10,14 @@ use uuid::Uuid;
 
 use crate::{
     backend::Backend,
-    permits::{
-        message::{KeyLimit, LEASE, Message, Reply, Request},
-        task::PermitTask,
-    },
+    permits::message::{KeyLimit, LEASE, Message, Reply, Request},
     rate::Rate,
     worker::{
         backlog::{queues::Entry, scheduler::Slot},
         delivery::Pending,
-        settings::Settings,
-        start::timer::Timer,
+        shared::WorkerShared,
+        start::{permit_task::PermitTask, timer::Timer},
+        subscription::{Resubscribe, Topic},
     },
 };
 
@@ -58,8 +56,8 @@ pub(super) struct QueueClaims {
 
 impl Claims {
     /// Spawns a task for each queue with a shared rate. The tasks are aborted on drop.
-    pub(super) fn connect(backend: &Arc<dyn Backend>, settings: &Settings) -> Self {
-        let mut claims = Claims::default();
+    pub(super) fn connect(backend: &Arc<dyn Backend>, shared: &WorkerShared) -> Self {
+        let (mut claims, settings) = (Claims::default(), &shared.settings);
         let (replies, receiver) = mpsc::channel(MAX_BUFFERED_MESSAGES * settings.queues.len().max(1));
         let queues = settings.queues.iter().enumerate();
         for (queue, consumed) in queues.filter(|(_, queue)| queue.needs_permits(&settings.registry)) {
@@ -71,9 +69,10 @@ impl Claims {
                 QueueClaims { rate, waiting: Vec::new(), in_flight: None, timeouts: 0, messages },
             );
             let task = PermitTask { queue, messages: outbox, replies: replies.clone() };
+            let tries = Resubscribe::new(&shared.outages, Topic::Permits, consumed.name);
             claims.tasks.spawn(async move {
                 if let Some(transport) = backend.permit_transport() {
-                    task.run(transport, &config).await;
+                    task.run(transport, &config, tries).await;
                 }
             });
         }

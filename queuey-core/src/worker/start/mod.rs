@@ -5,6 +5,7 @@ pub(crate) mod decide;
 mod unhandled;
 pub(crate) mod skip;
 mod timer;
+mod permit_task;
 mod claims;
 mod rates;
 pub(crate) mod batches;

@@ -52,7 +52,7 @@ impl Rates {
             Some(RateLimiter::with_burst(rate, Instant::now()))
         };
         let limiters = shared.settings.queues.iter().map(limiter).collect();
-        Rates { limiters, claims: Claims::connect(backend, &shared.settings), shared }
+        Rates { limiters, claims: Claims::connect(backend, &shared), shared }
     }
 
     /// Counts a start against the queue's own rate, and blocks the queue if that rate is used up.

@@ -7,55 +7,43 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
 };
-use tracing::{debug, warn};
+use tracing::debug;
 use uuid::Uuid;
 
-use super::{
-    leader::Leader,
-    ledger::Now,
-    message::{Message, Reply, encode},
-    transport::{Incoming, Outgoing, PermitTransport, Subscription},
-};
 use crate::{
     clock,
-    error::{Error, format_error_chain},
+    permits::{
+        Incoming, Outgoing, PermitTransport, Subscription,
+        leader::Leader,
+        ledger::Now,
+        message::{Message, Reply, encode},
+    },
     queue::QueueConfig,
+    worker::subscription::Resubscribe,
 };
-
-/// Pause before each new subscription.
-const RESUBSCRIBE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Interval at which the leader forgets expired permits.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The task's ends of its channels to the executor.
-pub(crate) struct PermitTask {
+/// The task's ends of its channels to the starter.
+pub(super) struct PermitTask {
     /// Index of the queue in the worker, which accompanies each reply.
-    pub(crate) queue: usize,
-    pub(crate) messages: mpsc::Receiver<Message>,
-    pub(crate) replies: mpsc::Sender<(usize, Reply)>,
+    pub(super) queue: usize,
+    pub(super) messages: mpsc::Receiver<Message>,
+    pub(super) replies: mpsc::Sender<(usize, Reply)>,
 }
 
 impl PermitTask {
-    /// Keeps a subscription until the backend is closed.
-    pub(crate) async fn run(mut self, transport: &dyn PermitTransport, config: &QueueConfig) {
-        let mut has_warned = false;
+    /// Keeps a subscription until the task is aborted.
+    pub(super) async fn run(
+        mut self,
+        transport: &dyn PermitTransport,
+        config: &QueueConfig,
+        mut tries: Resubscribe,
+    ) {
         loop {
-            match transport.join_permits(config).await {
-                Ok(subscription) => {
-                    has_warned = false;
-                    self.serve(subscription).await;
-                    debug!(queue = config.name, "lost the subscription to the permit queue");
-                }
-                Err(Error::ShutDown) => return,
-                Err(_) if has_warned => {}
-                Err(error) => {
-                    has_warned = true;
-                    let error = format_error_chain(&error);
-                    warn!(queue = config.name, error, "cannot subscribe to the permit queue; retrying");
-                }
-            }
-            sleep(RESUBSCRIBE_PAUSE).await;
+            self.serve(tries.next(|| transport.join_permits(config)).await).await;
+            debug!(queue = config.name, "lost the subscription to the permit queue");
         }
     }
 

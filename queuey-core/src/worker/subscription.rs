@@ -1,0 +1,139 @@
+//! The rule for staying subscribed: one backoff with jitter, one warning per outage, and one status for health.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use crate::{
+    backend::RetryPause,
+    error::{Error, Result, format_error_chain},
+};
+
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+
+/// Kind of queue or stream that a worker subscribes to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Topic {
+    Queue,
+    OldQueue,
+    Shards,
+    Schedules,
+    Permits,
+    ControlLog,
+    CancelLog,
+}
+
+impl Topic {
+    /// Returns the topic's name in logs, and its longest pause. The pause is short if waiting jobs depend on
+    /// the subscription, and long if the topic may be missing for good.
+    fn name_and_max_pause(self) -> (&'static str, Duration) {
+        let (name, seconds) = match self {
+            Topic::Queue => ("queue", 5),
+            Topic::OldQueue => ("old queue", 30),
+            Topic::Shards => ("shards", 5),
+            Topic::Schedules => ("schedule queue", 5),
+            Topic::Permits => ("permit queue", 1),
+            Topic::ControlLog => ("control log", 10),
+            Topic::CancelLog => ("cancel log", 2),
+        };
+        (name, Duration::from_secs(seconds))
+    }
+}
+
+/// The subscriptions of a worker that fail, by topic and by the name of their queue or log.
+#[derive(Default)]
+pub(crate) struct Outages(Mutex<BTreeMap<(Topic, String), (Instant, String)>>);
+
+impl Outages {
+    /// Returns the duration and a description of the first outage that `selects` accepts, if any.
+    pub(crate) fn find(&self, selects: impl Fn(Topic, &str) -> bool) -> Option<(Duration, String)> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let ((topic, _), (since, error)) = all.iter().find(|((topic, name), _)| selects(*topic, name))?;
+        Some((since.elapsed(), format!("cannot subscribe to the {}: {error}", topic.name_and_max_pause().0)))
+    }
+}
+
+/// The tries to keep one subscription. Dropping the value ends its outage.
+pub(crate) struct Resubscribe {
+    outages: Arc<Outages>,
+    key: (Topic, String),
+    pause: RetryPause,
+    /// Time of the last subscribe that succeeded. `None` if the next try needs no pause.
+    subscribed_at: Option<Instant>,
+    /// Time of the first failure since then. `None` outside an outage.
+    failed_at: Option<Instant>,
+}
+
+impl Resubscribe {
+    pub(crate) fn new(outages: &Arc<Outages>, topic: Topic, name: &str) -> Self {
+        let (key, pause) =
+            ((topic, name.to_owned()), RetryPause::new(FIRST_PAUSE, topic.name_and_max_pause().1));
+        Resubscribe { outages: outages.clone(), key, pause, subscribed_at: None, failed_at: None }
+    }
+
+    /// Calls `open` until it succeeds. The pauses keep growing if the previous subscription was short-lived.
+    pub(crate) async fn next<T, F: Future<Output = Result<T>>>(&mut self, mut open: impl FnMut() -> F) -> T {
+        let topic = self.key.0.name_and_max_pause().0;
+        if self.subscribed_at.is_some() {
+            self.end_subscription();
+            self.pause().await;
+        }
+        loop {
+            match open().await {
+                Ok(subscription) => {
+                    if self.end_outage() {
+                        info!(queue = self.key.1, "subscribed to the {topic} again");
+                    }
+                    self.subscribed_at = Some(Instant::now());
+                    return subscription;
+                }
+                Err(error) => self.record_failure(&error),
+            }
+            self.pause().await;
+        }
+    }
+
+    /// Records the end of the subscription, so that the next try begins at once. Resets the backoff if the
+    /// subscription has outlasted the longest pause.
+    pub(crate) fn end_subscription(&mut self) {
+        let max_pause = self.key.0.name_and_max_pause().1;
+        if self.subscribed_at.take().is_some_and(|since| since.elapsed() >= max_pause) {
+            self.pause = RetryPause::new(FIRST_PAUSE, max_pause);
+        }
+    }
+
+    /// Begins or updates the outage. Logs its beginning, unless the application has closed the backend.
+    pub(crate) fn record_failure(&mut self, error: &Error) {
+        let (topic, text) = (self.key.0.name_and_max_pause().0, format_error_chain(error));
+        if self.failed_at.is_none() && !matches!(error, Error::ShutDown) {
+            warn!(queue = self.key.1, error = text, "cannot subscribe to the {topic}; retrying");
+        }
+        let outage = (*self.failed_at.get_or_insert_with(Instant::now), text);
+        self.outages.0.lock().unwrap_or_else(PoisonError::into_inner).insert(self.key.clone(), outage);
+    }
+
+    /// Waits for a random time between a half and the whole of the next pause, so that workers spread out.
+    pub(crate) async fn pause(&mut self) {
+        sleep(self.pause.next_pause().mul_f64(1.0 - fastrand::f64() / 2.0)).await;
+    }
+
+    /// Returns `true` if there was an outage.
+    fn end_outage(&mut self) -> bool {
+        let had_failed = self.failed_at.take().is_some();
+        if had_failed {
+            self.outages.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
+        }
+        had_failed
+    }
+}
+
+impl Drop for Resubscribe {
+    fn drop(&mut self) {
+        self.end_outage();
+    }
+}
