@@ -52,6 +52,14 @@ groups:
         annotations:
           summary: 'Jobs wait on {{ $labels.queue }}, and no worker consumes it'
           runbook: docs/alerts.md#queueynobodyconsumes
+      # A slow rate stalls its queue by design.
+      - alert: QueueyQueueStalled
+        expr: max by (instance, queue, reason) (queuey_queue_stalled{reason!="rate"}) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has jobs of {{ $labels.queue }} and starts none: {{ $labels.reason }}'
+          runbook: docs/alerts.md#queueyqueuestalled
       - alert: QueueySettlementsFail
         expr: sum by (queue, reason) ((queuey_settle_failures_total unless last_over_time(queuey_settle_failures_total[1d] offset 10m)) or increase(queuey_settle_failures_total[10m])) > 10
         labels: { severity: warning }

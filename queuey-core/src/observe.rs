@@ -24,11 +24,13 @@ use crate::{envelope::Envelope, error::Error};
 
 mod outcome;
 mod connection;
+mod stall;
 mod observers;
 
 pub use connection::{ConnectionState, HoldLease, Role};
 pub use observers::Observers;
 pub use outcome::{Failure, JobOutcome, QuestionOutcome};
+pub use stall::StallReason;
 
 /// A receiver of events, for metrics, audit logs or tests.
 ///
@@ -268,6 +270,16 @@ pub enum Observation<'a> {
         queue: &'a str,
         /// True if at least one shard is now blocked.
         is_blocked: bool,
+    },
+    /// A queue has had jobs and started none for five seconds, or that stall has ended or changed its reason.
+    #[non_exhaustive]
+    Stalled {
+        /// The queue.
+        queue: &'a str,
+        /// The reason that has begun or ceased to apply.
+        reason: StallReason,
+        /// True if the reason now applies.
+        is_stalled: bool,
     },
 }
 

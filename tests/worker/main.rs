@@ -28,6 +28,7 @@ mod rates;
 mod recurring;
 mod requeues;
 mod skips;
+mod stalls;
 mod subscribing;
 mod suspects;
 mod unknown_jobs;

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use self::Severity::{Degraded, NotLive, NotReady};
 use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
-use crate::duration::format_short;
+use crate::{duration::format_short, observe::StallReason};
 
 /// Heartbeat age at which liveness fails. Even an idle main loop updates its heartbeat every few seconds.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
@@ -105,6 +105,8 @@ pub(crate) struct QueueFacts {
     pub(crate) no_consumer: Option<Duration>,
     /// Duration and reason, if deliveries can't be settled.
     pub(crate) settle_blocked: Option<(Duration, String)>,
+    /// Duration and reason, if the queue has jobs and starts none.
+    pub(crate) stall: Option<(Duration, StallReason)>,
     /// Duration and reason, if the worker can't subscribe to a companion, such as the schedule queue.
     pub(crate) outage: Option<(Duration, String)>,
     /// True if waiting jobs fill the prefetch of a shard.
@@ -238,10 +240,13 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         unready_after(NO_CONSUMER_GRACE, since, "it has no consumer")
     } else if let Some((since, why)) = &facts.settle_blocked {
         problem(Degraded, *since, format!("its deliveries can't be settled: {why}"))
+    } else if let Some((since, reason)) = facts.stall {
+        let cause = facts.outage.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
+        problem(Degraded, since, format!("no job starts: {}{cause}", reason.label_and_detail().1))
     } else if let Some((since, why)) = &facts.outage {
         problem(Degraded, *since, why)
     } else if facts.is_shard_blocked {
-        Finding(Degraded, None, "waiting keys fill the prefetch of a shard and block its other keys".into())
+        Finding(Degraded, None, StallReason::Shard.label_and_detail().1.into())
     } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
         Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
     } else {

@@ -131,6 +131,9 @@ table! { |has_handler|
     ShardBlocked = "queuey_shard_blocked", Flag, [], "1 if waiting jobs fill the prefetch of a shard, otherwise 0" {
         ShardBlocked { is_blocked, .. } => is_blocked, [];
     }
+    Stalled = "queuey_queue_stalled", Flag, ["reason"], "1 if the queue has jobs and starts none, otherwise 0" {
+        Stalled { reason, is_stalled, .. } => is_stalled, [reason.as_str()];
+    }
     RateLimited = "queuey_rate_limited_total", Count("{wait}"), ["reason"],
     "Waits for a rate that all workers share" {
         RateLimited { reason, .. } => 1, [reason];

@@ -6,7 +6,7 @@
 
 use std::{fmt, future::Future, marker::PhantomData, sync::Arc};
 
-use tokio::time::Instant;
+use tokio::{task::JoinSet, time::Instant};
 use tracing::info;
 
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
     backend::Backend,
     error::{Error, Result},
     job::{Job, SameSet},
-    observe::Observation,
+    observe::{Observation, StallReason},
     queue::QueueSet,
     retry::RetryPolicy,
     worker::{
@@ -37,6 +37,7 @@ mod panic;
 mod report;
 mod stats;
 mod cancel;
+mod waits;
 mod queue_state;
 mod subscription;
 mod handlers;
@@ -238,10 +239,7 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
         Some(control) => Some(spawn_listener(backend, control, &shared.outages).await),
         None => None,
     };
-    let cancellations = shared.cancellations.as_ref();
-    let _follower =
-        spawn_follower(backend, cancellations, &shared.settings.observers, &shared.outages, &shared.shutdown)
-            .await;
+    let _follower = follow_cancel_log(backend, shared).await;
     let mut reconciler = PauseReconciler::begin(shared.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
@@ -262,6 +260,13 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     let report = drain(&**backend, shared, consumers, executor).await;
     schedule_tasks.join().await;
     (stopped, report)
+}
+
+/// Spawns the task that follows the cancel log, and waits for its first read. All queues wait meanwhile.
+async fn follow_cancel_log(backend: &Arc<dyn Backend>, shared: &WorkerShared) -> Option<JoinSet<()>> {
+    let WorkerShared { settings, states, cancellations, outages, shutdown, .. } = shared;
+    let _waits = Vec::from_iter(states.iter().map(|state| state.waits.begin(StallReason::CancelLog)));
+    Some(spawn_follower(backend, cancellations.as_ref()?, &settings.observers, outages, shutdown).await)
 }
 
 /// Runs jobs until the shutdown begins or a consumer ends.

@@ -1,16 +1,28 @@
 //! The state of a consumed queue that outlives its subscriptions.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+};
 
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
-use crate::worker::stats::{Counters, Stats, snapshot};
+use crate::{
+    observe::StallReason,
+    worker::{
+        stats::{Counters, Stats, snapshot},
+        waits::Waits,
+    },
+};
 
 /// Counters and flags of one queue in a worker.
 #[derive(Default)]
 pub(crate) struct QueueState {
     pub(crate) name: &'static str,
     pub(crate) counters: Counters,
+    pub(crate) waits: Arc<Waits>,
+    /// Start and reason of the queue's stall. `None` unless the health task has reported one.
+    pub(crate) stall: watch::Sender<Option<(Instant, StallReason)>>,
     /// Number of jobs in the backlog. Zero unless the queue has a batch handler.
     pub(crate) waiting_for_batches: AtomicU64,
     /// Number of running jobs beyond the first job of each batch.

@@ -149,7 +149,7 @@ impl Counters {
         }
     }
 
-    fn read(&self) -> Counts {
+    pub(crate) fn read(&self) -> Counts {
         // Read before `started`, so that the difference is never below zero.
         let ended = self.ended.load(Relaxed);
         let started = self.started.load(Relaxed);

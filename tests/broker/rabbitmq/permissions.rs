@@ -221,3 +221,30 @@ async fn the_connection_for_a_shared_rate_gets_new_passwords_as_well() {
     let _subscription = backend.permit_transport().unwrap().join_permits(&work).await.unwrap();
     eventually("the password is renewed", async || *calls.lock().unwrap() == 4).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_and_a_metric_name_a_permit_queue_that_the_worker_may_not_read() {
+    queue_set!(Limited { Work: |queue| queuey_tests::shared_rate(queue, "10/s") });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Limited::Work, name = "call")]
+    struct Call;
+    let Some(node) = Node::start().await else { return };
+    queuey_tests::Scraped::begin();
+    let url = user(&node, "unpermitted", [".*", ".*", r"^(?!.*rate-permits)"]).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let builder = Worker::<Limited>::builder(backend.clone()).observer(queuey::metrics::Metrics::new());
+    let worker = Running::start(builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(())))).await;
+    Producer::<Limited>::new(backend).await.unwrap().enqueue(&Call).await.unwrap();
+    let detail = || worker.handle.health().checks.pop().unwrap().detail;
+    let stalled = || {
+        let labels = [Limited::Work.name(), r#"reason="permits""#];
+        queuey_tests::Scraped::now().sum("queuey_queue_stalled", &labels)
+    };
+    eventually("the stall is reported", async || stalled() == 1.0).await;
+    assert!(detail().starts_with("no job starts") && detail().contains("rate-permits"), "{}", detail());
+    assert!(worker.handle.health().ready);
+    node.ctl(&["set_permissions", "unpermitted", ".*", ".*", ".*"]).await;
+    worker.until_ended(1).await;
+    eventually("the stall has ended", async || stalled() == 0.0 && detail().is_empty()).await;
+    worker.stop().await;
+}

@@ -16,6 +16,7 @@ fn well() -> HealthFacts {
         name,
         suspended: None,
         no_consumer: None,
+        stall: None,
         outage: None,
         is_shard_blocked: false,
         settle_blocked: None,

@@ -33,8 +33,13 @@ impl Blocks {
         }
     }
 
-    pub(crate) fn contains(&self, queue: usize) -> bool {
-        self.by_queue.contains_key(&queue)
+    pub(crate) fn get(&self, queue: usize) -> Option<Block> {
+        self.by_queue.get(&queue).copied()
+    }
+
+    /// Returns the indexes of the blocked queues.
+    pub(crate) fn queues(&self) -> impl Iterator<Item = usize> {
+        self.by_queue.keys().copied()
     }
 
     /// Removes `block` from all queues.

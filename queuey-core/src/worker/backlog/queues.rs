@@ -213,7 +213,7 @@ impl<T> Backlog<T> {
 
     /// Returns `false` while the queue is paused or blocked.
     fn can_start(&self, queue: usize) -> bool {
-        !self.is_paused(queue) && !self.blocks.contains(queue)
+        !self.is_paused(queue) && self.blocks.get(queue).is_none()
     }
 
     /// Removes and returns the suspects that `selects` accepts, in order of arrival.

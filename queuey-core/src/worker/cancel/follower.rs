@@ -44,21 +44,19 @@ pub(crate) async fn prepare_cancellations(
 /// aborts the task.
 pub(crate) async fn spawn_follower(
     backend: &Arc<dyn Backend>,
-    known: Option<&Arc<Cancellations>>,
+    known: &Arc<Cancellations>,
     observers: &Observers,
     outages: &Arc<Outages>,
     shutdown: &Cancellation,
 ) -> JoinSet<()> {
     let mut task = JoinSet::new();
-    if let Some(known) = known {
-        let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&known.control_log)[0]);
-        task.spawn(follow(backend.clone(), known.clone(), observers.clone(), tries));
-        tokio::select! {
-            () = known.wait_for_lease() => {}
-            () = shutdown.cancelled() => {}
-            // The backend is closed, which the worker finds out when it subscribes to its queues.
-            _ = task.join_next() => {}
-        }
+    let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&known.control_log)[0]);
+    task.spawn(follow(backend.clone(), known.clone(), observers.clone(), tries));
+    tokio::select! {
+        () = known.wait_for_lease() => {}
+        () = shutdown.cancelled() => {}
+        // The backend is closed, which the worker finds out when it subscribes to its queues.
+        _ = task.join_next() => {}
     }
     task
 }

@@ -15,14 +15,14 @@ use std::{
 
 use tokio::{
     task::{JoinSet, spawn_blocking},
-    time::{Sleep, sleep},
+    time::{Instant, Sleep, sleep},
 };
 use tracing::error;
 
 use crate::{
     clock,
     health::ExitReason,
-    worker::health::{liveness::RunStage, monitor::HealthMonitor},
+    worker::health::{liveness::RunStage, monitor::HealthMonitor, stalls::Stalls},
 };
 
 /// Interval at which an idle main loop wakes up, and at which the heartbeat file is touched.
@@ -77,8 +77,10 @@ pub(crate) fn next_heartbeat() -> Sleep {
 
 /// Checks the health regularly, so that the start of each condition is known even if probes are rare.
 async fn poll_health(monitor: Arc<HealthMonitor>) {
+    let mut stalls = Stalls::new(monitor.clone());
     loop {
         monitor.liveness.record_runtime_progress();
+        stalls.poll(Instant::now());
         monitor.check();
         sleep(clock::scale_for_paused_clock(HEALTH_POLL_INTERVAL)).await;
     }

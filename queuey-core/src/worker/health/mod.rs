@@ -2,4 +2,5 @@
 
 pub(crate) mod liveness;
 pub(crate) mod monitor;
+mod stalls;
 pub(crate) mod heartbeat;

@@ -33,9 +33,9 @@ pub(crate) struct HealthMonitor {
     pub(crate) probe: BackendProbe,
     pub(crate) outages: Arc<Outages>,
     pub(super) settings: Arc<Settings>,
-    states: Arc<[QueueState]>,
-    pauses: Arc<Pauses>,
-    shutdown: Arc<Cancellation>,
+    pub(super) states: Arc<[QueueState]>,
+    pub(super) pauses: Arc<Pauses>,
+    pub(super) shutdown: Arc<Cancellation>,
     snapshots: Mutex<Snapshots>,
 }
 
@@ -81,17 +81,34 @@ impl HealthMonitor {
         let (phase, total) = (self.phase(now), self.settings.concurrency);
         let full_for =
             (busy_slots(&self.states, stats.in_flight) >= total as u64).then(|| lasted(Problem::SlotsFull));
-        let queues = self.states.iter().zip(self.pauses.current()).map(|(queue, pause)| {
-            let needs_consumer = pause.is_none()
-                && !queue.is_suspended.load(Relaxed)
-                && matches!(phase, Phase::Working { .. });
-            let recent = runs_between(baseline, &stats, queue.name);
-            let mut facts = queue_facts(queue.name, recent, health.filter(|_| needs_consumer), lasted);
-            let shards = || self.outages.find(|topic, name| topic == Topic::Shards && name == queue.name);
-            facts.suspended = facts.suspended.or_else(shards).filter(|_| needs_consumer);
-            facts.outage = self.outages.find(|_, name| name == queue.name);
-            facts.is_shard_blocked = queue.is_shard_blocked.load(Relaxed);
-            QueueFacts { paused: pause.map(|pause| pause.told(clock::now_ms())), ..facts }
+        let queues = self.states.iter().zip(self.pauses.current()).map(|(state, pause)| {
+            let (name, is_working) = (state.name, matches!(phase, Phase::Working { .. }));
+            let needs_consumer = is_working && pause.is_none() && !state.is_suspended.load(Relaxed);
+            let health = health.filter(|_| needs_consumer);
+            let mut find = |problem, reasons: &[(String, String)]| {
+                reasons.iter().find(|(queue, _)| queue == name).map(|(_, why)| (lasted(problem), why.clone()))
+            };
+            let shards = || {
+                self.outages.find(|topic, queue| needs_consumer && topic == Topic::Shards && queue == name)
+            };
+            QueueFacts {
+                name,
+                suspended: health
+                    .and_then(|health| find(Problem::Suspended(name), &health.suspended))
+                    .or_else(shards),
+                settle_blocked: health.and_then(|health| find(Problem::SettleBlocked(name), &health.held_up)),
+                no_consumer: health
+                    .is_some_and(|health| health.consuming.iter().all(|queue| queue != name))
+                    .then(|| lasted(Problem::NoConsumer(name))),
+                stall: state
+                    .stall
+                    .borrow()
+                    .map(|(since, reason)| (now.saturating_duration_since(since), reason)),
+                outage: self.outages.find(|_, queue| queue == name),
+                is_shard_blocked: state.is_shard_blocked.load(Relaxed),
+                recent: runs_between(baseline, &stats, name),
+                paused: pause.map(|pause| pause.told(clock::now_ms())),
+            }
         });
         let panicked = self.liveness.last_panic(now);
         let outage = self.outages.find(|topic, _| matches!(topic, Topic::ControlLog | Topic::CancelLog));
@@ -138,31 +155,5 @@ fn runs_between(earlier: &Stats, later: &Stats, queue: &str) -> RunCounts {
     RunCounts {
         succeeded: (later.succeeded + later.discarded) - (earlier.succeeded + earlier.discarded),
         failed: (later.retried + later.dead_total()) - (earlier.retried + earlier.dead_total()),
-    }
-}
-
-/// Returns the facts of an unpaused queue. If `health` is `None`, the facts contain only the recent runs.
-fn queue_facts(
-    name: &'static str,
-    recent: RunCounts,
-    health: Option<&Health>,
-    lasted: Lasted<'_>,
-) -> QueueFacts {
-    let mut find = |problem, reasons: &[(String, String)]| {
-        reasons.iter().find(|(queue, _)| queue == name).map(|(_, why)| (lasted(problem), why.clone()))
-    };
-    let suspended = health.and_then(|health| find(Problem::Suspended(name), &health.suspended));
-    let settle_blocked = health.and_then(|health| find(Problem::SettleBlocked(name), &health.held_up));
-    let has_no_consumer = health.is_some_and(|health| health.consuming.iter().all(|queue| queue != name));
-    let no_consumer = has_no_consumer.then(|| lasted(Problem::NoConsumer(name)));
-    QueueFacts {
-        name,
-        suspended,
-        no_consumer,
-        settle_blocked,
-        outage: None,
-        is_shard_blocked: false,
-        recent,
-        paused: None,
     }
 }

@@ -30,12 +30,13 @@ use crate::{
     backend::{Backend, Delivery, DeliveryStream, ShardMessage, ShardTransport},
     clock,
     error::{Result, format_error_chain},
-    observe::Observation,
+    observe::{Observation, StallReason},
     worker::{
         queue_state::QueueState,
         settings::ConsumedQueue,
         shared::WorkerShared,
         subscription::{Resubscribe, Topic},
+        waits::Wait,
     },
 };
 
@@ -67,6 +68,7 @@ pub(crate) fn consume_shards(
             output,
             completions,
             lanes,
+            wait: None,
             session: None,
         }
         .run()
@@ -90,6 +92,8 @@ struct Sequencer<'a> {
     /// Channel with at most one message for each active job.
     completions: (mpsc::UnboundedSender<Completion>, mpsc::UnboundedReceiver<Completion>),
     lanes: Lanes<ShardJob>,
+    /// `None` unless a shard is blocked.
+    wait: Option<Wait>,
     /// `None` between subscriptions. The field is last, because deliveries must be dropped first.
     session: Option<Session>,
 }
@@ -193,8 +197,9 @@ impl Sequencer<'_> {
         }
     }
 
-    fn set_blocked(&self, is_blocked: bool) {
+    fn set_blocked(&mut self, is_blocked: bool) {
         if self.state.is_shard_blocked.swap(is_blocked, Relaxed) != is_blocked {
+            self.wait = is_blocked.then(|| self.state.waits.begin(StallReason::Shard));
             self.queue.notify(&Observation::ShardBlocked { queue: self.queue.name, is_blocked });
         }
     }

@@ -20,8 +20,8 @@ use crate::{
     clock,
     context::JobContext,
     job_error::{JobError, JobErrorKind, JobResult},
-    layer::Next,
-    observe::{Failure, Observation, Subject},
+    layer::{HandlerCall, Next},
+    observe::{Failure, Observation, StallReason, Subject},
     retry::RetryPolicy,
     worker::{
         backlog::redelivery::redelivery_count,
@@ -31,6 +31,7 @@ use crate::{
         panic::{catch_panic, panic_message},
         settle::{context::DeliveryContext, judge::Outcome},
         shared::WorkerShared,
+        waits::Wait,
     },
 };
 
@@ -102,17 +103,23 @@ fn prepare(
     ctx.redeliveries = redelivery_count(delivery);
     let layers = &context.shared.settings.layers;
     ctx.payload = (!layers.is_empty()).then(|| envelope.payload.get().into());
-    if registered.batch.is_some() {
-        let permit = in_flight.batch_permit().take();
-        if let Some(permit) = permit {
-            return Next::new(layers.clone(), Box::new(move |ctx| Box::pin(permit.join(job, ctx)))).run(ctx);
-        }
+    let permit = registered.batch.as_ref().and_then(|_| in_flight.batch_permit().take());
+    if registered.batch.is_some() && permit.is_none() {
         context.notify(&Observation::BatchStarted { job: context.job, size: 1 });
     }
-    match registered.timeout {
-        None if layers.is_empty() => job.run(ctx),
-        timeout => Next::new(layers.clone(), Box::new(move |ctx| run_handler(job, ctx, timeout))).run(ctx),
+    let timeout = registered.timeout;
+    if layers.is_empty() && timeout.is_none() && permit.is_none() {
+        return job.run(ctx);
     }
+    let wait = (!layers.is_empty()).then(|| context.state.waits.begin(StallReason::Layer));
+    let call: HandlerCall = Box::new(move |ctx| {
+        wait.into_iter().for_each(Wait::pass);
+        match permit {
+            Some(permit) => Box::pin(permit.join(job, ctx)),
+            None => run_handler(job, ctx, timeout),
+        }
+    });
+    Next::new(layers.clone(), call).run(ctx)
 }
 
 /// Runs the handler with its timeout, and turns a panic into an error that the layers can see.

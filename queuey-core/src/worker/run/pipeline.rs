@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::{
     job_error::JobErrorKind,
-    observe::JobOutcome,
+    observe::{JobOutcome, StallReason},
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight, IsolationGate},
@@ -168,6 +168,7 @@ impl Pipeline {
     async fn wait(&self, job: Execution) -> Option<Execution> {
         let (shared, lost) = (&*self.shared, job.delivery.lost());
         let known = shared.cancellations.as_ref();
+        let _wait = shared.states[job.queue].waits.begin(StallReason::CancelLog);
         tokio::select! {
             biased;
             () = shared.shutdown.cancelled() => return Some(job),

@@ -49,8 +49,8 @@ pub(super) struct QueueClaims {
     pub(super) waiting: Vec<Claim>,
     /// Id of the request in flight, and the end of its lease.
     pub(super) in_flight: Option<(Uuid, Instant)>,
-    /// Number of consecutive requests without a reply in time.
-    pub(super) timeouts: u32,
+    /// True if the last request got no reply in time.
+    pub(super) has_timed_out: bool,
     messages: mpsc::Sender<Message>,
 }
 
@@ -66,7 +66,7 @@ impl Claims {
                 (backend.clone(), consumed.config.clone(), consumed.config.shared_rate());
             claims.queues.insert(
                 queue,
-                QueueClaims { rate, waiting: Vec::new(), in_flight: None, timeouts: 0, messages },
+                QueueClaims { rate, waiting: Vec::new(), in_flight: None, has_timed_out: false, messages },
             );
             let task = PermitTask { queue, messages: outbox, replies: replies.clone() };
             let tries = Resubscribe::new(&shared.outages, Topic::Permits, consumed.name);
@@ -83,7 +83,7 @@ impl Claims {
     /// Requests permits for the waiting claims. After a timeout, makes empty requests until a leader replies.
     pub(super) fn request(&mut self, now: Instant) {
         for queue in self.queues.values_mut() {
-            if queue.in_flight.is_none() && (queue.timeouts > 0 || !queue.waiting.is_empty()) {
+            if queue.in_flight.is_none() && (queue.has_timed_out || !queue.waiting.is_empty()) {
                 let (id, jobs) = (Uuid::now_v7(), queue.waiting.iter().map(|claim| claim.limit).collect());
                 queue.in_flight = Some((id, now + LEASE));
                 queue.publish(Message::Request(Request { id, rate: queue.rate, jobs }));

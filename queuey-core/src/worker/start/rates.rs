@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 use crate::{
     backend::Backend,
@@ -32,9 +31,6 @@ use crate::{
 
 /// Maximum number of claims of one queue.
 const MAX_CLAIMS: usize = 1_000;
-
-/// Number of consecutive timeouts that causes a warning. A change of leader causes fewer.
-const TIMEOUTS_BEFORE_WARNING: u32 = 10;
 
 /// Limiters and claims of all queues.
 pub(super) struct Rates {
@@ -148,20 +144,10 @@ impl Rates {
         answered
     }
 
-    /// Ends the request in flight, and takes the queue's claims. Logs the start and the end of an outage.
+    /// Ends the request in flight, and takes the queue's claims.
     fn end_request(&mut self, queue: usize, has_timed_out: bool) -> Vec<Claim> {
         let claims = self.claims.queues.get_mut(&queue).expect("the queue has made a request");
-        let queue = self.shared.settings.queues[queue].name;
-        let timeouts = if has_timed_out { claims.timeouts.saturating_add(1) } else { 0 };
-        if timeouts == TIMEOUTS_BEFORE_WARNING {
-            warn!(
-                queue,
-                "no leader grants permits, so the queue starts no jobs; check the broker for alarms"
-            );
-        } else if timeouts == 0 && claims.timeouts >= TIMEOUTS_BEFORE_WARNING {
-            info!(queue, "a leader grants permits again");
-        }
-        (claims.in_flight, claims.timeouts) = (None, timeouts);
+        (claims.in_flight, claims.has_timed_out) = (None, has_timed_out);
         std::mem::take(&mut claims.waiting)
     }
 

@@ -1,7 +1,7 @@
 //! Takes deliveries from their arrival to their start: through the backlog, the decision and the rates.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::{
     backend::{Backend, Delivery},
+    observe::StallReason,
     worker::{
         backlog::{
             batching::BatchRole,
@@ -29,6 +30,7 @@ use crate::{
             rates::Rates,
             timer::Timer,
         },
+        waits::Wait,
     },
 };
 
@@ -41,6 +43,8 @@ pub(crate) struct Starter {
     calls: BatchCalls,
     /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
     ready: VecDeque<Start>,
+    /// Guard of each blocked queue that has jobs, by queue index.
+    waits: BTreeMap<usize, Wait>,
     /// True while a queue is blocked for the cancel log.
     awaits_lease: bool,
     timer: Timer,
@@ -73,6 +77,7 @@ impl Starter {
             rates: Rates::new(shared.clone(), backend),
             calls: BatchCalls::default(),
             ready: VecDeque::new(),
+            waits: BTreeMap::new(),
             awaits_lease: false,
             timer: Timer::default(),
             shared,
@@ -228,11 +233,25 @@ impl Starter {
         }
     }
 
-    /// Records the backlog of each queue with a batch handler, for the worker's report.
-    fn record_waiting(&self) {
+    /// Records the blocked queues for health, and the backlog of batch handlers for the worker's report.
+    fn record_waiting(&mut self) {
+        let (backlog, states) = (&self.scheduler.backlog, &self.shared.states);
         for &queue in &self.shared.settings.batch_queues {
-            let waiting = self.scheduler.backlog.count(queue) as u64;
-            self.shared.states[queue].waiting_for_batches.store(waiting, Relaxed);
+            states[queue].waiting_for_batches.store(backlog.count(queue) as u64, Relaxed);
+        }
+        let reason = |queue| match backlog.blocks.get(queue)? {
+            // The claims are outside the backlog. Their request times out within a second.
+            Block::Permits => Some(StallReason::Rate),
+            _ if backlog.count(queue) == 0 => None,
+            Block::Rate(_) => Some(StallReason::Rate),
+            Block::NoLeader => Some(StallReason::NoLeader),
+            Block::CancelLog => Some(StallReason::CancelLog),
+        };
+        if !self.waits.is_empty() {
+            self.waits.retain(|queue, wait| reason(*queue) == Some(wait.reason));
+        }
+        for (queue, reason) in backlog.blocks.queues().filter_map(|queue| Some((queue, reason(queue)?))) {
+            self.waits.entry(queue).or_insert_with(|| states[queue].waits.begin(reason));
         }
     }
 }

@@ -1,0 +1,131 @@
+//! Finds the queues that have jobs and start none, and reports them to health, the log and the observers.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+use crate::{
+    observe::{Observation, StallReason},
+    worker::{health::monitor::HealthMonitor, subscription::Topic},
+};
+
+/// Time without a start from which a waiting queue counts as stalled. A change of leader is shorter.
+const MIN_STALL: Duration = Duration::from_secs(5);
+
+/// Time for which another reason must apply before it replaces the reported reason.
+const MIN_REASON_TIME: Duration = Duration::from_secs(2);
+
+/// The spells of all queues. On drop, it reports all stalls as ended.
+pub(super) struct Stalls {
+    monitor: Arc<HealthMonitor>,
+    /// Current spell by queue index, and `true` if the log has a warning of it.
+    spells: Vec<(Option<Spell>, bool)>,
+}
+
+/// A time in which every poll has found waiting jobs and the same number of starts.
+#[derive(Debug, Clone, Copy)]
+struct Spell {
+    starts: u64,
+    since: Instant,
+    /// Reason of the last poll, and the time from which all polls had that reason.
+    latest: (StallReason, Instant),
+    /// Last reason that applied for [`MIN_REASON_TIME`], or otherwise the first reason.
+    reason: StallReason,
+}
+
+impl Spell {
+    /// Continues the `previous` spell, or begins a new spell if a job has started.
+    fn next(previous: Option<Spell>, reason: StallReason, starts: u64, now: Instant) -> Spell {
+        let new = Spell { starts, since: now, latest: (reason, now), reason };
+        let mut spell = previous.filter(|spell| spell.starts == starts).unwrap_or(new);
+        if spell.latest.0 != reason {
+            spell.latest = new.latest;
+        } else if now - spell.latest.1 >= MIN_REASON_TIME {
+            spell.reason = reason;
+        }
+        spell
+    }
+}
+
+impl Stalls {
+    pub(super) fn new(monitor: Arc<HealthMonitor>) -> Self {
+        Stalls { spells: vec![(None, false); monitor.states.len()], monitor }
+    }
+
+    /// Polls all queues. A paused queue and a worker that shuts down have no stall.
+    pub(super) fn poll(&mut self, now: Instant) {
+        for (queue, pause) in self.monitor.pauses.current().into_iter().enumerate() {
+            let waiting =
+                self.read(queue).filter(|_| pause.is_none() && !self.monitor.shutdown.is_cancelled());
+            let spell = &mut self.spells[queue].0;
+            *spell = waiting.map(|(reason, starts)| Spell::next(*spell, reason, starts, now));
+            let stall = spell.filter(|spell| now - spell.since >= MIN_STALL);
+            self.report(queue, stall.map(|spell| (spell.since, spell.reason)));
+        }
+    }
+
+    /// Returns the reason for which a queue waits, and its number of starts. `None` if no job waits.
+    fn read(&self, queue: usize) -> Option<(StallReason, u64)> {
+        let HealthMonitor { settings, states, outages, .. } = &*self.monitor;
+        let (state, counts) = (&states[queue], states[queue].counters.read());
+        let lacks_link =
+            || outages.find(|topic, name| topic == Topic::Permits && name == state.name).is_some();
+        let reason = match state.waits.reason(counts.in_flight)? {
+            StallReason::NoLeader if lacks_link() => StallReason::Permits,
+            reason => reason,
+        };
+        // A layer may also finish a job in place of its handler.
+        let past_layers = state.waits.passed_layers() + counts.succeeded + counts.discarded;
+        Some((reason, if settings.layers.is_empty() { counts.started } else { past_layers }))
+    }
+
+    /// Publishes a queue's stall, and reports it if it has changed. Warns once per stall, except of a rate.
+    fn report(&mut self, queue: usize, stall: Option<(Instant, StallReason)>) {
+        let before = self.monitor.states[queue].stall.send_replace(stall);
+        let (consumed, has_warned) = (&self.monitor.settings.queues[queue], &mut self.spells[queue].1);
+        let (queue, [before, reason]) = (consumed.name, [before, stall].map(|stall| Some(stall?.1)));
+        if before == reason {
+            return;
+        }
+        for (reason, is_stalled) in before.map(|old| (old, false)).into_iter().chain(reason.zip(Some(true))) {
+            consumed.notify(&Observation::Stalled { queue, reason, is_stalled });
+        }
+        match reason.map(StallReason::label_and_detail) {
+            Some((_, detail)) if reason == Some(StallReason::Rate) => {
+                debug!(queue, "no job starts: {detail}");
+            }
+            Some((reason, detail)) if !std::mem::replace(has_warned, true) => {
+                warn!(queue, reason, "no job starts: {detail}");
+            }
+            None if std::mem::take(has_warned) => info!(queue, "the queue is no longer stalled"),
+            _ => {}
+        }
+    }
+}
+
+impl Drop for Stalls {
+    fn drop(&mut self) {
+        (0..self.spells.len()).for_each(|queue| self.report(queue, None));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::StallReason::{CancelLog, NoLeader, Rate};
+
+    #[test]
+    fn a_spell_ignores_a_brief_reason_and_ends_with_a_start() {
+        let (start, mut spell) = (Instant::now(), None);
+        let polls =
+            [(Rate, 0), (CancelLog, 0), (Rate, 0), (NoLeader, 0), (NoLeader, 0), (NoLeader, 0), (Rate, 1)];
+        let seen = (0..).zip(polls).map(|(second, (reason, starts))| {
+            let next = Spell::next(spell, reason, starts, start + Duration::from_secs(second));
+            spell = Some(next);
+            (next.reason, (next.since - start).as_secs())
+        });
+        let expected = [(Rate, 0), (Rate, 0), (Rate, 0), (Rate, 0), (Rate, 0), (NoLeader, 0), (Rate, 6)];
+        assert_eq!(seen.collect::<Vec<_>>(), expected);
+    }
+}
