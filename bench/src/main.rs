@@ -11,6 +11,7 @@ mod work;
 mod message;
 mod bare;
 mod ours;
+mod overload;
 mod broker;
 mod enqueue;
 mod consume;

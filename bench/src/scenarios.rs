@@ -26,7 +26,7 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario;
-    25 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
+    26 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("consume-defaults", "a no-op handler, with the default settings", OnABroker(consume::defaults)),
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
@@ -35,6 +35,11 @@ pub(crate) const SCENARIOS: [Scenario;
     scenario("consume", "a no-op handler, prefetch 100, a plain queue", OnABroker(consume::plain)),
     scenario("round-trip", "one job at a time, enqueued and handled", OnABroker(round_trip::one_at_a_time)),
     scenario("answers", "one question at a time", OnABroker(crate::answers::one_at_a_time)),
+    long(
+        "overload",
+        "15 questions a second for a worker that can answer 10",
+        OnABroker(crate::overload::answered),
+    ),
     scenario("retry", "20,000 jobs fail once, backoff 1 s", OnABroker(retry::storm)),
     scenario("in-place-consume", "consuming a quorum queue over AMQP 1.0", OnABroker(in_place::consume)),
     scenario("in-place-retry", "retries in place beside delay levels", OnABroker(in_place::retry)),

@@ -21,6 +21,7 @@ mod looks;
 mod observing;
 mod order;
 mod outages;
+mod overload;
 mod pausing;
 mod probes;
 mod random_shutdowns;

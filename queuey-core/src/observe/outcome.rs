@@ -85,7 +85,7 @@ pub enum QuestionOutcome {
     Replied,
     /// The reply was dropped, because the time limit had passed, the asker was gone or the publish failed.
     Dropped,
-    /// The worker discarded the job, because the time limit had passed.
+    /// The worker discarded the job, because it couldn't be answered within the time limit.
     Expired,
     /// The future of `ask` was dropped. The producer reports this in addition to the worker's outcome.
     Abandoned,

@@ -19,7 +19,8 @@ use crate::{
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Enqueues a job, and returns the answer of its handler. `limit` counts from the first poll, and covers
-    /// the enqueue and all attempts. A worker discards the job if it would start later.
+    /// the enqueue and all attempts. A worker discards the job if it would start later, or under overload if
+    /// it would probably end later.
     ///
     /// # Errors
     ///

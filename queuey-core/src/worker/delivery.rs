@@ -17,12 +17,12 @@ use crate::{
     cancellation::Cancellation,
     context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
     worker::{
-        backlog::redelivery::Admission, cancel::state::Cancellations, handlers::batch::BatchPermit,
-        prefetch::PrefetchPermit,
+        answer_times::Question, backlog::redelivery::Admission, cancel::state::Cancellations,
+        handlers::batch::BatchPermit, prefetch::PrefetchPermit,
     },
 };
 
-/// A delivery with the decisions that the executor made on its arrival.
+/// A delivery with the decisions that the starter made on it.
 pub(crate) struct Execution {
     pub(crate) delivery: Box<dyn Delivery>,
     /// Index of the queue in `Settings::queues`.
@@ -30,6 +30,8 @@ pub(crate) struct Execution {
     /// Index of the handler in the registry. `None` if this worker has no handler for the job.
     pub(crate) handler: Option<usize>,
     pub(crate) admission: Admission,
+    /// `None` unless the job is a question that the starter has decided on.
+    pub(crate) question: Option<Box<Question>>,
 }
 
 /// An execution in the backlog. The permit is last, so that a dropped delivery is requeued before the

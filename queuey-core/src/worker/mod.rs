@@ -44,6 +44,7 @@ mod handlers;
 mod settings;
 mod backlog;
 mod prefetch;
+mod answer_times;
 mod delivery;
 mod order;
 mod receive;

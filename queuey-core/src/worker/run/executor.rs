@@ -134,6 +134,9 @@ impl Executor {
                 *in_flight.batch_permit() = None;
             }
             self.starter.release(job.queue, &mut job.slot);
+            if let Some(question) = job.question.take() {
+                self.starter.answer_times.record(*question, now);
+            }
         }
         match progress {
             Progress::Republished => self.starter.scheduler.on_republished(job.job_id, now),
@@ -159,7 +162,8 @@ impl Executor {
     }
 
     /// Opens the span of a job, and passes the job to an idle or a new runner.
-    fn start(&mut self, Start { job: (execution, permit), skip, mut slot }: Start) {
+    fn start(&mut self, Start { job: (mut execution, permit), skip, mut slot }: Start) {
+        let question = execution.question.take().filter(|_| skip.is_none());
         let (envelope, queue) = (execution.delivery.envelope(), execution.queue);
         let traced = self.shared.settings.propagation.process(|| self.describe_for_propagator(&execution));
         let trace_span = traced.clone().unwrap_or_else(Span::none);
@@ -179,8 +183,14 @@ impl Executor {
             }
         };
         let runner = &mut self.runners[runner];
-        runner.job =
-            Some(AssignedJob { job_id: envelope.job_id, queue, slot: Some(slot), permit, trace_span });
+        runner.job = Some(AssignedJob {
+            job_id: envelope.job_id,
+            queue,
+            slot: Some(slot),
+            permit,
+            question,
+            trace_span,
+        });
         runner.mailbox.send((execution, skip, gate, span));
     }
 

@@ -143,7 +143,7 @@ impl Pipeline {
         if self.shared.shutdown.is_cancelled() {
             return Some(Obstacle::Shutdown);
         }
-        match skip.map_or_else(|| decide(Facts::of(job, &self.shared)), StartDecision::Skip) {
+        match skip.map_or_else(|| decide(Facts::of(job, &self.shared, Duration::ZERO)), StartDecision::Skip) {
             StartDecision::Run => None,
             StartDecision::Skip(skip) => Some(Obstacle::Skip(skip)),
             StartDecision::Wait(_) => Some(Obstacle::Wait),

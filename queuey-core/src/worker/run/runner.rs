@@ -13,6 +13,7 @@ use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
 use crate::worker::{
+    answer_times::Question,
     delivery::{Execution, InFlight, IsolationGate},
     prefetch::PrefetchPermit,
     run::{
@@ -43,6 +44,8 @@ pub(super) struct AssignedJob {
     /// `None` once a job with its own slot settles.
     pub(super) slot: Option<HeldSlot>,
     pub(super) permit: PrefetchPermit,
+    /// `None` unless the job is a question whose run has yet to end.
+    pub(super) question: Option<Box<Question>>,
     /// Span that the settlement of an aborted job is recorded in; `Span::none()` without a propagator.
     pub(super) trace_span: Span,
 }

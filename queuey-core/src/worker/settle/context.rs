@@ -36,6 +36,8 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) failure: Option<Failure>,
     /// True if a discard has the outcome `cancelled`.
     pub(crate) is_cancelled: bool,
+    /// True for a question that is skipped for lack of time. Its asker gets no reply, and times out.
+    pub(crate) is_expired: bool,
 }
 
 /// Guard that reports the result of a settlement. If it is dropped before `finish`, it reports the job as
@@ -77,6 +79,7 @@ impl<'a> DeliveryContext<'a> {
             ran: None,
             failure: None,
             is_cancelled: false,
+            is_expired: false,
         }
     }
 

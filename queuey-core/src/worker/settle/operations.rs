@@ -238,7 +238,7 @@ async fn try_settle(
     }
     settling.finish(&settled);
     // The asker learns of a failure only after the settlement has made the failure final.
-    if let Some(reply) = reply.filter(|_| settled.is_ok()) {
+    if let Some(reply) = reply.filter(|_| settled.is_ok() && !context.is_expired) {
         Box::pin(reply_to(context, &reply.0, &reply.1)).await;
     }
     into_retriable(context, settled)

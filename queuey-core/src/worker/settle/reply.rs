@@ -12,11 +12,6 @@ use crate::{
     worker::{log::log, settle::context::DeliveryContext},
 };
 
-/// Returns `true` if the job is a question whose time limit has passed.
-pub(crate) fn is_expired_question(envelope: &Envelope) -> bool {
-    envelope.asker().is_some_and(|asker| asker.time_left(clock::now_ms()).is_none())
-}
-
 /// Returns `true` if the settlement delays a question beyond its time limit.
 pub(super) fn outlasts_question(envelope: &Envelope, settlement: &Settlement) -> bool {
     let (Settlement::Retry { delay, .. } | Settlement::Defer { delay, .. }) = settlement else {

@@ -3,11 +3,13 @@
 
 use std::time::Duration;
 
-use crate::worker::{
-    backlog::{blocks::Block, redelivery::Admission},
-    delivery::Execution,
-    settle::reply::is_expired_question,
-    shared::WorkerShared,
+use crate::{
+    clock,
+    worker::{
+        backlog::{blocks::Block, redelivery::Admission},
+        delivery::Execution,
+        shared::WorkerShared,
+    },
 };
 
 /// Next step for a delivery that has a slot.
@@ -58,15 +60,18 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// Reads the current facts of a job. Requests a renewal if the lease on the cancel log ends soon.
+    /// Reads the current facts of a job. A question is too late unless it has more than `needed` left. Requests
+    /// a renewal if the lease on the cancel log ends soon.
     #[inline]
-    pub(crate) fn of(job: &Execution, shared: &WorkerShared) -> Self {
+    pub(crate) fn of(job: &Execution, shared: &WorkerShared, needed: Duration) -> Self {
         let (envelope, known) = (job.delivery.envelope(), shared.cancellations.as_deref());
         Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
             has_lease: known.is_none_or(|known| known.has_lease()),
             is_cancelled: known.is_some_and(|known| known.contains(envelope)),
-            is_too_late: is_expired_question(envelope),
+            is_too_late: envelope
+                .asker()
+                .is_some_and(|asker| asker.time_left(clock::now_ms()) <= Some(needed)),
             has_handler: job.handler.is_some(),
             admission: job.admission,
         }

@@ -41,7 +41,8 @@ pub(crate) async fn settle_skipped(
         Skip::Cancelled => discard_cancelled(context),
         Skip::Expired => {
             report_question(context, QuestionOutcome::Expired);
-            Verdict::discard("the time limit of the question has passed")
+            context.is_expired = true;
+            Verdict::discard("the question can't be answered within its time limit")
         }
         Skip::Unhandled => judge_unhandled(context, &*delivery),
         Skip::CountRedelivery => return count_redelivery(context, delivery).await,

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
 };
 
 use futures_util::future::OptionFuture;
@@ -10,8 +11,10 @@ use tokio::time::Instant;
 
 use crate::{
     backend::{Backend, Delivery},
+    clock,
     observe::StallReason,
     worker::{
+        answer_times::{AnswerTimes, Question},
         backlog::{
             batching::BatchRole,
             blocks::Block,
@@ -41,6 +44,7 @@ pub(crate) struct Starter {
     pub(crate) own_requeues: OwnRequeues,
     rates: Rates,
     calls: BatchCalls,
+    pub(crate) answer_times: AnswerTimes,
     /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
     ready: VecDeque<Start>,
     /// Guard of each blocked queue that has jobs, by queue index.
@@ -76,6 +80,7 @@ impl Starter {
             own_requeues: OwnRequeues::default(),
             rates: Rates::new(shared.clone(), backend),
             calls: BatchCalls::default(),
+            answer_times: AnswerTimes::default(),
             ready: VecDeque::new(),
             waits: BTreeMap::new(),
             awaits_lease: false,
@@ -114,20 +119,22 @@ impl Starter {
         if let Some(handler) = handler {
             arrival.set_batching(registry.get(handler), &*delivery, now);
         }
-        self.scheduler.push(arrival, (Execution { delivery, queue, handler, admission }, permit));
+        self.scheduler
+            .push(arrival, (Execution { delivery, queue, handler, admission, question: None }, permit));
     }
 
     /// Returns the next job for a runner. If no job may start, requests the missing permits and returns `None`.
     #[inline]
     pub(crate) fn next(&mut self, now: Instant) -> Option<Start> {
         while self.ready.is_empty() {
-            let Some((entry, slot)) = self.scheduler.next(now, |(job, _)| notify_if_lost(&self.shared, job))
+            let Some((mut entry, slot)) =
+                self.scheduler.next(now, |(job, _)| notify_if_lost(&self.shared, job))
             else {
                 self.rates.claims.request(now);
                 self.record_waiting();
                 return None;
             };
-            match decide(Facts::of(&entry.item.0, &self.shared)) {
+            match self.decide(&mut entry.item.0, now) {
                 // A suspect waits in its slot. In the backlog, it would have to wait for isolation again.
                 StartDecision::Wait(block) if slot.mode == StartMode::Concurrent => {
                     self.block(entry, slot, block);
@@ -194,6 +201,20 @@ impl Starter {
         }
     }
 
+    /// Decides on a job that has a slot, and notes the time that a question has left.
+    #[inline]
+    fn decide(&mut self, job: &mut Execution, decided_at: Instant) -> StartDecision {
+        let envelope = job.delivery.envelope();
+        job.question = envelope.asker().zip(job.handler).map(|(asker, handler)| {
+            let limit = asker.time_left(envelope.enqueued_at_ms).unwrap_or_default();
+            let time_left = asker.time_left(clock::now_ms()).unwrap_or_default();
+            Box::new(Question { handler, limit, time_left, decided_at })
+        });
+        let needed =
+            job.question.as_ref().map_or(Duration::ZERO, |question| self.answer_times.needed(**question));
+        decide(Facts::of(job, &self.shared, needed))
+    }
+
     fn block(&mut self, entry: Entry<Pending>, slot: Slot, block: Block) {
         self.awaits_lease |= block == Block::CancelLog;
         self.scheduler.backlog.blocks.set(entry.arrival.queue, block);
@@ -217,10 +238,10 @@ impl Starter {
         };
         let limit_index = self.shared.settings.registry.get(handler).limit_index;
         while matches!(slot.batch_role, Some(BatchRole::Member { size }) if jobs.len() < size.into())
-            && let Some(job) = self.scheduler.backlog.pop_member(queue, limit_index)
+            && let Some(mut job) = self.scheduler.backlog.pop_member(queue, limit_index)
         {
             if !notify_if_lost(&self.shared, &job.0) {
-                let skip = decide(Facts::of(&job.0, &self.shared)).skip();
+                let skip = self.decide(&mut job.0, now).skip();
                 if skip.is_none() {
                     self.record_start(queue, now);
                 }
