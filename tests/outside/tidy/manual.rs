@@ -48,7 +48,7 @@ fn every_test_that_a_document_names_exists() {
 #[test]
 fn the_troubleshooting_page_quotes_every_error() {
     let page = read("docs/troubleshooting.md");
-    let items = syn::parse_file(&read("queuey-core/src/error.rs")).unwrap().items;
+    let items = syn::parse_file(&read("queuey-core/src/error/mod.rs")).unwrap().items;
     for name in ["Error", "BuildError"] {
         let variants = items.iter().find_map(|item| match item {
             Item::Enum(errors) if errors.ident == name => Some(&errors.variants),
