@@ -12,17 +12,20 @@ pub use inventory;
 
 pub use crate::{
     __path as path,
-    answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
-    batch::call_batch,
     clock::now_ms,
-    extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
-    job::{Job, JobRegistration, Question},
-    job_error::JobResult,
-    queue::{OnRetry, QueueConfig, QueueKind, QueueSet},
-    rate::{Rate, RateLimiter, RateOver},
-    recurring::{Missed, Schedule, ScheduleRegistration},
+    fleet::recurring::{Missed, Schedule, ScheduleRegistration},
+    handler::{
+        answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
+        batch::call_batch,
+        extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
+        job_error::JobResult,
+    },
+    job::{Job, JobRegistration, Question, unraw::Unraw},
+    queue::{
+        OnRetry, QueueConfig, QueueKind, QueueSet,
+        rate::{Rate, RateLimiter, RateOver},
+    },
     retry::{RetryKeys, RetryPolicy},
-    unraw::Unraw,
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 

@@ -11,13 +11,15 @@ use uuid::Uuid;
 use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
-    cancel_log::transport::CancelStreams,
-    control_log::Joining,
     envelope::Envelope,
     error::Result,
-    permits::PermitTransport,
+    fleet::{
+        cancel::log::transport::CancelStreams,
+        control::log::Joining,
+        permits::PermitTransport,
+        recurring::{Listing, TakingSeat},
+    },
     queue::QueueConfig,
-    recurring::{Listing, TakingSeat},
 };
 
 /// Turns a shared backend into a trait object. An `Arc<B>` can't be cast directly, because `B` may be a trait

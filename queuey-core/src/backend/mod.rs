@@ -22,15 +22,18 @@ use uuid::Uuid;
 
 use crate::{
     BoxFuture,
-    cancel_log::transport::CancelStreams,
-    control_log::Joining,
     envelope::Envelope,
     error::{Error, Result},
-    permits::PermitTransport,
+    fleet::{
+        cancel::log::transport::CancelStreams,
+        control::log::Joining,
+        permits::PermitTransport,
+        recurring::{Listing, TakingSeat},
+    },
     queue::QueueConfig,
-    recurring::{Listing, TakingSeat},
 };
 
+mod address;
 mod delivery;
 mod inbox;
 mod erased;
@@ -38,7 +41,7 @@ mod retry_pause;
 mod shards;
 
 pub use crate::{
-    address::trim_address,
+    backend::address::trim_address,
     clock::now_ms,
     error::{Difference, format_error_chain, queue_mismatch_error},
     queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},

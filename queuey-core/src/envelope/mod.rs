@@ -7,12 +7,13 @@ use uuid::Uuid;
 
 use crate::{
     clock,
+    envelope::trace_context::TraceContext,
     error::{Error, Result, redact_values},
     job::Job,
     queue::QueueSet,
-    trace_context::TraceContext,
 };
 
+pub(crate) mod trace_context;
 mod wire;
 mod round_trip;
 mod order_key;

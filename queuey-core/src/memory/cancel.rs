@@ -9,9 +9,9 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     BoxFuture,
-    cancel::{CANCEL_RETENTION, CancelStreams, StreamReader},
     cancellation::Cancellation,
     error::{Error, Result},
+    fleet::cancel::{CANCEL_RETENTION, CancelStreams, StreamReader},
 };
 
 /// Maximum number of messages in one read.

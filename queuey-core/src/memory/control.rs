@@ -11,8 +11,8 @@ use tokio::sync::{Notify, mpsc};
 use crate::{
     BoxFuture,
     cancellation::Cancellation,
-    control_log::{Answers, Entry, Joined, Line, Message},
     error::{Error, Result},
+    fleet::control::log::{Answers, Entry, Joined, Line, Message},
 };
 
 /// Maximum length of a log. The oldest entries are dropped first.

@@ -14,15 +14,17 @@ use uuid::Uuid;
 use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
-    cancel_log::transport::CancelStreams,
     cancellation::Cancellation,
-    control_log::Joining,
     envelope::Envelope,
     error::{Error, Result},
+    fleet::{
+        cancel::log::transport::CancelStreams,
+        control::log::Joining,
+        permits::PermitTransport,
+        recurring::{Listing, TakingSeat},
+    },
     operate::Operate,
-    permits::PermitTransport,
     queue::{QueueConfig, QueueName, QueueSuffixes, validate_queues},
-    recurring::{Listing, TakingSeat},
 };
 
 mod delay;

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use crate::{
     BoxFuture,
     error::Result,
-    permits::{Incoming, Outgoing, PermitLink, PermitTransport, Subscription},
+    fleet::permits::{Incoming, Outgoing, PermitLink, PermitTransport, Subscription},
     queue::QueueConfig,
 };
 

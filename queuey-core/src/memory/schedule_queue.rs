@@ -6,7 +6,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use crate::recurring::{Listing, Notice, Received};
+use crate::fleet::recurring::{Listing, Notice, Received};
 
 /// Display name of the leader. All workers of a memory backend share one process.
 pub(super) const LEADER_NAME: &str = "this process";

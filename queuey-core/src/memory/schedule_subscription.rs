@@ -9,7 +9,7 @@ use crate::{
     BoxFuture,
     cancellation::Cancellation,
     envelope::Envelope,
-    recurring::{Firing, Listing, Notice, Seat, Seated, Told},
+    fleet::recurring::{Firing, Listing, Notice, Seat, Seated, Told},
 };
 
 /// A subscription to the schedule queue of `queue`. Unsubscribes on drop.

@@ -12,7 +12,7 @@ use crate::{
     envelope::{Asker, Envelope},
     error::{Error, Result, Unanswered, redact_values},
     job::{Question, SameSet},
-    observe::{Observation, QuestionOutcome},
+    monitoring::observe::{Observation, QuestionOutcome},
     producer::{Producer, options::PublishMode, publisher::Publisher},
     queue::QueueSet,
 };

@@ -3,8 +3,12 @@
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture, backend::Backend, cancel::cancel_jobs, control::control_name, error::Result,
-    producer::Producer, queue::QueueSet,
+    BoxFuture,
+    backend::Backend,
+    error::Result,
+    fleet::{cancel::cancel_jobs, control::control_name},
+    producer::Producer,
+    queue::QueueSet,
 };
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {

@@ -10,8 +10,7 @@ use crate::{
     envelope::Envelope,
     error::Result,
     job::{Job, SameSet},
-    observe::Observer,
-    propagator::Propagator,
+    monitoring::{observe::Observer, propagator::Propagator},
     queue::{QueueConfig, QueueSet},
 };
 

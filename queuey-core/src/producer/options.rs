@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 use crate::{
-    cancel_log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
     envelope::Envelope,
     error::{Error, Result},
+    fleet::cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     job::Job,
-    observe::Operation,
+    monitoring::observe::Operation,
     queue::QueueSet,
 };
 

@@ -16,9 +16,11 @@ use crate::{
     backend::Backend,
     envelope::Envelope,
     error::{Error, Result},
-    observe::{Observation, Observer, Observers, Operation, Scope},
+    monitoring::{
+        observe::{Observation, Observer, Observers, Operation, Scope},
+        propagator::{Propagation, Propagator},
+    },
     producer::options::PublishMode,
-    propagator::{Propagation, Propagator},
 };
 
 /// Non-generic part of a producer. It publishes envelopes, traces them and reports the results to observers.

@@ -6,7 +6,7 @@ use super::{OnRetry, QueueConfig, QueueKind};
 use crate::{
     config_keys::config_keys,
     duration::ConfigDuration,
-    rate::{Rate, RateOver},
+    queue::rate::{Rate, RateOver},
     retry::RetryPolicy,
 };
 

@@ -5,7 +5,7 @@ use std::{fmt::Debug, hash::Hash, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    rate::{Rate, RateOver},
+    queue::rate::{Rate, RateOver},
     retry::RetryPolicy,
 };
 
@@ -16,6 +16,8 @@ pub const DEFAULT_MAX_PRIORITY: u8 = 10;
 /// on RabbitMQ support up to 388 days.
 pub const MAX_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::MAX_DELAY_MS);
 
+pub(crate) mod rate;
+pub(crate) mod pause;
 mod keys;
 mod validate;
 mod name;

@@ -7,7 +7,7 @@ use queuey_syntax::queue::{companion_role, shard_owner};
 use super::{QueueConfig, QueueKind};
 use crate::{
     error::{Error, Result},
-    rate::RateOver,
+    queue::rate::RateOver,
 };
 
 /// Maximum `x-message-ttl` that queuey accepts: 2^32 - 1 ms.

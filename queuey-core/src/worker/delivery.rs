@@ -15,7 +15,7 @@ use crate::{
     BoxFuture,
     backend::Delivery,
     cancellation::Cancellation,
-    context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
+    handler::context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
     worker::{
         answer_times::Question, backlog::redelivery::Admission, cancel::state::Cancellations,
         handlers::batch::BatchPermit, prefetch::PrefetchPermit,

@@ -5,9 +5,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use crate::{
     clock,
     error::{Error, Result},
-    health::WorkerHealth,
-    pause::{Pause, PauseSource},
-    queue::QueueName,
+    monitoring::health::WorkerHealth,
+    queue::{
+        QueueName,
+        pause::{Pause, PauseSource},
+    },
     worker::{queue_state::read_counters, report::RunReport, shared::WorkerShared, stats::Stats},
 };
 

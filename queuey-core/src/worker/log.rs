@@ -4,8 +4,8 @@
 /// job's span supplies them. That span has the level INFO, so a log that is filtered to warnings omits it.
 macro_rules! log {
     ($level:ident, $subject:expr, $($rest:tt)+) => {{
-        let $crate::observe::Subject { job_id, job_type, queue, attempt } = $subject;
-        if $crate::job_span::is_in_job_span() {
+        let $crate::monitoring::observe::Subject { job_id, job_type, queue, attempt } = $subject;
+        if $crate::monitoring::job_span::is_in_job_span() {
             tracing::$level!($($rest)+);
         } else {
             tracing::$level!(%job_id, job_type, queue, attempt, $($rest)+);

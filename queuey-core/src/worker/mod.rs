@@ -14,7 +14,7 @@ use crate::{
     backend::Backend,
     error::{Error, Result},
     job::{Job, SameSet},
-    observe::{Observation, StallReason},
+    monitoring::observe::{Observation, StallReason},
     queue::QueueSet,
     retry::RetryPolicy,
     worker::{

@@ -7,9 +7,11 @@ use crate::{
     backend::Delivery,
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
-    layer::Layers,
-    observe::{Observation, Observers, Operation, Scope},
-    propagator::Propagation,
+    handler::layer::Layers,
+    monitoring::{
+        observe::{Observation, Observers, Operation, Scope},
+        propagator::Propagation,
+    },
     queue::{QueueConfig, QueueKind},
     worker::handlers::registry::Registry,
 };

@@ -9,7 +9,7 @@ use crate::{
     backend::Backend,
     cancellation::Cancellation,
     envelope::Envelope,
-    health::BackendProbe,
+    monitoring::health::BackendProbe,
     queue::QueueConfig,
     worker::{
         cancel::state::Cancellations,

@@ -13,7 +13,7 @@ use std::{
 use crate::{
     clock,
     dead_letter::DeadLetterCause,
-    observe::{JobOutcome, Observation},
+    monitoring::observe::{JobOutcome, Observation},
 };
 
 /// Snapshot of a worker's counters since it was built. Dereferences to the [`Counts`] of all queues together.

@@ -4,17 +4,17 @@ use std::{fmt, marker::PhantomData, panic::Location, path::PathBuf, sync::Arc, t
 
 use crate::{
     backend::{Backend, erase},
-    batch::BatchHandler,
     dead_letter::DeadLetterHook,
     error::{Origin, Result},
-    handler::JobHandler,
-    health::BackendProbe,
+    fleet::recurring::{JobSchedule, ScheduledJob},
+    handler::{JobHandler, batch::BatchHandler, layer::Layer},
     job::{Job, SameSet},
-    layer::Layer,
-    observe::Observer,
-    propagator::{Propagation, Propagator},
+    monitoring::{
+        health::BackendProbe,
+        observe::Observer,
+        propagator::{Propagation, Propagator},
+    },
     queue::QueueSet,
-    recurring::{JobSchedule, ScheduledJob},
     retry::RetryPolicy,
     worker::{
         Worker,

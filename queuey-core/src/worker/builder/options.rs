@@ -14,18 +14,17 @@ use tracing::warn;
 use crate::{
     BoxFuture,
     backend::Backend,
-    control::control_name,
     dead_letter::ErasedHook,
     error::{BuildError, Error, Origin, Result},
-    extract::States,
-    health::BackendProbe,
+    fleet::{control::control_name, recurring::ScheduledJob},
+    handler::{extract::States, layer::ErasedLayer, required_layers::register_layers},
     job::JobRegistration,
-    layer::ErasedLayer,
-    observe::{Observers, Scope},
-    propagator::Propagation,
+    monitoring::{
+        health::BackendProbe,
+        observe::{Observers, Scope},
+        propagator::Propagation,
+    },
     queue::{QueueConfig, QueueSet},
-    recurring::ScheduledJob,
-    required_layers::register_layers,
     retry::RetryPolicy,
     worker::{
         builder::{

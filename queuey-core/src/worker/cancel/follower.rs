@@ -11,10 +11,10 @@ use tracing::warn;
 use super::{state::Cancellations, subscription::Subscription};
 use crate::{
     backend::Backend,
-    cancel::{CancelStreams, cancel_stream_names},
     cancellation::Cancellation,
     error::{Error, Result, format_error_chain},
-    observe::{Observation, Observers},
+    fleet::cancel::{CancelStreams, cancel_stream_names},
+    monitoring::observe::{Observation, Observers},
     worker::subscription::{Outages, Resubscribe, Topic},
 };
 

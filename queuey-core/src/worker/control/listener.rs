@@ -15,9 +15,9 @@ use tracing::{info, warn};
 use crate::{
     backend::Backend,
     clock,
-    control::{Change, ControlState, Event, Member, Request},
     error::format_error_chain,
-    pause::Pause,
+    fleet::control::{Change, ControlState, Event, Member, Request},
+    queue::pause::Pause,
     worker::{
         control::state::Control,
         subscription::{Outages, Resubscribe, Topic},

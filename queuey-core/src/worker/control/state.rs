@@ -10,8 +10,8 @@ use tokio::time::timeout;
 use crate::{
     cancellation::Cancellation,
     clock,
-    control::{ControlState, QueueReport, WorkerReport},
-    pause::PauseSource,
+    fleet::control::{ControlState, QueueReport, WorkerReport},
+    queue::pause::PauseSource,
     worker::{
         control::control_log::ControlLog,
         pause::state::Pauses,

@@ -6,11 +6,13 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::Span;
 
 use crate::{
-    batch::{BatchHandler, JobBatch, call_batch},
-    context::JobContext,
     error::Origin,
-    handler::JobHandler,
-    job_error::{JobError, JobResult},
+    handler::{
+        JobHandler,
+        batch::{BatchHandler, JobBatch, call_batch},
+        context::JobContext,
+        job_error::{JobError, JobResult},
+    },
     retry::RetryPolicy,
     worker::handlers::registry::{BatchCall, DecodedJob, RegisteredBatch, RegisteredHandler, TypedJob},
 };

@@ -11,13 +11,15 @@ use tracing::warn;
 
 use crate::{
     BoxFuture,
-    batch::{DEFAULT_WITHIN, FnBatchHandler, JobBatch},
-    context::JobContext,
     error::{BuildError, Origin, Place},
-    extract::{BatchArg, HandlerArg, Source, States},
-    handler::FnHandler,
+    handler::{
+        FnHandler,
+        batch::{DEFAULT_WITHIN, FnBatchHandler, JobBatch},
+        context::JobContext,
+        extract::{BatchArg, HandlerArg, Source, States},
+        job_error::JobResult,
+    },
     job::Job,
-    job_error::JobResult,
     worker::handlers::registry::RegisteredHandler,
 };
 

@@ -6,15 +6,11 @@ use serde_json::value::RawValue;
 
 use crate::{
     BoxFuture,
-    batch::JobBatch,
-    context::JobContext,
     error::{BuildError, Origin},
-    handler::JobHandler,
+    handler::{JobHandler, batch::JobBatch, context::JobContext, job_error::JobResult},
     job::{Job, JobType},
-    job_error::JobResult,
-    observe::Observers,
-    queue::QueueSet,
-    rate::Rate,
+    monitoring::observe::Observers,
+    queue::{QueueSet, rate::Rate},
     retry::RetryPolicy,
 };
 

@@ -21,7 +21,7 @@ use tracing::error;
 
 use crate::{
     clock,
-    health::ExitReason,
+    monitoring::health::ExitReason,
     worker::health::{liveness::RunStage, monitor::HealthMonitor, stalls::Stalls},
 };
 

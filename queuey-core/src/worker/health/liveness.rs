@@ -10,7 +10,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{cancellation::Cancellation, clock, health::ExitReason};
+use crate::{cancellation::Cancellation, clock, monitoring::health::ExitReason};
 
 /// Stage and heartbeats of a worker.
 pub(crate) struct Liveness {

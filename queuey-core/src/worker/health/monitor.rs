@@ -11,7 +11,7 @@ use crate::{
     backend::Health,
     cancellation::Cancellation,
     clock,
-    health::{
+    monitoring::health::{
         BackendProbe, Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts, WorkerHealth,
     },
     worker::{

@@ -30,7 +30,7 @@ use crate::{
     backend::{Backend, Delivery, DeliveryStream, ShardMessage, ShardTransport},
     clock,
     error::{Result, format_error_chain},
-    observe::{Observation, StallReason},
+    monitoring::observe::{Observation, StallReason},
     worker::{
         queue_state::QueueState,
         settings::ConsumedQueue,

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::{
     clock,
     error::truncate_for_log,
-    pause::{Pause, PauseRequests, PauseSource},
+    queue::pause::{Pause, PauseRequests, PauseSource},
     worker::settings::ConsumedQueue,
 };
 

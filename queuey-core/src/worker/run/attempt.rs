@@ -18,10 +18,12 @@ use crate::{
     BoxFuture,
     backend::Delivery,
     clock,
-    context::JobContext,
-    job_error::{JobError, JobErrorKind, JobResult},
-    layer::{HandlerCall, Next},
-    observe::{Failure, Observation, StallReason, Subject},
+    handler::{
+        context::JobContext,
+        job_error::{JobError, JobErrorKind, JobResult},
+        layer::{HandlerCall, Next},
+    },
+    monitoring::observe::{Failure, Observation, StallReason, Subject},
     retry::RetryPolicy,
     worker::{
         backlog::redelivery::redelivery_count,

@@ -13,9 +13,11 @@ use tokio::{
 use tracing::{Instrument, info_span};
 
 use crate::{
-    batch::{JobBatch, call_batch},
-    job_error::{JobError, JobResult},
-    observe::Observation,
+    handler::{
+        batch::{JobBatch, call_batch},
+        job_error::{JobError, JobResult},
+    },
+    monitoring::observe::Observation,
     worker::{
         handlers::{
             batch::BatchMember,

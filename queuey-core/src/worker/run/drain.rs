@@ -7,7 +7,7 @@ use tracing::Instrument;
 use uuid::Uuid;
 
 use crate::{
-    observe::JobOutcome,
+    monitoring::observe::JobOutcome,
     worker::{
         delivery::{Execution, RunningAttempt},
         receive::Consumers,

@@ -14,9 +14,7 @@ use crate::{
     backend::Backend,
     dead_letter::Malformed,
     error::{Error, Result, format_error_chain},
-    job_span::job_span,
-    observe::Subject,
-    propagator::Starting,
+    monitoring::{job_span::job_span, observe::Subject, propagator::Starting},
     worker::{
         backlog::{
             redelivery::{Admission, redelivery_count},

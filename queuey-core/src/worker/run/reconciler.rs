@@ -13,9 +13,8 @@ use crate::{
     backend::Backend,
     clock,
     error::Result,
-    observe::Observation,
-    pause::Pause,
-    queue::QueueKind,
+    monitoring::observe::Observation,
+    queue::{QueueKind, pause::Pause},
     worker::{receive::Consumers, run::executor::Executor, settings::ConsumedQueue, shared::WorkerShared},
 };
 

@@ -8,7 +8,7 @@ use crate::{
     cancellation::Cancellation,
     envelope::Envelope,
     error::{BuildError, format_error_chain},
-    recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
+    fleet::recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
     worker::{handlers::registry::Registry, settings::Settings},
 };
 

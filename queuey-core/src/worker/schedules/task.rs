@@ -15,8 +15,10 @@ use crate::{
     clock,
     envelope::Envelope,
     error::format_error_chain,
-    observe::{Observation, Operation},
-    recurring::{Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob},
+    fleet::recurring::{
+        Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob,
+    },
+    monitoring::observe::{Observation, Operation},
     worker::{
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},

@@ -42,7 +42,7 @@ pub(crate) fn continue_chain(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{envelope::ChainStep, trace_context::TraceContext};
+    use crate::envelope::{ChainStep, trace_context::TraceContext};
 
     #[test]
     fn the_next_job_gets_its_due_time_the_trace_and_the_current_queue_name() {

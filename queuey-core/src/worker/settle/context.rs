@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::{
     backend::{Delivery, SettleError, Settlement},
-    observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
+    monitoring::observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     worker::{
         handlers::registry::RegisteredHandler, queue_state::QueueState, settings::ConsumedQueue,
         shared::WorkerShared,

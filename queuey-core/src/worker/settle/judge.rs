@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use crate::{
     backend::Settlement,
-    context::RunOutput,
     dead_letter::DeadLetterCause,
     duration::format_short,
     envelope::Envelope,
-    job_error::JobErrorKind,
-    observe::Failure,
+    handler::{context::RunOutput, job_error::JobErrorKind},
+    monitoring::observe::Failure,
     retry::{RetryDecision, RetryPolicy},
 };
 

@@ -9,11 +9,11 @@ use crate::{
     BoxFuture,
     backend::{Delivery, SettleError, Settlement},
     clock,
-    context::RunOutput,
     dead_letter::{DeadLetter, DeadLetterCause, Malformed},
     envelope::Envelope,
     error::{Error, format_error_chain, truncate_for_log},
-    observe::{JobOutcome, Observation, Operation, Subject},
+    handler::context::RunOutput,
+    monitoring::observe::{JobOutcome, Observation, Operation, Subject},
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         delivery::Execution,

@@ -8,7 +8,7 @@ use crate::{
     clock,
     envelope::{Asker, Envelope},
     error::{Error, Result, format_error_chain, truncate_for_log},
-    observe::{Observation, QuestionOutcome},
+    monitoring::observe::{Observation, QuestionOutcome},
     worker::{log::log, settle::context::DeliveryContext},
 };
 

@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use crate::{
     backend::Backend,
-    permits::message::{KeyLimit, LEASE, Message, Reply, Request},
-    rate::Rate,
+    fleet::permits::message::{KeyLimit, LEASE, Message, Reply, Request},
+    queue::rate::Rate,
     worker::{
         backlog::{queues::Entry, scheduler::Slot},
         delivery::Pending,

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::{
     clock,
-    permits::{
+    fleet::permits::{
         Incoming, Outgoing, PermitTransport, Subscription,
         leader::Leader,
         ledger::Now,

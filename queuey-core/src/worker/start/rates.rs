@@ -7,9 +7,9 @@ use tokio::time::Instant;
 use crate::{
     backend::Backend,
     clock::deadline_after,
-    observe::Observation,
-    permits::message::{Decision, KeyLimit, Message, Reply},
-    rate::RateLimiter,
+    fleet::permits::message::{Decision, KeyLimit, Message, Reply},
+    monitoring::observe::Observation,
+    queue::rate::RateLimiter,
     worker::{
         backlog::{
             blocks::{Block, Blocks},

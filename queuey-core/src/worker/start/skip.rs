@@ -4,7 +4,7 @@ use crate::{
     backend::{Delivery, SettleError, Settlement},
     dead_letter::DeadLetterCause,
     error::format_error_chain,
-    observe::{JobOutcome, Operation, QuestionOutcome},
+    monitoring::observe::{JobOutcome, Operation, QuestionOutcome},
     worker::{
         backlog::redelivery::redelivery_count,
         log::log,

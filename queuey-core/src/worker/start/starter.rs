@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::{
     backend::{Backend, Delivery},
     clock,
-    observe::StallReason,
+    monitoring::observe::StallReason,
     worker::{
         answer_times::{AnswerTimes, Question},
         backlog::{

@@ -1,0 +1,68 @@
+//! Cancelling jobs without the types of their queue set, and the interface that backends implement for it.
+//!
+//! Applications call [`Producer::cancel`](crate::Producer::cancel) instead.
+
+use std::time::Duration;
+
+use uuid::Uuid;
+
+pub use crate::fleet::cancel::log::transport::{
+    CANCEL_RETENTION, CancelStreams, StreamReader, cancel_stream_names,
+};
+use crate::{
+    BoxFuture,
+    backend::Backend,
+    clock,
+    error::{Error, Result},
+    fleet::cancel::log::{
+        record::{CancelMessage, MAX_RECORDS, Record, TAG_PREFIX, is_due_too_late, tag_key},
+        transport::LEASE,
+    },
+};
+
+pub(crate) mod log;
+
+/// Time that a cancellation waits beyond the workers' lease. It covers the lag of a stream's replicas, and
+/// the step from a worker's check to the handler.
+const LEASE_MARGIN: Duration = Duration::from_millis(100);
+
+/// Cancels jobs by id and by tag for the workers of a control log, such as `myapp.control`.
+///
+/// # Errors
+///
+/// See [`Producer::cancel`](crate::Producer::cancel).
+pub fn cancel_jobs(
+    backend: &(impl Backend + ?Sized),
+    control_log: &str,
+    ids: &[Uuid],
+    tags: &[&str],
+) -> BoxFuture<'static, Result<()>> {
+    let ([log, _], streams) = (cancel_stream_names(control_log), backend.cancel_streams());
+    let records = records(ids, tags, clock::now_ms());
+    Box::pin(async move {
+        let streams =
+            streams.ok_or_else(|| Error::CannotCancel("this backend has no cancel log".to_owned()))?;
+        for records in records?.chunks(MAX_RECORDS) {
+            streams.append(&log, CancelMessage::new(records.to_vec()).to_bytes()).await.map_err(explain)?;
+        }
+        tokio::time::sleep(LEASE + LEASE_MARGIN).await;
+        Ok(())
+    })
+}
+
+fn records(ids: &[Uuid], tags: &[&str], at_ms: u64) -> Result<Vec<Record>> {
+    if let Some(id) = ids.iter().find(|id| is_due_too_late(**id, at_ms)) {
+        return Err(Error::CannotCancel(format!(
+            "job {id} is due in more than 390 days and could outlast its cancellation; cancel it later"
+        )));
+    }
+    let tags = tags.iter().map(|tag| tag_key(&format!("{TAG_PREFIX}{tag}")));
+    Ok(ids.iter().copied().chain(tags).map(|key| Record { key, at_ms }).collect())
+}
+
+fn explain(error: Error) -> Error {
+    let Error::NoQueue(log) = error else { return error };
+    Error::CannotCancel(format!(
+        "the cancel log `{log}` does not exist; build the workers with `WorkerBuilder::control(true)`, which declares it"
+    ))
+}

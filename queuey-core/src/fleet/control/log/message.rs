@@ -1,0 +1,190 @@
+//! Messages of the control log and the workers' replies, with their JSON encoding.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use super::state::ControlState;
+use crate::queue::pause::Pause;
+
+/// One message of a control log.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Message {
+    /// The latest state that the sender knew. `None` in a [barrier](Request::Barrier).
+    #[serde(flatten)]
+    pub state: Option<ControlState>,
+    /// The sender's request. `None` if the message only carries the state.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "request")]
+    pub request: Option<Request>,
+}
+
+/// A request that is broadcast through the control log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Request {
+    /// Marker with a unique id. When its sender receives it, the sender has read all earlier messages.
+    Barrier(String),
+    /// Asks every worker for a [`WorkerReport`].
+    Report,
+    /// Asks the worker with this id to shut down gracefully.
+    Drain(String),
+    /// Requests the job that a schedule would enqueue. Each worker with that schedule replies with an
+    /// [`Envelope`](crate::Envelope). No job is enqueued.
+    Scheduled {
+        /// The queue of the schedule.
+        queue: String,
+        /// The name of the schedule.
+        schedule: String,
+        /// The time for which the job is made, in milliseconds since the Unix epoch.
+        tick: u64,
+    },
+    /// A request that this version can't parse, probably from a newer version.
+    Unknown,
+}
+
+/// Deserializes a request. Falls back to `Unknown`, so that the state in the same message stays readable.
+fn request<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Request>, D::Error> {
+    let value = Option::<Value>::deserialize(deserializer)?;
+    Ok(value.map(|value| serde_json::from_value(value).unwrap_or(Request::Unknown)))
+}
+
+impl Message {
+    /// Creates a message that only carries `state`.
+    pub fn of(state: ControlState) -> Self {
+        Message { state: Some(state), request: None }
+    }
+
+    /// Sets the request.
+    #[must_use]
+    pub fn with(self, request: Request) -> Self {
+        Message { request: Some(request), ..self }
+    }
+
+    pub(crate) fn barrier(id: String) -> Self {
+        Message { state: None, request: Some(Request::Barrier(id)) }
+    }
+
+    /// Serializes the message as JSON.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self)
+            .unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
+    }
+
+    /// Parses a message. Returns `None` for invalid input, which any client of the broker could publish.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
+    }
+}
+
+/// Status of a worker, sent in reply to [`Request::Report`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WorkerReport {
+    /// Id of the worker, different for each start.
+    pub id: String,
+    /// Host name.
+    pub host: String,
+    /// Process id.
+    pub pid: u32,
+    /// The version of queuey.
+    pub version: String,
+    /// Time at which the worker was built, in milliseconds since the Unix epoch. `None` for older workers.
+    #[serde(default)]
+    pub started_ms: Option<u64>,
+    /// Maximum number of concurrent jobs.
+    pub slots: usize,
+    /// Number of running jobs.
+    pub running: u64,
+    /// Run time of the oldest running job in milliseconds. `None` if the worker is idle or didn't report it.
+    #[serde(default)]
+    pub oldest_ms: Option<u64>,
+    /// True if the worker is shutting down.
+    #[serde(default)]
+    pub drains: bool,
+    /// True if the worker reads the counters and due times that RabbitMQ's `retry_in_place` option writes,
+    /// with that option on or off. False for older workers, which omit the field.
+    #[serde(default)]
+    pub understands_retry_in_place: bool,
+    /// Status of each consumed queue, by name.
+    pub queues: BTreeMap<String, QueueReport>,
+}
+
+/// Status of one queue in a [`WorkerReport`].
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct QueueReport {
+    /// Number of running jobs.
+    pub running: u64,
+    /// Number of received jobs that have yet to start. `None` unless the queue has a batch handler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<u64>,
+    /// Number of jobs that succeeded since the worker was built.
+    #[serde(default)]
+    pub succeeded: u64,
+    /// Number of runs that failed since the worker was built.
+    #[serde(default)]
+    pub failed: u64,
+    /// Milliseconds that the most recently started job waited after it was due. `None` if unknown.
+    #[serde(default)]
+    pub latency_ms: Option<u64>,
+    /// The active pause. `None` if the queue isn't paused.
+    #[serde(default)]
+    pub paused: Option<Pause>,
+    /// Number of shards. `None` if the queue has no order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u16>,
+}
+
+impl WorkerReport {
+    /// Parses a reply. Returns `None` if it isn't a valid report.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self)
+            .unwrap_or_else(|error| unreachable!("serializing to JSON cannot fail: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn a_message_serializes_its_state_and_request() {
+        let table = [
+            (Message::of(ControlState::default()), r#"{"v":1,"rev":0,"paused":{}}"#),
+            (
+                Message::of(ControlState::default()).with(Request::Drain("7".into())),
+                r#"{"v":1,"rev":0,"paused":{},"request":{"drain":"7"}}"#,
+            ),
+            (
+                Message { state: None, request: None }.with(Request::Scheduled {
+                    queue: "q".into(),
+                    schedule: "daily".into(),
+                    tick: 7,
+                }),
+                r#"{"request":{"scheduled":{"queue":"q","schedule":"daily","tick":7}}}"#,
+            ),
+            (Message::barrier("7".into()), r#"{"request":{"barrier":"7"}}"#),
+        ];
+        for (message, text) in table {
+            assert_eq!(String::from_utf8(message.to_bytes()).unwrap(), text);
+            assert_eq!(Message::from_bytes(text.as_bytes()), Some(message));
+        }
+        let later = Message::from_bytes(br#"{"v":1,"rev":3,"request":{"dance":[1]}}"#).unwrap();
+        assert_eq!((later.state.unwrap().rev, later.request), (3, Some(Request::Unknown)));
+    }
+
+    proptest! {
+        #[test]
+        fn parsing_an_invalid_message_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..80), text in ".{0,80}") {
+            let _ = (Message::from_bytes(&bytes), Message::from_bytes(text.as_bytes()));
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The pause state that all workers share, and the names of control logs. No I/O.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::queue::pause::Pause;
+
+/// Last segment of a control log's name.
+const LOG_SUFFIX: &str = "control";
+
+/// Prefix of the log's name if the queues have no common prefix.
+const DEFAULT_PREFIX: &str = "queuey";
+
+/// Format version of a serialized state. Later versions may only add fields.
+const FORMAT_VERSION: u32 = 1;
+
+/// The queues that are paused for all workers.
+///
+/// The state with the highest revision wins. Among equal revisions the first in the log wins, because the
+/// authors of the others had not seen it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ControlState {
+    v: u32,
+    /// Revision, incremented by every change.
+    pub rev: u64,
+    /// Pauses by queue name. Expired pauses remain until the next change.
+    #[serde(default)]
+    pub paused: BTreeMap<String, Pause>,
+    /// Author of this revision.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub by: String,
+    /// Unknown fields from newer versions, preserved when the state is republished.
+    #[serde(flatten)]
+    rest: Map<String, Value>,
+}
+
+impl Default for ControlState {
+    fn default() -> Self {
+        ControlState {
+            v: FORMAT_VERSION,
+            rev: 0,
+            paused: BTreeMap::new(),
+            by: String::new(),
+            rest: Map::new(),
+        }
+    }
+}
+
+/// A change to the [`ControlState`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Change {
+    /// Pauses these queues.
+    Pause(Vec<String>, Pause),
+    /// Resumes these queues.
+    Resume(Vec<String>),
+}
+
+impl Change {
+    /// Returns the affected queues.
+    fn queues(&self) -> &[String] {
+        match self {
+            Change::Pause(queues, _) | Change::Resume(queues) => queues,
+        }
+    }
+}
+
+impl ControlState {
+    /// Returns true if the state lists no pauses.
+    pub fn is_idle(&self) -> bool {
+        self.paused.is_empty()
+    }
+
+    /// Adopts `received` if its revision is higher. Returns true if it was adopted.
+    pub fn hear(&mut self, received: ControlState) -> bool {
+        let is_newer = received.rev > self.rev;
+        if is_newer {
+            *self = received;
+        }
+        is_newer
+    }
+
+    /// Returns the next revision, with `change` applied, `by` as its author and expired pauses removed.
+    #[must_use]
+    pub fn changed(&self, change: &Change, by: &str, now_ms: u64) -> Self {
+        let mut next = ControlState { rev: self.rev.saturating_add(1), by: by.to_owned(), ..self.clone() };
+        next.paused.retain(|_, pause| pause.lasts(now_ms));
+        match change {
+            Change::Pause(queues, pause) => {
+                next.paused.extend(queues.iter().map(|queue| (queue.clone(), pause.clone())));
+            }
+            Change::Resume(queues) => next.paused.retain(|queue, _| !queues.contains(queue)),
+        }
+        next
+    }
+
+    /// Returns true if the queues of `change` are unchanged since `before`, so that the change can be
+    /// retried.
+    pub(crate) fn can_reapply(&self, change: &Change, before: &Self) -> bool {
+        change.queues().iter().all(|queue| self.paused.get(queue) == before.paused.get(queue))
+    }
+
+    /// Returns true if `queue` is already paused until the end of `pause`, with `pause.spread_ms` as
+    /// tolerance.
+    pub fn covers(&self, queue: &str, pause: &Pause) -> bool {
+        let shorter = Pause {
+            until_ms: pause.until_ms.map(|until| until.saturating_sub(pause.spread_ms)),
+            ..pause.clone()
+        };
+        self.paused.get(queue).is_some_and(|known| known.outlasts(&shorter))
+    }
+}
+
+/// Returns the name of a queue set's control log: the queues' common dot-separated prefix plus `.control`.
+///
+/// ```
+/// use queuey_core::control::control_name;
+///
+/// assert_eq!(control_name(["myapp.emails", "myapp.reports"]), "myapp.control");
+/// assert_eq!(control_name(["emails", "reports"]), "queuey.control");
+/// ```
+pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
+    let mut queues = queues.into_iter();
+    let mut common = queues.next().unwrap_or_default().rsplit_once('.').map_or("", |(prefix, _)| prefix);
+    for queue in queues {
+        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
+            common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
+        }
+    }
+    format!("{}.{LOG_SUFFIX}", if common.is_empty() { DEFAULT_PREFIX } else { common })
+}
+
+/// Returns the possible names of the control log for `queue`, the most likely first.
+///
+/// ```
+/// use queuey_core::control::control_names;
+///
+/// assert_eq!(control_names("a.b.c"), ["a.b.control", "a.control", "queuey.control"]);
+/// ```
+pub fn control_names(queue: &str) -> Vec<String> {
+    let prefixes = queue.rmatch_indices('.').map(|(end, _)| &queue[..end]).chain([DEFAULT_PREFIX]);
+    prefixes.map(|prefix| format!("{prefix}.{LOG_SUFFIX}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn a_state_preserves_unknown_fields() {
+        let text =
+            r#"{"v":1,"rev":7,"paused":{"myapp.emails":{"until_ms":5,"by":"ana@host","why":"w"}},"new":[1]}"#;
+        let state: ControlState = serde_json::from_str(text).unwrap();
+        assert_eq!(state.paused["myapp.emails"], Pause::new("ana@host", "w").until_ms(5));
+        assert_eq!(serde_json::to_string(&state).unwrap(), text);
+        let next = state.changed(&Change::Resume(vec![]), "", 5);
+        assert_eq!(serde_json::to_string(&next).unwrap(), r#"{"v":1,"rev":8,"paused":{},"new":[1]}"#);
+    }
+
+    #[test]
+    fn the_log_name_can_be_derived_from_each_queue() {
+        for (queues, name) in [
+            (vec!["a.b"], "a.control"),
+            (vec!["a.b.x", "a.b.y"], "a.b.control"),
+            (vec!["a.b.x", "a.bc"], "a.control"),
+            (vec!["a.b", "c.d"], "queuey.control"),
+            (vec!["a.b", "a"], "queuey.control"),
+            (vec![], "queuey.control"),
+        ] {
+            assert_eq!(control_name(queues.iter().copied()), name, "{queues:?}");
+            assert!(queues.iter().all(|queue| control_names(queue).contains(&name.to_owned())), "{queues:?}");
+        }
+    }
+
+    fn queue() -> impl Strategy<Value = String> {
+        "[ab]"
+    }
+
+    fn change() -> impl Strategy<Value = Change> {
+        let pause = (queue(), prop::option::of(0..50_u64)).prop_map(|(queue, until_ms)| {
+            Change::Pause(vec![queue], Pause { until_ms, ..Pause::new("", "") })
+        });
+        prop_oneof![pause, queue().prop_map(|queue| Change::Resume(vec![queue]))]
+    }
+
+    proptest! {
+        #[test]
+        fn all_readers_of_a_log_reach_the_same_state(
+            steps in prop::collection::vec((change(), 0..3_usize, any::<bool>()), 0..40), late in 0..40_usize,
+        ) {
+            // Three clients write. Each is up to date or one message behind.
+            let (mut log, mut tools) = (Vec::<ControlState>::new(), vec![(ControlState::default(), 0); 3]);
+            for (change, tool, is_behind) in steps {
+                let (state, heard) = &mut tools[tool];
+                let known = log.len().saturating_sub(usize::from(is_behind));
+                for received in log.iter().take(known).skip(*heard) {
+                    state.hear(received.clone());
+                }
+                *heard = known.max(*heard);
+                log.push(state.changed(&change, "", 0));
+            }
+            let read = |from: usize, state: ControlState| {
+                log.iter().skip(from).fold(state, |mut state, received| { state.hear(received.clone()); state })
+            };
+            let all = read(0, ControlState::default());
+            for (state, heard) in tools {
+                prop_assert_eq!(&read(heard, state), &all);
+            }
+            // Reading messages again after a reconnect leaves the state unchanged.
+            prop_assert_eq!(&read(late.min(log.len()), all.clone()), &all);
+        }
+
+        #[test]
+        fn a_change_keeps_other_active_pauses(change in change(), before in change(), now in 0..60_u64) {
+            let state = ControlState::default().changed(&before, "", 0);
+            let next = state.changed(&change, "", now);
+            for queue in ["a", "b"].into_iter().filter(|queue| !change.queues().contains(&(*queue).to_owned())) {
+                let lasting = state.paused.get(queue).filter(|pause| pause.lasts(now));
+                prop_assert_eq!(next.paused.get(queue), lasting);
+            }
+            prop_assert_eq!(next.rev, state.rev + 1);
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The JSON messages between workers and their leader. Fields may only be added.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::queue::rate::Rate;
+
+/// Time after a request within which the worker may use its permits.
+pub(crate) const LEASE: Duration = Duration::from_secs(1);
+
+/// A message of the permit queue.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Message {
+    Request(Request),
+    /// End of a request's lease. `used` is false if all its jobs are still unstarted.
+    Report {
+        id: Uuid,
+        used: bool,
+    },
+    /// Permits that the next leader must count. `term` identifies the leader that has published the record.
+    Record {
+        term: Uuid,
+        grants: Vec<Grant>,
+    },
+}
+
+/// A request to start jobs. A request without jobs checks whether a leader replies.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) id: Uuid,
+    /// Shared rate of the queue. `None` if only jobs have limits.
+    pub(crate) rate: Option<Rate>,
+    /// Limit of each job. `None` for a job without a limit of its own.
+    pub(crate) jobs: Vec<Option<KeyLimit>>,
+}
+
+/// The limit of a job type, or of one key of a job type.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct KeyLimit {
+    pub(crate) key: u64,
+    pub(crate) rate: Rate,
+}
+
+/// Permits of one key that count until `until_ms`, in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Grant {
+    pub(crate) key: u64,
+    pub(crate) count: usize,
+    pub(crate) until_ms: u64,
+}
+
+/// The leader's reply to a request.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Reply {
+    pub(crate) id: Uuid,
+    /// Decisions in the order of the request's jobs.
+    pub(crate) decisions: Vec<Decision>,
+    /// Pause before the worker's next request.
+    pub(crate) wait_ms: u64,
+}
+
+/// The leader's decision on one job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Decision {
+    Start,
+    /// The job returns to the worker's backlog, because the whole queue has to wait.
+    Wait,
+    /// The job is deferred for this number of seconds, because its key is at the limit.
+    Defer(u64),
+}
+
+impl KeyLimit {
+    /// Hashes a job's name and key with 64-bit FNV-1a, which bounds the size of messages and of the ledger.
+    pub(crate) fn new(job: &str, key: &str, rate: Rate) -> Self {
+        let bytes = job.bytes().chain([0]).chain(key.bytes());
+        let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        KeyLimit { key: bytes.fold(0xcbf2_9ce4_8422_2325, step), rate }
+    }
+}
+
+pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(message).unwrap_or_else(|error| unreachable!("these types always serialize: {error}"))
+}

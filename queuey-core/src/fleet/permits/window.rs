@@ -1,0 +1,94 @@
+//! The sliding window of one limit, and the delays of the jobs that exceed the limit.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::message::LEASE;
+use crate::queue::rate::Rate;
+
+/// Longest deferral, as a power of two in seconds. Delays are powers of two, because each needs a delay queue.
+const MAX_DELAY_EXPONENT: u32 = 12;
+
+/// Maximum number of starts in any `period`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Quota {
+    count: usize,
+    pub(super) period: Duration,
+}
+
+impl Quota {
+    /// Returns the quota of the rate's whole period, which allows bursts.
+    pub(super) fn whole(rate: Rate) -> Self {
+        Quota { count: rate.count.get() as usize, period: Duration::from_secs(rate.seconds) }
+    }
+
+    /// Returns the smallest quota of the rate that lasts at least a second.
+    pub(super) fn smallest(rate: Rate) -> Self {
+        let count = u64::from(rate.count.get()).div_ceil(rate.seconds) as usize;
+        Quota { count, period: rate.duration_of(count) }
+    }
+}
+
+/// The permits of one limit that are in use.
+#[derive(Default)]
+pub(super) struct Window {
+    /// Number of permits whose use is still unreported.
+    pub(super) leased: usize,
+    /// Times at which the used permits are free again, in ascending order.
+    used: VecDeque<Instant>,
+    /// Number of deferred jobs, by the second of their return.
+    returning: BTreeMap<u64, usize>,
+}
+
+impl Window {
+    /// Returns `None` if a permit is free, otherwise the earliest time at which a permit may be free.
+    pub(super) fn full_until(&mut self, quota: Quota, now: Instant) -> Option<Instant> {
+        // Later times come from a former leader's wrong clock, or from a former rate.
+        let latest = now + LEASE + quota.period;
+        self.used.iter_mut().rev().take_while(|at| **at > latest).for_each(|at| *at = latest);
+        self.used.drain(..self.freed_by(now));
+        let excess = (self.leased + self.used.len()).checked_sub(quota.count)?;
+        Some(self.used.get(excess).copied().unwrap_or(now + quota.period))
+    }
+
+    /// Counts `count` permits as used until `free_at`.
+    pub(super) fn add_used(&mut self, count: usize, free_at: Instant) {
+        let first = self.freed_by(free_at);
+        (first..first + count).for_each(|at| self.used.insert(at, free_at));
+    }
+
+    /// Chooses the delay in seconds for a job that finds the window full. `second` is `now` in whole seconds.
+    ///
+    /// A job gets a delay if, with twice that delay, a permit would be free before a job returns for it. The
+    /// number of a job's deferrals therefore grows only with the logarithm of its wait.
+    pub(super) fn defer(&mut self, quota: Quota, now: Instant, second: u64) -> u64 {
+        let is_needed = |delay: &u64| {
+            let jobs: usize = self.returning.range(second + 1..=second + delay).map(|(_, jobs)| jobs).sum();
+            let (horizon, period) = (2 * delay - 1, quota.period.as_secs());
+            let rest = Duration::from_secs(horizon % period) + Duration::from_millis(999);
+            jobs < quota
+                .count
+                .saturating_mul((horizon / period) as usize)
+                .saturating_add(self.freed_by(now + rest))
+        };
+        let delay = (0..MAX_DELAY_EXPONENT).map(|exponent| 1 << exponent).find(is_needed);
+        let delay = delay.unwrap_or(1 << MAX_DELAY_EXPONENT);
+        *self.returning.entry(second + delay).or_default() += 1;
+        delay
+    }
+
+    /// Forgets the past, and returns the number of remaining entries.
+    pub(super) fn sweep(&mut self, now: Instant, second: u64) -> usize {
+        self.used.drain(..self.freed_by(now));
+        self.returning.retain(|at, _| *at > second);
+        self.leased + self.used.len() + self.returning.len()
+    }
+
+    fn freed_by(&self, time: Instant) -> usize {
+        self.used.partition_point(|at| *at <= time)
+    }
+}

@@ -1,0 +1,131 @@
+//! Middleware that runs around handlers.
+//!
+//! [`Next`] is an owned value without a lifetime. This lets a plain async closure be a layer, and ensures
+//! that a layer runs the handler at most once.
+
+use std::{fmt, future::Future, sync::Arc};
+
+use crate::{
+    BoxFuture,
+    dead_letter::DeadLetter,
+    envelope::Envelope,
+    handler::{context::JobContext, job_error::JobResult},
+};
+
+/// Middleware around every job of a worker. The layer that is added first is the outermost.
+///
+/// A layer receives the handler's result, including panics and timeouts, and may replace it. A panic in a
+/// layer fails the attempt.
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use queuey::{JobContext, JobResult, Layer, Next};
+///
+/// struct Timing;
+///
+/// impl Layer for Timing {
+///     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+///         let (job, start) = (ctx.job_type, std::time::Instant::now());
+///         let result = next.run(ctx).await;
+///         println!("{job} took {:?}", start.elapsed());
+///         result
+///     }
+/// }
+/// ```
+pub trait Layer: Send + Sync + 'static {
+    /// Wraps one run of a job. Call `next.run(ctx)` to run the inner layers and the handler.
+    fn call(&self, ctx: JobContext, next: Next) -> impl Future<Output = JobResult> + Send;
+
+    /// Runs before the worker publishes a dead letter, even if the job never reached [`call`](Self::call).
+    /// It precedes the [`DeadLetterHook`](crate::DeadLetterHook), and has the same limits. Does nothing by
+    /// default.
+    fn before_dead_letter(&self, dead: &DeadLetter) -> impl Future<Output = ()> + Send {
+        let _ = dead;
+        async {}
+    }
+
+    /// Runs before the worker discards a [cancelled](crate::Producer::cancel) job, even if the job never
+    /// reached [`call`](Self::call). It has a time limit of 30 s. Does nothing by default.
+    fn before_cancel(&self, job: &Envelope) -> impl Future<Output = ()> + Send {
+        let _ = job;
+        async {}
+    }
+
+    /// Returns the name by which a library can [require](crate::require_layer) this layer. Default: `None`.
+    fn layer_name(&self) -> Option<&'static str> {
+        None
+    }
+}
+
+/// Functions and closures are layers: `.layer(async |ctx: JobContext, next: Next| next.run(ctx).await)`.
+impl<F, Fut> Layer for F
+where
+    F: Fn(JobContext, Next) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = JobResult> + Send,
+{
+    fn call(&self, ctx: JobContext, next: Next) -> impl Future<Output = JobResult> + Send {
+        self(ctx, next)
+    }
+}
+
+/// The layers of a worker, the outermost first.
+pub(crate) type Layers = Arc<[Arc<dyn ErasedLayer>]>;
+
+/// The call of the handler, which the innermost layer runs.
+pub(crate) type HandlerCall = Box<dyn FnOnce(JobContext) -> BoxFuture<'static, JobResult> + Send>;
+
+/// The remaining layers and the handler of one run.
+#[must_use = "the job does not run unless `run` is called"]
+pub struct Next {
+    layers: Layers,
+    /// Index of the next layer to run.
+    index: usize,
+    handler: HandlerCall,
+}
+
+impl Next {
+    pub(crate) fn new(layers: Layers, handler: HandlerCall) -> Self {
+        Next { layers, index: 0, handler }
+    }
+
+    /// Runs the remaining layers and the handler with `ctx`, including any changes that the caller made to
+    /// it.
+    pub fn run(self, ctx: JobContext) -> BoxFuture<'static, JobResult> {
+        match self.layers.get(self.index) {
+            Some(layer) => layer.clone().call_boxed(ctx, Next { index: self.index + 1, ..self }),
+            None => (self.handler)(ctx),
+        }
+    }
+}
+
+impl fmt::Debug for Next {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Next").field("layers_left", &(self.layers.len() - self.index)).finish_non_exhaustive()
+    }
+}
+
+/// Dyn-compatible version of [`Layer`].
+pub(crate) trait ErasedLayer: Send + Sync {
+    fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult>;
+    fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
+    fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()>;
+    fn name(&self) -> Option<&'static str>;
+}
+
+impl<L: Layer> ErasedLayer for L {
+    fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult> {
+        Box::pin(async move { self.call(ctx, next).await })
+    }
+
+    fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()> {
+        Box::pin(self.before_dead_letter(dead))
+    }
+
+    fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()> {
+        Box::pin(self.before_cancel(job))
+    }
+
+    fn name(&self) -> Option<&'static str> {
+        self.layer_name()
+    }
+}

@@ -1,0 +1,217 @@
+//! Jobs: typed values with a name and a queue.
+
+use std::{
+    any::{TypeId, type_name},
+    time::Duration,
+};
+
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    error::Place,
+    queue::{QueueSet, rate::Rate},
+    retry::RetryPolicy,
+};
+
+pub(crate) mod unraw;
+
+/// A serializable unit of work with a name and a queue. Usually implemented with `#[derive(Job)]`.
+///
+/// It can be implemented by hand:
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// # use queuey::{Job, QueueConfig, QueueSet};
+/// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+/// # enum AppQueues { Emails }
+/// # impl QueueSet for AppQueues {
+/// #     fn all() -> &'static [Self] { &[Self::Emails] }
+/// #     fn name(&self) -> &'static str { "emails" }
+/// #     fn config(&self) -> QueueConfig { QueueConfig::new("emails") }
+/// #     fn from_name(name: &str) -> Option<Self> { (name == "emails").then_some(Self::Emails) }
+/// # }
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// struct SendEmail { to: String }
+///
+/// impl Job for SendEmail {
+///     type Queue = AppQueues;
+///     const NAME: &'static str = "emails.send";
+///     const QUEUE: AppQueues = AppQueues::Emails;
+/// }
+/// ```
+///
+/// # JSON round-trip check
+///
+/// Some types serialize certain values to JSON that they can't deserialize, or that they deserialize to a
+/// different value. To detect this before a worker does, the producer deserializes the payload, serializes it
+/// again and compares both texts. If that fails or they differ, the enqueue returns
+/// [`Error::Serde`](crate::Error::Serde) with the affected field.
+///
+/// | cause | fix |
+/// |---|---|
+/// | a field omitted by `skip_serializing_if` or `skip_serializing` | add `#[serde(default)]` |
+/// | `rename(serialize = "…")` or `rename_all(serialize = "…")` | use one name in both directions |
+/// | a NaN or infinite float, which becomes `null` | use finite floats |
+/// | a 128-bit number or numeric map key in a tagged, untagged or flattened type | use a string |
+/// | `deny_unknown_fields` with `flatten` or `skip_deserializing` | remove one of the attributes |
+/// | a variant of an untagged enum that also matches an earlier variant | put the larger variant first |
+/// | `Some(None)` | use a type whose JSON distinguishes it from `None` |
+///
+/// The comparison ignores the order of keys and array elements, duplicate array elements and the last digits
+/// of floats. In strings it ignores case, white space and punctuation.
+///
+/// The check runs for the first job of each type in a process, and for each job with a new shape: for example
+/// an empty list, a `null`, another variant or another set of fields. So `Deserialize` also runs in the
+/// producer, which drops the result. The cost for other jobs is small.
+///
+/// A type with dynamic field names, such as a flattened map, has unlimited shapes. After 4,096 distinct shape
+/// features or 64 MiB of checked payloads per type, only non-finite floats and nesting depth are still
+/// checked.
+///
+/// The check can't detect:
+///
+/// - an untagged variant or a `Some(None)` that has the same JSON as the value it turns into
+/// - data that a `serialize_with` function omits, such as a password
+/// - an invalid value after a job of the same shape has passed, for example if `Deserialize` checks a range
+/// - a misnamed variant of an enum with `tag`, after a variant with the same fields has passed
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a job",
+    label = "expected a job",
+    note = "put `#[derive(Job)]` on it, and name its queue with `#[job(queue = ...)]`"
+)]
+pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// The queue set the job belongs to.
+    type Queue: QueueSet;
+
+    /// The name by which workers find the job's handler. Keep it stable, because enqueued jobs contain it.
+    const NAME: &'static str;
+
+    /// The queue the job is enqueued to.
+    const QUEUE: Self::Queue;
+
+    /// Returns the retry policy of this job type. Default: `None`, which uses the queue's policy.
+    fn retry_policy() -> Option<RetryPolicy> {
+        None
+    }
+
+    /// Returns the timeout of one run. Default: `None`, which uses the worker's timeout.
+    fn timeout() -> Option<Duration> {
+        None
+    }
+
+    /// Returns the maximum number of deferrals of a job. Default: `None`, which uses the queue's limit.
+    fn max_deferrals() -> Option<u32> {
+        None
+    }
+
+    /// Returns the maximum rate at which all workers together start jobs of this type that have the same
+    /// [key](Self::job_rate_key). Default: `None`, no limit.
+    fn job_rate() -> Option<Rate> {
+        None
+    }
+
+    /// Returns the key under which a job counts towards [`job_rate`](Self::job_rate), such as its customer.
+    /// Default: `None`. All jobs without a key share one limit.
+    fn job_rate_key(job: &Self) -> Option<String> {
+        let _ = job;
+        None
+    }
+
+    /// Returns the key of a job. Jobs with equal keys run one at a time and in order, even if their types
+    /// differ. The queue needs [`shards`](crate::QueueConfig::shards). Default: `None`, no order.
+    fn order_key(job: &Self) -> Option<String> {
+        let _ = job;
+        None
+    }
+}
+
+/// A job whose handler returns an answer to [`Producer::ask`](crate::Producer::ask). Usually implemented with
+/// `#[job(answer = Type)]`.
+#[diagnostic::on_unimplemented(
+    message = "the job `{Self}` has no answer",
+    label = "expected a job with an answer",
+    note = "name the type of its answer with `#[job(answer = ...)]`"
+)]
+pub trait Question: Job {
+    /// The value that the asker receives, as JSON.
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+}
+
+/// A bound that requires `Self` to be the queue set `Q`. A job of another set causes a compile error that
+/// names both sets.
+#[diagnostic::on_unimplemented(
+    message = "this job belongs to the queue set `{Self}`, not to `{Q}`",
+    label = "a job of `{Self}`, where one of `{Q}` is expected"
+)]
+pub trait SameSet<Q>: QueueSet {}
+
+impl<Q: QueueSet> SameSet<Q> for Q {}
+
+/// The record of a job type that `#[derive(Job)]` registers, so that workers can list all job types.
+#[derive(Debug)]
+pub struct JobRegistration {
+    set: fn() -> TypeId,
+    pub(crate) name: &'static str,
+    queue: fn() -> &'static str,
+    pub(crate) queue_config: fn() -> crate::queue::QueueConfig,
+    pub(crate) job_type: JobType,
+    pub(crate) place: Place,
+}
+
+/// Id and name of a job's Rust type.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JobType {
+    id: fn() -> TypeId,
+    name: fn() -> &'static str,
+}
+
+impl JobType {
+    pub(crate) const fn of<J: Job>() -> Self {
+        JobType { id: TypeId::of::<J>, name: type_name::<J> }
+    }
+
+    /// Returns the path of the type, for messages.
+    pub(crate) fn path(self) -> &'static str {
+        (self.name)()
+    }
+}
+
+impl PartialEq for JobType {
+    fn eq(&self, other: &Self) -> bool {
+        (self.id)() == (other.id)()
+    }
+}
+
+impl JobRegistration {
+    /// Creates the registration of `J`, which is declared at `file` and `line`.
+    pub const fn of<J: Job>(file: &'static str, line: u32) -> Self {
+        JobRegistration {
+            set: TypeId::of::<J::Queue>,
+            name: J::NAME,
+            queue: queue_of::<J>,
+            queue_config: || J::QUEUE.config(),
+            job_type: JobType::of::<J>(),
+            place: Place { file, line },
+        }
+    }
+
+    pub(crate) fn queue(&self) -> &'static str {
+        (self.queue)()
+    }
+
+    /// Returns the derived jobs in this program that belong to the queue set `set`.
+    pub(crate) fn all(set: TypeId) -> impl Iterator<Item = &'static JobRegistration> {
+        inventory::iter::<JobRegistration>().filter(move |job| (job.set)() == set)
+    }
+
+    /// Returns the derived jobs in this program that belong to any queue set except `set`.
+    pub(crate) fn all_others(set: TypeId) -> impl Iterator<Item = &'static JobRegistration> {
+        inventory::iter::<JobRegistration>().filter(move |job| (job.set)() != set)
+    }
+}
+
+fn queue_of<J: Job>() -> &'static str {
+    J::QUEUE.name()
+}
+
+inventory::collect!(JobRegistration);

@@ -1,0 +1,267 @@
+//! Rules that derive liveness and readiness from the state of a worker and its backend. No I/O.
+//!
+//! Unless documented otherwise, a `Duration` in the input is the time for which a condition has lasted.
+
+use std::time::{Duration, SystemTime};
+
+use self::Severity::{Degraded, NotLive, NotReady};
+use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
+use crate::{duration::format_short, monitoring::observe::StallReason};
+
+/// Heartbeat age at which liveness fails. Even an idle main loop updates its heartbeat every few seconds.
+const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
+
+/// Time past the shutdown timeout after which liveness fails. The cleanup normally takes under a second.
+const DRAIN_GRACE: Duration = Duration::from_secs(10);
+
+/// Time without a connection after which readiness fails.
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
+
+/// Time without a consumer after which readiness fails. Long enough to recreate a deleted queue.
+const NO_CONSUMER_GRACE: Duration = Duration::from_secs(30);
+
+/// Time for which the `worker` check stays degraded after a task panicked.
+const PANIC_REPORT_WINDOW: Duration = Duration::from_secs(600);
+
+/// Minimum number of recent failures that degrades a queue. At least half of its runs must have failed, too.
+const MIN_REPORTED_FAILURES: u64 = 3;
+
+/// Input of [`evaluate`].
+#[derive(Debug, Clone)]
+pub(crate) struct HealthFacts {
+    /// `None` in a process that only enqueues.
+    pub(crate) worker: Option<WorkerFacts>,
+    pub(crate) connection: ConnectionStatus,
+    /// Duration and reason, if the broker blocks publishers.
+    pub(crate) blocked: Option<(Duration, String)>,
+}
+
+/// State of the backend's connection.
+#[derive(Debug, Clone)]
+pub(crate) enum ConnectionStatus {
+    /// The backend couldn't report its health immediately.
+    Unknown,
+    Up,
+    Reconnecting {
+        since: Duration,
+        attempts: u32,
+        reason: String,
+    },
+    GivenUp(Duration, String),
+    Closed(Duration),
+}
+
+/// State of a worker, as input for the checks.
+#[derive(Debug, Clone)]
+pub(crate) struct WorkerFacts {
+    pub(crate) phase: Phase,
+    /// Time since the last task panic that the worker recovered from, if any.
+    pub(crate) panicked: Option<Duration>,
+    /// Duration and reason, if the worker can't subscribe to the control log or the cancel log.
+    pub(crate) outage: Option<(Duration, String)>,
+    pub(crate) slots: SlotUsage,
+    pub(crate) queues: Vec<QueueFacts>,
+}
+
+/// Lifecycle phase of a worker, with the time spent in it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Phase {
+    Starting(Duration),
+    /// The worker consumes. `is_stopping` is true once a shutdown was requested.
+    Working {
+        heartbeat_age: Duration,
+        is_stopping: bool,
+    },
+    /// The worker is shutting down: elapsed time and shutdown timeout.
+    Draining(Duration, Duration),
+    Ended(Duration, ExitReason),
+}
+
+/// Reason why a worker stopped running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExitReason {
+    /// The worker returned its report.
+    Finished,
+    Panicked,
+    /// The worker's future was dropped.
+    Dropped,
+}
+
+/// Usage of a worker's concurrency slots.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SlotUsage {
+    pub(crate) total: usize,
+    /// Time for which all slots have been busy. `None` if a slot is free.
+    pub(crate) full_for: Option<Duration>,
+}
+
+/// State of a consumed queue, as input for its check.
+#[derive(Debug, Clone)]
+pub(crate) struct QueueFacts {
+    pub(crate) name: &'static str,
+    /// Duration and reason, if the queue can't be consumed.
+    pub(crate) suspended: Option<(Duration, String)>,
+    /// Time without a consumer, for any reason. `None` if the queue has a consumer or needs none.
+    pub(crate) no_consumer: Option<Duration>,
+    /// Duration and reason, if deliveries can't be settled.
+    pub(crate) settle_blocked: Option<(Duration, String)>,
+    /// Duration and reason, if the queue has jobs and starts none.
+    pub(crate) stall: Option<(Duration, StallReason)>,
+    /// Duration and reason, if the worker can't subscribe to a companion, such as the schedule queue.
+    pub(crate) outage: Option<(Duration, String)>,
+    /// True if waiting jobs fill the prefetch of a shard.
+    pub(crate) is_shard_blocked: bool,
+    pub(crate) recent: RunCounts,
+    /// Description of the active pause, if any.
+    pub(crate) paused: Option<String>,
+}
+
+/// Numbers of job runs by outcome.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct RunCounts {
+    pub(crate) succeeded: u64,
+    pub(crate) failed: u64,
+}
+
+/// Result of a health check, from best to worst. A `Degraded` worker is still live and ready.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    Ok,
+    Degraded,
+    NotReady,
+    NotLive,
+}
+
+/// Result of one check: the severity, the duration of the problem if known, and the detail.
+struct Finding(Severity, Option<Duration>, String);
+
+const OK: Finding = Finding(Severity::Ok, None, String::new());
+
+/// Runs all checks. `now` is used to convert durations into the timestamps of [`Check::since`].
+pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
+    let mut health = WorkerHealth { live: true, ready: true, checks: Vec::new() };
+    let mut add = |name: &str, Finding(severity, lasted, detail): Finding| {
+        health.live &= severity < NotLive;
+        health.ready &= severity < NotReady;
+        let state = match severity {
+            Severity::Ok => CheckState::Ok,
+            Degraded => CheckState::Degraded,
+            NotReady | NotLive => CheckState::Failed,
+        };
+        let since = lasted.and_then(|lasted| now.checked_sub(lasted));
+        health.checks.push(Check { name: name.to_owned(), state, since, detail });
+    };
+    if let Some(worker) = &facts.worker {
+        add("worker", check_worker(worker));
+        add("dispatcher", check_dispatcher(worker.phase));
+    }
+    add("connection", check_connection(&facts.connection));
+    add(ALARM_CHECK, check_alarm(facts.blocked.as_ref()));
+    if let Some(worker) = &facts.worker {
+        add("slots", check_slots(worker.slots));
+        for queue in &worker.queues {
+            add(&format!("queue {}", queue.name), check_queue(queue));
+        }
+    }
+    health
+}
+
+fn check_worker(WorkerFacts { phase, panicked, outage, .. }: &WorkerFacts) -> Finding {
+    match *phase {
+        Phase::Starting(since) => {
+            let why = outage.as_ref().map_or(String::new(), |(_, why)| format!(": {why}"));
+            problem(NotReady, since, format!("it does not consume yet{why}"))
+        }
+        Phase::Draining(since, limit) if since > limit.saturating_add(DRAIN_GRACE) => {
+            problem(NotLive, since, format!("it should have shut down within {}", format_short(limit)))
+        }
+        Phase::Draining(since, _) => problem(NotReady, since, "it is shutting down"),
+        Phase::Ended(since, ExitReason::Finished) => problem(NotLive, since, "it has ended"),
+        Phase::Ended(since, ExitReason::Panicked) => problem(NotLive, since, "it panicked"),
+        Phase::Ended(since, ExitReason::Dropped) => problem(NotLive, since, "its future was dropped"),
+        Phase::Working { is_stopping: true, .. } => problem(NotReady, Duration::ZERO, "it is shutting down"),
+        Phase::Working { .. } => match (outage, panicked.filter(|since| *since < PANIC_REPORT_WINDOW)) {
+            (Some((since, why)), _) => problem(Degraded, *since, why),
+            (None, Some(since)) => problem(
+                Degraded,
+                since,
+                "a task panicked; its job was requeued, and other jobs are unaffected",
+            ),
+            (None, None) => OK,
+        },
+    }
+}
+
+/// Fails liveness if the worker's main loop has stalled for [`MAX_HEARTBEAT_AGE`].
+fn check_dispatcher(phase: Phase) -> Finding {
+    match phase {
+        Phase::Working { heartbeat_age, .. } if heartbeat_age >= MAX_HEARTBEAT_AGE => {
+            problem(NotLive, heartbeat_age, "unresponsive; look for code that blocks its thread")
+        }
+        _ => OK,
+    }
+}
+
+fn check_connection(connection: &ConnectionStatus) -> Finding {
+    match connection {
+        ConnectionStatus::Up => OK,
+        ConnectionStatus::Unknown => {
+            Finding(Degraded, None, "unknown: the backend did not report its state immediately".into())
+        }
+        // The connection may still be open, with an unresponsive broker.
+        ConnectionStatus::Reconnecting { since, attempts: 0, reason } => {
+            unready_after(RECONNECT_GRACE, *since, reason)
+        }
+        ConnectionStatus::Reconnecting { since, attempts, reason } => {
+            unready_after(RECONNECT_GRACE, *since, format!("reconnecting, attempt {attempts}: {reason}"))
+        }
+        ConnectionStatus::GivenUp(since, why) => problem(NotLive, *since, format!("given up: {why}")),
+        ConnectionStatus::Closed(since) => problem(NotReady, *since, "the backend is closed"),
+    }
+}
+
+fn check_alarm(alarm: Option<&(Duration, String)>) -> Finding {
+    alarm.map_or(OK, |(since, why)| problem(Degraded, *since, format!("the broker blocks publishers: {why}")))
+}
+
+fn check_slots(SlotUsage { total, full_for }: SlotUsage) -> Finding {
+    full_for.map_or(OK, |since| problem(Degraded, since, format!("all {total} are taken")))
+}
+
+fn check_queue(facts: &QueueFacts) -> Finding {
+    let RunCounts { succeeded, failed } = facts.recent;
+    if let Some(paused) = &facts.paused {
+        Finding(Severity::Ok, None, paused.clone())
+    } else if let Some((since, why)) = &facts.suspended {
+        // The consumer may have been lost some time before the broker refused a new subscription.
+        let since = facts.no_consumer.unwrap_or_default().max(*since);
+        unready_after(NO_CONSUMER_GRACE, since, format!("it can't be consumed: {why}"))
+    } else if let Some(since) = facts.no_consumer {
+        unready_after(NO_CONSUMER_GRACE, since, "it has no consumer")
+    } else if let Some((since, why)) = &facts.settle_blocked {
+        problem(Degraded, *since, format!("its deliveries can't be settled: {why}"))
+    } else if let Some((since, reason)) = facts.stall {
+        let cause = facts.outage.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
+        problem(Degraded, since, format!("no job starts: {}{cause}", reason.label_and_detail().1))
+    } else if let Some((since, why)) = &facts.outage {
+        problem(Degraded, *since, why)
+    } else if facts.is_shard_blocked {
+        Finding(Degraded, None, StallReason::Shard.label_and_detail().1.into())
+    } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
+        Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
+    } else {
+        OK
+    }
+}
+
+/// Returns a problem that degrades its check at first, and fails readiness once it has lasted for `grace`.
+fn unready_after(grace: Duration, since: Duration, detail: impl Into<String>) -> Finding {
+    problem(if since < grace { Degraded } else { NotReady }, since, detail)
+}
+
+fn problem(severity: Severity, since: Duration, detail: impl Into<String>) -> Finding {
+    Finding(severity, Some(since), detail.into())
+}
+
+#[cfg(test)]
+mod tests;
