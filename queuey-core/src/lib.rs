@@ -12,7 +12,7 @@ use std::{future::Future, pin::Pin};
 mod config_keys;
 mod duration;
 mod clock;
-mod cancellation;
+mod signal;
 mod error;
 mod retry;
 mod queue;

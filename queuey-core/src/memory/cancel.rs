@@ -9,9 +9,9 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     BoxFuture,
-    cancellation::Cancellation,
     error::{Error, Result},
     fleet::cancel::{CANCEL_RETENTION, CancelStreams, StreamReader},
+    signal::Signal,
 };
 
 /// Maximum number of messages in one read.
@@ -26,7 +26,7 @@ pub(super) type StreamMap = Arc<Mutex<HashMap<String, watch::Sender<Messages>>>>
 /// Access to the streams of a backend.
 pub(super) struct MemoryStreams {
     pub(super) streams: StreamMap,
-    pub(super) closed: Arc<Cancellation>,
+    pub(super) closed: Arc<Signal>,
 }
 
 struct Reader {

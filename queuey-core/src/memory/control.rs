@@ -10,9 +10,9 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::{
     BoxFuture,
-    cancellation::Cancellation,
     error::{Error, Result},
     fleet::control::log::{Answers, Entry, Joined, Line, Message},
+    signal::Signal,
 };
 
 /// Maximum length of a log. The oldest entries are dropped first.
@@ -46,7 +46,7 @@ impl ControlLogs {
     }
 
     /// Subscribes to the log `name` from its oldest entry. Creates the log if it is missing.
-    pub(super) fn join(&self, name: &str, closed: Arc<Cancellation>) -> Joined {
+    pub(super) fn join(&self, name: &str, closed: Arc<Signal>) -> Joined {
         let log =
             self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default().clone();
         let entries = stream::unfold((log.clone(), 0, closed.clone()), |(log, next, closed)| async move {
@@ -85,7 +85,7 @@ impl ControlLog {
 
 struct ControlPublisher {
     log: Arc<ControlLog>,
-    closed: Arc<Cancellation>,
+    closed: Arc<Signal>,
 }
 
 impl ControlPublisher {

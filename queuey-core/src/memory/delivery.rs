@@ -24,10 +24,10 @@ use super::{
 use crate::{
     BoxFuture,
     backend::{Continuation, Delivery, DeliveryStream, SettleError, Settlement},
-    cancellation::Cancellation,
     envelope::Envelope,
     error::{self, Error, Result},
     queue::QueueKind,
+    signal::Signal,
 };
 
 /// Maximum length of the body in an [`Error::Malformed`].
@@ -44,7 +44,7 @@ pub(super) struct Consumer {
     all_queues: Arc<AllQueues>,
     history: Arc<AckHistory>,
     /// Fires when the backend is closed.
-    closed: Arc<Cancellation>,
+    closed: Arc<Signal>,
     prefetch: usize,
     unsettled: AtomicUsize,
     waker: Arc<AtomicWaker>,
@@ -55,7 +55,7 @@ impl Consumer {
         (queue, successor_queue): (Arc<MemoryQueue>, Arc<MemoryQueue>),
         all_queues: &Arc<AllQueues>,
         history: &Arc<AckHistory>,
-        closed: &Arc<Cancellation>,
+        closed: &Arc<Signal>,
         prefetch: u16,
     ) -> DeliveryStream {
         let (unsettled, waker) = (AtomicUsize::new(0), Arc::<AtomicWaker>::default());

@@ -14,7 +14,6 @@ use uuid::Uuid;
 use crate::{
     BoxFuture,
     backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
-    cancellation::Cancellation,
     envelope::Envelope,
     error::{Error, Result},
     fleet::{
@@ -25,6 +24,7 @@ use crate::{
     },
     operate::Operate,
     queue::{QueueConfig, QueueName, QueueSuffixes, validate_queues},
+    signal::Signal,
 };
 
 mod delay;
@@ -93,7 +93,7 @@ struct Shared {
     cancel_streams: cancel::StreamMap,
     permits: permits::PermitQueues,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
-    closed: Arc<Cancellation>,
+    closed: Arc<Signal>,
 }
 
 impl MemoryBackend {

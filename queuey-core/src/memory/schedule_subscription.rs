@@ -7,20 +7,20 @@ use futures_util::stream;
 use super::{queue::MemoryQueue, schedule_queue::LEADER_NAME};
 use crate::{
     BoxFuture,
-    cancellation::Cancellation,
     envelope::Envelope,
     fleet::recurring::{Firing, Listing, Notice, Seat, Seated, Told},
+    signal::Signal,
 };
 
 /// A subscription to the schedule queue of `queue`. Unsubscribes on drop.
 struct ScheduleSubscription {
     id: u64,
     queue: Arc<MemoryQueue>,
-    closed: Arc<Cancellation>,
+    closed: Arc<Signal>,
 }
 
 /// Subscribes to the schedule queue of `queue`.
-pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Cancellation>) -> Seated {
+pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Signal>) -> Seated {
     let id = queue.schedules.subscribe();
     let subscription = ScheduleSubscription { id, queue: queue.clone(), closed: closed.clone() };
     let notices = stream::poll_fn(move |context| {

@@ -14,8 +14,8 @@ use tokio::{
 use crate::{
     BoxFuture,
     backend::Delivery,
-    cancellation::Cancellation,
     handler::context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
+    signal::Signal,
     worker::{
         answer_times::Question, backlog::redelivery::Admission, cancel::state::Cancellations,
         handlers::batch::BatchPermit, prefetch::PrefetchPermit,
@@ -48,7 +48,7 @@ pub(crate) type IsolationGate = oneshot::Receiver<()>;
 /// shutdown can still take its delivery and requeue it. The handler's result is then ignored: only the task
 /// that takes the delivery settles it.
 pub(crate) struct InFlight {
-    shutdown: Arc<Cancellation>,
+    shutdown: Arc<Signal>,
     cancellations: Option<Arc<Cancellations>>,
     attempt: Mutex<Option<RunningAttempt>>,
     batch_permit: Mutex<Option<BatchPermit>>,
@@ -68,7 +68,7 @@ pub(crate) struct RunningAttempt {
 }
 
 impl InFlight {
-    pub(crate) fn new(shutdown: Arc<Cancellation>, cancellations: Option<Arc<Cancellations>>) -> Self {
+    pub(crate) fn new(shutdown: Arc<Signal>, cancellations: Option<Arc<Cancellations>>) -> Self {
         InFlight {
             shutdown,
             cancellations,

@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 use crate::{
     BoxFuture,
     backend::Backend,
-    cancellation::Cancellation,
     envelope::Envelope,
     monitoring::health::BackendProbe,
     queue::QueueConfig,
+    signal::Signal,
     worker::{
         cancel::state::Cancellations,
         control::{control_log::ControlLog, state::Control},
@@ -43,9 +43,9 @@ pub(crate) struct WorkerShared {
     pub(crate) health: Arc<HealthMonitor>,
     pub(crate) unhandled_warnings: UnhandledWarnings,
     /// Signal that begins the graceful shutdown.
-    pub(crate) shutdown: Arc<Cancellation>,
+    pub(crate) shutdown: Arc<Signal>,
     /// Signal that ends the shutdown without waiting for running jobs.
-    pub(crate) stop_now: Cancellation,
+    pub(crate) stop_now: Signal,
     /// Report of the run, set after the drain.
     pub(crate) report: OnceLock<RunReport>,
 }
@@ -60,7 +60,7 @@ impl WorkerShared {
         probe: BackendProbe,
     ) -> Self {
         let settings = Arc::new(settings);
-        let shutdown = Arc::<Cancellation>::default();
+        let shutdown = Arc::<Signal>::default();
         let pauses = Arc::new(Pauses::new(settings.queues.len()));
         let schedules = Arc::new(Schedules::new(schedules, settings.clone(), shutdown.clone()));
         let state = |queue: &ConsumedQueue| QueueState { name: queue.name, ..QueueState::default() };
@@ -94,7 +94,7 @@ impl WorkerShared {
             health,
             unhandled_warnings: UnhandledWarnings::default(),
             shutdown,
-            stop_now: Cancellation::default(),
+            stop_now: Signal::default(),
             report: OnceLock::new(),
         }
     }

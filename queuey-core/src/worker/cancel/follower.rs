@@ -11,10 +11,10 @@ use tracing::warn;
 use super::{state::Cancellations, subscription::Subscription};
 use crate::{
     backend::Backend,
-    cancellation::Cancellation,
     error::{Error, Result, format_error_chain},
     fleet::cancel::{CancelStreams, cancel_stream_names},
     monitoring::observe::{Observation, Observers},
+    signal::Signal,
     worker::subscription::{Outages, Resubscribe, Topic},
 };
 
@@ -47,7 +47,7 @@ pub(crate) async fn spawn_follower(
     known: &Arc<Cancellations>,
     observers: &Observers,
     outages: &Arc<Outages>,
-    shutdown: &Cancellation,
+    shutdown: &Signal,
 ) -> JoinSet<()> {
     let mut task = JoinSet::new();
     let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&known.control_log)[0]);

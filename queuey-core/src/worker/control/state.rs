@@ -8,10 +8,10 @@ use std::{
 use tokio::time::timeout;
 
 use crate::{
-    cancellation::Cancellation,
     clock,
     fleet::control::{ControlState, QueueReport, WorkerReport},
     queue::pause::PauseSource,
+    signal::Signal,
     worker::{
         control::control_log::ControlLog,
         pause::state::Pauses,
@@ -31,7 +31,7 @@ pub(crate) struct Control {
     pub(crate) states: Arc<[QueueState]>,
     pub(crate) pauses: Arc<Pauses>,
     pub(crate) schedules: Arc<Schedules>,
-    pub(crate) shutdown: Arc<Cancellation>,
+    pub(crate) shutdown: Arc<Signal>,
 }
 
 impl Control {

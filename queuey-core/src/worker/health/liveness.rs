@@ -10,12 +10,12 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{cancellation::Cancellation, clock, monitoring::health::ExitReason};
+use crate::{clock, monitoring::health::ExitReason, signal::Signal};
 
 /// Stage and heartbeats of a worker.
 pub(crate) struct Liveness {
     /// Signal that fires when `run` has returned, panicked or been dropped.
-    pub(crate) ended: Cancellation,
+    pub(crate) ended: Signal,
     built_at: Instant,
     /// Time of the main loop's last iteration, in milliseconds since `built_at`. Atomic, because it is
     /// written often.
@@ -41,7 +41,7 @@ impl Liveness {
     pub(crate) fn new() -> Self {
         let built_at = Instant::now();
         Liveness {
-            ended: Cancellation::default(),
+            ended: Signal::default(),
             built_at,
             heartbeat_ms: AtomicU64::new(0),
             runtime_ran_at: Mutex::new(std::time::Instant::now()),

@@ -9,11 +9,11 @@ use tokio::time::Instant;
 
 use crate::{
     backend::Health,
-    cancellation::Cancellation,
     clock,
     monitoring::health::{
         BackendProbe, Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts, WorkerHealth,
     },
+    signal::Signal,
     worker::{
         health::liveness::{Liveness, RunStage, lock},
         pause::state::Pauses,
@@ -35,7 +35,7 @@ pub(crate) struct HealthMonitor {
     pub(super) settings: Arc<Settings>,
     pub(super) states: Arc<[QueueState]>,
     pub(super) pauses: Arc<Pauses>,
-    pub(super) shutdown: Arc<Cancellation>,
+    pub(super) shutdown: Arc<Signal>,
     snapshots: Mutex<Snapshots>,
 }
 
@@ -53,7 +53,7 @@ impl HealthMonitor {
         settings: Arc<Settings>,
         states: Arc<[QueueState]>,
         pauses: Arc<Pauses>,
-        shutdown: Arc<Cancellation>,
+        shutdown: Arc<Signal>,
     ) -> Self {
         Self {
             liveness: Liveness::new(),

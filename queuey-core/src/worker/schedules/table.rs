@@ -5,10 +5,10 @@ use std::{any::TypeId, collections::HashMap, sync::Arc};
 use tracing::warn;
 
 use crate::{
-    cancellation::Cancellation,
     envelope::Envelope,
     error::{BuildError, format_error_chain},
     fleet::recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
+    signal::Signal,
     worker::{handlers::registry::Registry, settings::Settings},
 };
 
@@ -17,15 +17,11 @@ pub(crate) struct Schedules {
     /// One entry for each queue that has schedules.
     pub(super) by_queue: Vec<QueueSchedules>,
     pub(super) settings: Arc<Settings>,
-    pub(super) shutdown: Arc<Cancellation>,
+    pub(super) shutdown: Arc<Signal>,
 }
 
 impl Schedules {
-    pub(crate) fn new(
-        by_queue: Vec<QueueSchedules>,
-        settings: Arc<Settings>,
-        shutdown: Arc<Cancellation>,
-    ) -> Self {
+    pub(crate) fn new(by_queue: Vec<QueueSchedules>, settings: Arc<Settings>, shutdown: Arc<Signal>) -> Self {
         Schedules { by_queue, settings, shutdown }
     }
 

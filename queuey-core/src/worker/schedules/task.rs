@@ -11,7 +11,6 @@ use tracing::{debug, error, info, warn};
 use crate::{
     BoxFuture,
     backend::Backend,
-    cancellation::Cancellation,
     clock,
     envelope::Envelope,
     error::format_error_chain,
@@ -19,6 +18,7 @@ use crate::{
         Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob,
     },
     monitoring::observe::{Observation, Operation},
+    signal::Signal,
     worker::{
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
@@ -135,7 +135,7 @@ impl Drop for LeadershipGuard<'_> {
 
 /// State of one subscription to a schedule queue, whether or not this worker is the leader.
 struct ScheduleTask<'a> {
-    shutdown: &'a Cancellation,
+    shutdown: &'a Signal,
     schedules: &'a QueueSchedules,
     queue: &'a ConsumedQueue,
     subscription: &'a dyn Seat,
@@ -150,7 +150,7 @@ struct ScheduleTask<'a> {
 
 impl<'a> ScheduleTask<'a> {
     fn new(
-        shutdown: &'a Cancellation,
+        shutdown: &'a Signal,
         schedules: &'a QueueSchedules,
         queue: &'a ConsumedQueue,
         subscription: &'a dyn Seat,

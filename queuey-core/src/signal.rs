@@ -1,4 +1,4 @@
-//! A one-time cancellation signal that is cheap to check several times per job.
+//! A one-time signal, such as a shutdown, that is cheap to check several times per job.
 
 use std::{
     future::Future,
@@ -9,12 +9,12 @@ use tokio_util::sync::CancellationToken;
 
 /// A [`CancellationToken`] whose `is_cancelled` takes no lock.
 #[derive(Debug, Default)]
-pub(crate) struct Cancellation {
+pub(crate) struct Signal {
     token: CancellationToken,
     is_cancelled: AtomicBool,
 }
 
-impl Cancellation {
+impl Signal {
     pub(crate) fn cancel(&self) {
         self.is_cancelled.store(true, SeqCst);
         self.token.cancel();
