@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use queuey_core::{
     Error, QueueConfig,
     operate::{Level, Operate},
@@ -13,10 +14,7 @@ use queuey_core::{
 use queuey_ops::{Management, QueueSeen};
 use tokio::time::{Instant, timeout};
 
-use crate::{
-    cache::lock,
-    failure::{Failure, Result},
-};
+use crate::failure::{Failure, Result};
 
 /// Time limit for one request to the broker or the workers.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
@@ -90,14 +88,14 @@ impl Broker {
 
     /// Counts the ready messages and the consumers of a queue. Returns `None` if the queue is missing.
     pub(crate) async fn level(&self, queue: &str) -> Result<Option<Level>> {
-        lock(&self.missing).retain(|_, since| since.elapsed() < MISSING_QUEUE_TTL);
-        if lock(&self.missing).contains_key(queue) {
+        self.missing.lock().retain(|_, since| since.elapsed() < MISSING_QUEUE_TTL);
+        if self.missing.lock().contains_key(queue) {
             return Ok(None);
         }
         in_time(async {
             match self.backend.level(queue).await {
                 Err(Error::NoQueue(_)) => {
-                    lock(&self.missing).insert(queue.to_owned(), Instant::now());
+                    self.missing.lock().insert(queue.to_owned(), Instant::now());
                     Ok(None)
                 }
                 level => level.map(Some),

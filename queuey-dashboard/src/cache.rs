@@ -1,10 +1,8 @@
 //! Shares a view between requests, so that more open pages cause no more load on the broker.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::failure::Result;
@@ -47,7 +45,7 @@ impl<T: Send + Sync + 'static> Cache<T> {
     /// Discards the result. Waits for a running load, which may predate the caller's change.
     pub(crate) async fn clear(&self) {
         let _guard = self.loading.lock().await;
-        *lock(&self.latest) = None;
+        *self.latest.lock() = None;
     }
 
     async fn refresh(&self, load: impl Future<Output = Result<T>>) -> Result<Arc<T>> {
@@ -55,16 +53,11 @@ impl<T: Send + Sync + 'static> Cache<T> {
             return result;
         }
         let result = load.await.map(Arc::new);
-        *lock(&self.latest) = Some((Instant::now(), result.clone()));
+        *self.latest.lock() = Some((Instant::now(), result.clone()));
         result
     }
 
     fn younger_than(&self, age: Duration) -> Option<Result<Arc<T>>> {
-        lock(&self.latest).as_ref().filter(|(at, _)| at.elapsed() < age).map(|(_, result)| result.clone())
+        self.latest.lock().as_ref().filter(|(at, _)| at.elapsed() < age).map(|(_, result)| result.clone())
     }
-}
-
-/// Locks a mutex, even after a panic.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

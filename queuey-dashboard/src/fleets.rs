@@ -1,11 +1,9 @@
 //! Reads workers and pauses from the control logs.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use queuey_core::{
     Pause,
     backend::now_ms,
@@ -16,7 +14,6 @@ use serde::Serialize;
 
 use crate::{
     broker::{Broker, find, in_time},
-    cache::lock,
     failure::Result,
 };
 
@@ -54,7 +51,7 @@ impl Fleets {
         listed: Option<&[QueueSeen]>,
     ) -> Workers {
         let logs = existing_logs(broker, queues, listed).await;
-        let mut joined = std::mem::take(&mut *lock(&self.0));
+        let mut joined = std::mem::take(&mut *self.0.lock());
         let replies = join_all(logs.iter().map(|log| ask(broker, log, joined.remove(log)))).await;
         let mut all = Workers::default();
         for (log, reply) in logs.into_iter().zip(replies) {
@@ -64,7 +61,7 @@ impl Fleets {
                     pauses.retain(|_, pause| pause.lasts(now_ms()));
                     all.pauses.insert(log.clone(), pauses);
                     all.workers.extend(reports.into_iter().map(|report| Worker { log: log.clone(), report }));
-                    lock(&self.0).insert(log, fleet);
+                    self.0.lock().insert(log, fleet);
                 }
                 Err(failure) => all
                     .missing

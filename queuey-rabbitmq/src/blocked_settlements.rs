@@ -1,9 +1,8 @@
 //! Tracks settlements that wait for an operator. Reports them once per queue, and lists them for `health`.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
+
+use parking_lot::Mutex;
 
 use crate::{amqp::connection::EventReporter, event::ConnectionEvent};
 
@@ -34,7 +33,7 @@ impl BlockedSettlements {
     /// Counts a delivery as blocked. Reports `SettlingHeldUp` if it is the first one of its queue.
     pub(crate) fn enter(&self, queue: &str, why: &str) -> BlockedGuard {
         let is_first = {
-            let mut queues = self.lock();
+            let mut queues = self.queues.lock();
             let blocked = queues
                 .entry(queue.to_owned())
                 .or_insert_with(|| BlockedQueue { why: String::new(), deliveries: 0 });
@@ -51,18 +50,14 @@ impl BlockedSettlements {
 
     /// Returns the name and the reason of each blocked queue.
     pub(crate) fn all(&self) -> Vec<(String, String)> {
-        self.lock().iter().map(|(queue, blocked)| (queue.clone(), blocked.why.clone())).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BlockedQueue>> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock().iter().map(|(queue, blocked)| (queue.clone(), blocked.why.clone())).collect()
     }
 }
 
 impl Drop for BlockedGuard {
     fn drop(&mut self) {
         let is_last = {
-            let mut queues = self.blocked_settlements.lock();
+            let mut queues = self.blocked_settlements.queues.lock();
             let left = queues.get_mut(&self.queue).map(|blocked| {
                 blocked.deliveries -= 1;
                 blocked.deliveries

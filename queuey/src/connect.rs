@@ -2,9 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, LazyLock, Mutex, PoisonError},
+    sync::{Arc, LazyLock},
 };
 
+use parking_lot::Mutex;
 use queuey_core::backend::trim_address;
 
 use crate::{Backend, Error, MemoryBackend, Result};
@@ -52,7 +53,7 @@ pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
 
 /// Returns the backend called `name`, creating it if it is missing or closed.
 fn memory_backend(name: &str) -> MemoryBackend {
-    let mut backends = MEMORY_BACKENDS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut backends = MEMORY_BACKENDS.lock();
     let backend = backends.entry(name.to_owned()).or_default();
     if backend.is_closed() {
         *backend = MemoryBackend::new();

@@ -107,3 +107,10 @@ async fn max_attempts_zero_shows_the_same_number_everywhere() {
     worker.stop().await;
     assert_eq!(noted(&seen), [1, 1]);
 }
+
+#[test]
+fn a_memory_backend_and_an_inbox_can_be_used_inside_catch_unwind() {
+    let (backend, inbox) = (MemoryBackend::new(), queuey::Inbox::new("asker".to_owned()));
+    let borrowed = std::panic::catch_unwind(|| format!("{backend:?} {inbox:?}"));
+    assert!(borrowed.unwrap().contains("asker"));
+}

@@ -1,10 +1,8 @@
 //! The message that answers a question, and the inbox that passes it to the waiting producer.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::HashMap;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tokio::sync::oneshot;
@@ -18,6 +16,10 @@ pub struct Inbox {
     /// One entry for each running `ask`. `None` after the inbox was closed.
     waiting: Mutex<Option<Waiting>>,
 }
+
+// The locks of parking_lot lack these traits, on which programs may rely.
+impl std::panic::UnwindSafe for Inbox {}
+impl std::panic::RefUnwindSafe for Inbox {}
 
 type Waiting = HashMap<Uuid, oneshot::Sender<Vec<u8>>>;
 
@@ -52,7 +54,7 @@ impl Inbox {
 
     /// Fails all open and future questions, because replies to this address can no longer arrive.
     pub fn close(&self) {
-        *self.lock() = None;
+        *self.waiting.lock() = None;
     }
 
     pub(crate) fn address(&self) -> &str {
@@ -62,16 +64,12 @@ impl Inbox {
     /// Registers a question. Returns `None` if the inbox is closed.
     pub(crate) fn expect_reply(&self, job_id: Uuid) -> Option<ExpectedReply<'_>> {
         let (sender, body) = oneshot::channel();
-        self.lock().as_mut()?.insert(job_id, sender);
+        self.waiting.lock().as_mut()?.insert(job_id, sender);
         Some(ExpectedReply { inbox: self, job_id, body })
     }
 
     fn remove(&self, job_id: Uuid) -> Option<oneshot::Sender<Vec<u8>>> {
-        self.lock().as_mut()?.remove(&job_id)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Waiting>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock().as_mut()?.remove(&job_id)
     }
 }
 

@@ -1,12 +1,8 @@
 //! Handlers that run many jobs in one call.
 
-use std::{
-    fmt,
-    marker::PhantomData,
-    ops::Deref,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{fmt, marker::PhantomData, ops::Deref, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
 
 use crate::{
     handler::{
@@ -42,7 +38,7 @@ impl<J> JobBatch<J> {
     #[track_caller]
     pub fn fail(&self, index: usize, error: impl Into<JobError>) {
         let error = Some(error.into());
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)[index] = error;
+        self.failures.lock()[index] = error;
     }
 
     /// Returns the id, the counters and the cancellation signal of the job at `index`.
@@ -247,7 +243,7 @@ pub async fn call_batch<J, F: Future<Output = BatchResult>>(
     let (jobs, contexts) = jobs.into_iter().unzip();
     let common = handle(JobBatch { jobs, contexts, failures: failures.clone() }).await;
     let common = common.err().map(JobError::into_copier);
-    let mut failures = failures.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut failures = failures.lock();
     let errors = failures.iter_mut().map(|own| own.take().or_else(|| common.as_ref().map(|copy| copy())));
     errors.map(|error| error.map_or(Ok(()), Err)).collect()
 }

@@ -3,15 +3,10 @@
 //! Cancellation is lazy: [`JobContext::cancelled`] combines its causes only on demand. Most handlers never
 //! call it, so most jobs need no timer and no watch on their delivery.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    future::Future,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, future::Future, sync::Arc, time::Duration};
 
 use futures_util::future::OptionFuture;
+use parking_lot::Mutex;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -138,7 +133,7 @@ impl CancelSource for TestRun {
     }
 
     fn access_output(&self, _: u64, access: &mut OutputAccess<'_>) {
-        let mut output = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut output = self.0.lock();
         access(&Envelope::raw("", "", Box::default()), &mut output);
     }
 }

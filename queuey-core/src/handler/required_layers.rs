@@ -1,9 +1,8 @@
 //! Layers that job types need. The record is global, because producers and workers share no other value.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, PoisonError},
-};
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
 
 use crate::{error::BuildError, job::Job, queue::QueueSet};
 
@@ -23,7 +22,7 @@ struct JobLayers {
 /// Returns `false` if the latest worker for `J` was already built without the layer.
 #[must_use]
 pub fn require_layer<J: Job>(name: &'static str) -> bool {
-    let mut jobs = JOBS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut jobs = JOBS.lock();
     let layers = jobs.entry((J::QUEUE.name(), J::NAME)).or_default();
     layers.required.insert(name);
     layers.present.as_ref().is_none_or(|present| present.contains(&name))
@@ -35,7 +34,7 @@ pub(crate) fn register_layers(
     job: &'static str,
     present: Vec<&'static str>,
 ) -> Option<BuildError> {
-    let mut jobs = JOBS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut jobs = JOBS.lock();
     let layers = jobs.entry((queue, job)).or_default();
     if let Some(layer) = layers.required.iter().find(|layer| !present.contains(layer)) {
         return Some(BuildError::MissingLayer { job, layer });

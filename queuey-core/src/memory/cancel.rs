@@ -2,9 +2,10 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
+use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
@@ -39,14 +40,14 @@ impl MemoryStreams {
         if self.closed.is_cancelled() {
             return Err(Error::ShutDown);
         }
-        let streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let streams = self.streams.lock();
         streams.get(name).cloned().ok_or_else(|| Error::NoQueue(name.to_owned()))
     }
 }
 
 impl CancelStreams for MemoryStreams {
     fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner).entry(stream.to_owned()).or_default();
+        self.streams.lock().entry(stream.to_owned()).or_default();
         Box::pin(async { Ok(()) })
     }
 

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use futures_util::stream;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use crate::{
@@ -42,13 +43,12 @@ struct LogState {
 
 impl ControlLogs {
     pub(super) fn contains(&self, name: &str) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains_key(name)
+        self.0.lock().contains_key(name)
     }
 
     /// Subscribes to the log `name` from its oldest entry. Creates the log if it is missing.
     pub(super) fn join(&self, name: &str, closed: Arc<Signal>) -> Joined {
-        let log =
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default().clone();
+        let log = self.0.lock().entry(name.to_owned()).or_default().clone();
         let entries = stream::unfold((log.clone(), 0, closed.clone()), |(log, next, closed)| async move {
             let (entry, next) = tokio::select! {
                 entry = log.read_from(next) => entry,
@@ -68,7 +68,7 @@ impl ControlLog {
             // Register before checking, so that an append in between still wakes this task.
             appended.as_mut().enable();
             {
-                let state = self.lock();
+                let state = self.state.lock();
                 let at = offset.max(state.first_offset);
                 if let Some(entry) = state.messages.get(at - state.first_offset) {
                     return (entry.clone(), at + 1);
@@ -76,10 +76,6 @@ impl ControlLog {
             }
             appended.await;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, LogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -93,7 +89,7 @@ impl ControlPublisher {
         if self.closed.is_cancelled() {
             return Err(Error::ShutDown);
         }
-        let mut state = self.log.lock();
+        let mut state = self.log.state.lock();
         state.last_reply_id += 1;
         let reply_to = reply_sender.as_ref().map(|_| state.last_reply_id.to_string());
         state.reply_senders.retain(|_, sender| !sender.is_closed());
@@ -124,7 +120,7 @@ impl Line for ControlPublisher {
 
     fn answer<'a>(&'a self, reply_to: &'a str, answer: &'a [u8]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if let Some(sender) = self.log.lock().reply_senders.get(reply_to) {
+            if let Some(sender) = self.log.state.lock().reply_senders.get(reply_to) {
                 let _ = sender.try_send(answer.to_vec());
             }
         })

@@ -5,7 +5,7 @@ use std::{
     future::Future,
     pin::Pin,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicUsize, Ordering::SeqCst},
     },
     task::{Context, Poll, ready},
@@ -13,6 +13,7 @@ use std::{
 };
 
 use futures_util::{Stream, task::AtomicWaker};
+use parking_lot::RwLock;
 use tokio::time::{Sleep, sleep_until};
 
 use super::{
@@ -101,7 +102,7 @@ impl Consumer {
     /// Publishes the next job of a chain to its own queue.
     fn continue_chain(&self, Continuation { next, delay, is_deferred, .. }: Continuation) -> Result<()> {
         next.check()?;
-        let queue = self.all_queues.read().unwrap_or_else(PoisonError::into_inner).get(&next.queue).cloned();
+        let queue = self.all_queues.read().get(&next.queue).cloned();
         let queue = queue.ok_or_else(|| Error::UnknownQueue(next.queue.clone()))?;
         queue.publish(next, if is_deferred { deferral_delay(delay) } else { delay })
     }

@@ -1,9 +1,8 @@
 //! Bounded history of acknowledged deliveries, for assertions in tests.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::VecDeque;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::queue::MemoryQueue;
 use crate::envelope::Envelope;
@@ -89,7 +88,7 @@ impl AckHistory {
     }
 
     fn lock(&self) -> MutexGuard<'_, HistoryState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

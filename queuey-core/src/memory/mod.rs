@@ -4,11 +4,12 @@ use std::{
     any::Any,
     collections::BTreeMap,
     fmt,
-    sync::{Arc, PoisonError, RwLock, atomic::Ordering::SeqCst},
+    sync::{Arc, atomic::Ordering::SeqCst},
     time::Duration,
 };
 
 use futures_util::StreamExt;
+use parking_lot::RwLock;
 use uuid::Uuid;
 
 use crate::{
@@ -82,6 +83,10 @@ use queue::{MemoryQueue, Message, check_size};
 /// ```
 #[derive(Clone, Default)]
 pub struct MemoryBackend(Arc<Shared>);
+
+// The locks of parking_lot lack these traits, on which programs may rely.
+impl std::panic::UnwindSafe for MemoryBackend {}
+impl std::panic::RefUnwindSafe for MemoryBackend {}
 
 #[derive(Default)]
 struct Shared {
@@ -202,8 +207,8 @@ impl MemoryBackend {
 }
 
 impl Shared {
-    fn queues(&self) -> std::sync::RwLockReadGuard<'_, BTreeMap<String, Arc<MemoryQueue>>> {
-        self.queues.read().unwrap_or_else(PoisonError::into_inner)
+    fn queues(&self) -> parking_lot::RwLockReadGuard<'_, BTreeMap<String, Arc<MemoryQueue>>> {
+        self.queues.read()
     }
 
     /// Returns a queue for inspection. Panics if it is undeclared.
@@ -232,7 +237,7 @@ impl Shared {
 
     fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
-        let mut queues = self.queues.write().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.queues.write();
         let others = queues.values().map(|queue| queue.config());
         let others = others.filter(|other| configs.iter().all(|config| config.name != other.name));
         let all: Vec<QueueConfig> = configs.iter().chain(others).cloned().collect();

@@ -1,9 +1,6 @@
 //! [`Operate`] for the memory backend, so that operator tools can be tested without a broker.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use super::{
     MemoryBackend, Shared,
@@ -190,7 +187,7 @@ impl Operate for MemoryBackend {
                 if !is_empty || found.consumers() > 0 {
                     return Err(Error::InUse { queue: queue.to_owned() });
                 }
-                self.0.queues.write().unwrap_or_else(PoisonError::into_inner).remove(queue);
+                self.0.queues.write().remove(queue);
             }
             Ok(())
         })

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use crate::{
@@ -39,9 +40,9 @@ impl PermitTransport for PermitQueues {
     }
 
     fn join_permits<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Subscription>> {
-        let queue = lock(&self.0).entry(queue.name.clone()).or_default().clone();
+        let queue = self.0.lock().entry(queue.name.clone()).or_default().clone();
         let (sender, mut receiver) = mpsc::unbounded_channel();
-        let id = lock(&queue).subscribe(sender);
+        let id = queue.lock().subscribe(sender);
         let link: Box<dyn PermitLink> = Box::new(Subscriber { queue, id });
         Box::pin(async move { Ok((link, stream::poll_fn(move |cx| receiver.poll_recv(cx)).boxed())) })
     }
@@ -49,7 +50,7 @@ impl PermitTransport for PermitQueues {
 
 impl PermitLink for Subscriber {
     fn write(&self, operation: Outgoing) -> BoxFuture<'_, Result<()>> {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         match operation {
             Outgoing::Request(body) => queue.publish(self.id.to_string(), body),
             Outgoing::Record(body) => queue.publish(String::new(), body),
@@ -66,7 +67,7 @@ impl PermitLink for Subscriber {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         queue.subscribers.remove(&self.id);
         let was_active = queue.subscribers.keys().all(|other| *other > self.id);
         if was_active {
@@ -101,8 +102,4 @@ impl PermitQueue {
             let _ = active.send(message.clone());
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,13 +4,14 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, VecDeque},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicUsize, Ordering::SeqCst},
     },
     time::Duration,
 };
 
 use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
@@ -117,7 +118,7 @@ impl MemoryQueue {
             return Ok(());
         }
         let due = due_after(delay, self.config.kind)?;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.activity += 1;
         state.delayed.insert(due, Message::new(envelope));
         state.wake();
@@ -134,7 +135,7 @@ impl MemoryQueue {
 
     /// Appends a message to its priority level, behind delayed messages that are already due.
     pub(super) fn push(&self, message: Message) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         self.push_locked(&mut state, message, None);
         state.wake();
@@ -166,7 +167,7 @@ impl MemoryQueue {
         if !(is_explicit && self.config.kind == QueueKind::Quorum) {
             message.meta.delivery_count = message.meta.delivery_count.saturating_add(1);
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if self.exceeds_delivery_limit(&message) {
             let reason = "delivered too often without being settled";
             self.dead_letter_locked(&mut state, message.body, "redelivered", reason);
@@ -187,7 +188,7 @@ impl MemoryQueue {
     /// Takes the next ready message and counts it as unsettled. If there is none, registers `waker` and
     /// returns `Err` with the due time of the next delayed message, if any.
     pub(super) fn pop_or_register(&self, waker: &Arc<AtomicWaker>) -> Result<Message, Option<Instant>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         let next = state.ready.values_mut().find_map(VecDeque::pop_front);
         if next.is_some() {
@@ -235,7 +236,7 @@ impl MemoryQueue {
     }
 
     pub(super) fn dead_letter(&self, body: Body, cause: &str, reason: &str) {
-        self.dead_letter_locked(&mut self.lock(), body, cause, reason);
+        self.dead_letter_locked(&mut self.state.lock(), body, cause, reason);
     }
 
     fn dead_letter_locked(&self, state: &mut State, body: Body, cause: &str, reason: &str) {
@@ -244,26 +245,26 @@ impl MemoryQueue {
 
     /// Calls `act` with the dead-letter queue, after processing expired messages.
     pub(super) fn with_dead_letters<T>(&self, act: impl FnOnce(&mut DeadLetterQueue) -> T) -> T {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         act(&mut state.dead)
     }
 
     /// Deletes all ready messages and returns their number.
     pub(super) fn purge(&self) -> usize {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         std::mem::take(&mut state.ready).values().map(VecDeque::len).sum()
     }
 
     pub(super) fn ready(&self) -> Vec<Envelope> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         state.ready.values().flatten().filter_map(Message::envelope).cloned().collect()
     }
 
     pub(super) fn delayed(&self) -> Vec<Envelope> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         state.delayed.iter().filter_map(Message::envelope).cloned().collect()
     }
@@ -277,35 +278,31 @@ impl MemoryQueue {
     }
 
     pub(super) fn add_consumer(&self, waker: Arc<AtomicWaker>) {
-        self.lock().consumers.push(waker);
+        self.state.lock().consumers.push(waker);
     }
 
     pub(super) fn remove_consumer(&self, waker: &Arc<AtomicWaker>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.consumers.retain(|consumer| !Arc::ptr_eq(consumer, waker));
         state.idle.retain(|idle| !Arc::ptr_eq(idle, waker));
     }
 
     pub(super) fn consumers(&self) -> usize {
-        self.lock().consumers.len()
+        self.state.lock().consumers.len()
     }
 
     /// Wakes all consumers, including those at their prefetch limit.
     pub(super) fn wake_all(&self) {
-        self.lock().consumers.iter().for_each(|waker| waker.wake());
+        self.state.lock().consumers.iter().for_each(|waker| waker.wake());
     }
 
     /// Returns the activity counter, or `None` if a message is ready, delayed or unsettled.
     pub(super) fn activity_if_idle(&self) -> Option<u64> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         self.process_timers(&mut state);
         let ready = state.ready.values().any(|level| !level.is_empty());
         let idle = !ready && state.delayed.is_empty() && self.unsettled.load(SeqCst) == 0;
         idle.then_some(state.activity)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

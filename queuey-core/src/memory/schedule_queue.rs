@@ -2,9 +2,10 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
 };
+
+use parking_lot::Mutex;
 
 use crate::fleet::recurring::{Listing, Notice, Received};
 
@@ -32,7 +33,7 @@ struct Subscriber {
 impl ScheduleQueue {
     /// Returns the leader's name and the last-run record of each schedule.
     pub(super) fn listing(&self) -> Listing {
-        let state = self.lock();
+        let state = self.0.lock();
         let notices = state.unacked.values().chain(state.ready.iter().map(|(_, notice)| notice));
         let firings = notices.filter_map(|notice| match notice {
             Notice::Fired(firing) => Some(firing.clone()),
@@ -43,7 +44,7 @@ impl ScheduleQueue {
 
     /// Adds a subscriber and returns its id.
     pub(super) fn subscribe(&self) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let id = state.next_id();
         state.subscribers.push(Subscriber { id, waker: None });
         id
@@ -51,7 +52,7 @@ impl ScheduleQueue {
 
     /// Delivers the next notice if `id` is the active subscriber. Returns `None` if `id` has unsubscribed.
     pub(super) fn poll_next(&self, id: u64, context: &Context<'_>) -> Poll<Option<Received>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !state.is_subscribed(id) {
             return Poll::Ready(None);
         }
@@ -68,7 +69,7 @@ impl ScheduleQueue {
 
     /// Publishes `notice`, if there is one. Returns false and drops the notice if `id` has unsubscribed.
     pub(super) fn publish(&self, id: u64, notice: Option<Notice>) -> bool {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !state.is_subscribed(id) {
             return false;
         }
@@ -78,12 +79,12 @@ impl ScheduleQueue {
 
     /// Acknowledges a delivered notice.
     pub(super) fn ack(&self, tag: u64) {
-        self.lock().unacked.remove(&tag);
+        self.0.lock().unacked.remove(&tag);
     }
 
     /// Removes a subscriber and requeues its unacknowledged notices.
     pub(super) fn unsubscribe(&self, id: u64) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let Some(index) = state.subscribers.iter().position(|subscriber| subscriber.id == id) else { return };
         state.subscribers.remove(index).waker.into_iter().for_each(Waker::wake);
         if index == 0 {
@@ -91,10 +92,6 @@ impl ScheduleQueue {
             unacked.into_iter().rev().for_each(|received| state.ready.push_front(received));
             state.wake();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,8 +1,9 @@
 //! A shard of an ordered queue: its messages, its state and its single active consumer.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::SeqCst};
+use std::sync::{Arc, atomic::Ordering::SeqCst};
 
 use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
 
 use super::queue::MemoryQueue;
 use crate::queue::{QueueConfig, QueueKind};
@@ -28,13 +29,13 @@ impl Shard {
 
     /// Adds a consumer behind the others, or moves it there.
     pub(super) fn subscribe(&self, consumer: Arc<AtomicWaker>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.consumers.retain(|other| !Arc::ptr_eq(other, &consumer));
         inner.consumers.push(consumer);
     }
 
     pub(super) fn unsubscribe(&self, consumer: &Arc<AtomicWaker>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.consumers.retain(|other| !Arc::ptr_eq(other, consumer));
         inner.active.take_if(|active| Arc::ptr_eq(active, consumer));
         inner.consumers.iter().for_each(|other| other.wake());
@@ -43,7 +44,7 @@ impl Shard {
     /// Calls `receive` if `consumer` may receive a message, and otherwise returns `None`. The first consumer
     /// takes over once the deliveries of the previous consumer are gone.
     pub(super) fn if_active<T>(&self, consumer: &Arc<AtomicWaker>, receive: impl FnOnce() -> T) -> Option<T> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let best = inner.consumers.first()?.clone();
         match &inner.active {
             Some(active) if Arc::ptr_eq(active, &best) => {}
@@ -54,14 +55,10 @@ impl Shard {
     }
 
     pub(super) fn state(&self) -> Vec<u8> {
-        self.lock().state.clone()
+        self.inner.lock().state.clone()
     }
 
     pub(super) fn set_state(&self, state: Vec<u8>) {
-        self.lock().state = state;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().state = state;
     }
 }

@@ -1,7 +1,7 @@
 //! [`ShardTransport`] for the memory backend.
 
 use std::{
-    sync::{Arc, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -18,7 +18,7 @@ use crate::{
 
 impl Shared {
     pub(super) fn declare_shards(&self, config: &QueueConfig) {
-        let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
+        let mut shards = self.shards.write();
         for name in config.shard_names() {
             shards.entry(name).or_insert_with_key(|name| Arc::new(Shard::new(name)));
         }
@@ -26,7 +26,7 @@ impl Shared {
 
     pub(super) fn shard(&self, name: &str) -> Result<Arc<Shard>> {
         self.ensure_open()?;
-        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
+        let shards = self.shards.read();
         shards.get(name).cloned().ok_or_else(|| Error::NoQueue(name.to_owned()))
     }
 
@@ -34,7 +34,7 @@ impl Shared {
     #[track_caller]
     pub(super) fn expect_with_shards(&self, name: &str) -> Vec<Arc<MemoryQueue>> {
         let queue = self.expect_queue(name);
-        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
+        let shards = self.shards.read();
         let own = shards.iter().filter(|(shard, _)| shard_owner(shard) == Some(name));
         own.map(|(_, shard)| shard.queue.clone()).chain([queue]).collect()
     }

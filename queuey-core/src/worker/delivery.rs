@@ -1,11 +1,12 @@
 //! A delivery on its way to a runner, and its place while the job runs.
 
 use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
+    Arc,
     atomic::{AtomicU64, Ordering::SeqCst},
 };
 
 use futures_util::future::OptionFuture;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::{Notify, oneshot},
     time::Instant,
@@ -81,12 +82,12 @@ impl InFlight {
 
     /// Locks the running attempt. It is `None` between attempts, and after a shutdown has taken it.
     pub(crate) fn attempt(&self) -> MutexGuard<'_, Option<RunningAttempt>> {
-        self.attempt.lock().unwrap_or_else(PoisonError::into_inner)
+        self.attempt.lock()
     }
 
     /// Locks the permit for a call of a batch handler. It is `None` unless a job of a batch is starting.
     pub(crate) fn batch_permit(&self) -> MutexGuard<'_, Option<BatchPermit>> {
-        self.batch_permit.lock().unwrap_or_else(PoisonError::into_inner)
+        self.batch_permit.lock()
     }
 
     /// Returns the cancellation signals for the attempt that starts next.

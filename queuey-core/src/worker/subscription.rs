@@ -1,11 +1,8 @@
 //! The rule for staying subscribed: one backoff with jitter, one warning per outage, and one status for health.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -52,7 +49,7 @@ pub(crate) struct Outages(Mutex<BTreeMap<(Topic, String), (Instant, String)>>);
 impl Outages {
     /// Returns the duration and a description of the first outage that `selects` accepts, if any.
     pub(crate) fn find(&self, selects: impl Fn(Topic, &str) -> bool) -> Option<(Duration, String)> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let ((topic, _), (since, error)) = all.iter().find(|((topic, name), _)| selects(*topic, name))?;
         Some((since.elapsed(), format!("cannot subscribe to the {}: {error}", topic.name_and_max_pause().0)))
     }
@@ -114,7 +111,7 @@ impl Resubscribe {
             warn!(queue = self.key.1, error = text, "cannot subscribe to the {topic}; retrying");
         }
         let outage = (*self.failed_at.get_or_insert_with(Instant::now), text);
-        self.outages.0.lock().unwrap_or_else(PoisonError::into_inner).insert(self.key.clone(), outage);
+        self.outages.0.lock().insert(self.key.clone(), outage);
     }
 
     /// Waits for a random time between a half and the whole of the next pause, so that workers spread out.
@@ -126,7 +123,7 @@ impl Resubscribe {
     fn end_outage(&mut self) -> bool {
         let had_failed = self.failed_at.take().is_some();
         if had_failed {
-            self.outages.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
+            self.outages.0.lock().remove(&self.key);
         }
         had_failed
     }

@@ -1,10 +1,8 @@
 //! Replays, deletes and exports dead letters in background tasks, which outlive their requests.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use queuey_core::{
     Error,
     backend::{format_error_chain, now_ms},
@@ -16,7 +14,6 @@ use tokio::sync::{mpsc, watch};
 use super::{readers::Readers, scans::Scans};
 use crate::{
     broker::Broker,
-    cache::lock,
     failure::{Failure, Result},
     format::counted,
 };
@@ -93,7 +90,7 @@ impl Operations {
     }
 
     fn register(&self, letters: &DeadLetters, kind: Kind, limit: u64) -> Result<watch::Sender<Operation>> {
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         let id = recent.last().map_or(1, |(_, view)| view.borrow().id + 1);
         if recent.len() >= MAX_OPERATIONS {
             let oldest = recent.iter().position(|(_, view)| view.borrow().finished_ms.is_some());
@@ -124,12 +121,12 @@ impl Operations {
             let view = view.borrow().clone();
             Operation { done: progress.done(), ..view }
         };
-        lock(&self.recent).iter().rev().map(current).collect()
+        self.recent.lock().iter().rev().map(current).collect()
     }
 
     /// Stops an operation after its current batch.
     pub(crate) fn stop(&self, id: u64) -> Result<()> {
-        let recent = lock(&self.recent);
+        let recent = self.recent.lock();
         let found = recent.iter().find(|(_, view)| view.borrow().id == id);
         found
             .map(|(progress, _)| progress.stop())
@@ -138,7 +135,7 @@ impl Operations {
 
     /// Stops all operations, and waits for their current batches.
     pub(crate) async fn stop_all(&self) {
-        let recent = lock(&self.recent).clone();
+        let recent = self.recent.lock().clone();
         recent.iter().for_each(|(progress, _)| progress.stop());
         for (_, mut view) in recent {
             let _ = view.wait_for(|view| view.finished_ms.is_some()).await;

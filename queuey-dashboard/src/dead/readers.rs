@@ -2,14 +2,14 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Weak},
 };
 
+use parking_lot::Mutex;
 use queuey_ops::DeadLetters;
 
 use crate::{
     broker::{Broker, in_time},
-    cache::lock,
     failure::Result,
 };
 
@@ -27,7 +27,7 @@ impl Readers {
     pub(super) async fn open(&self, broker: &Broker, queue: &str) -> Result<Reader> {
         broker.ensure_connected().await?;
         let letters = in_time(DeadLetters::of(broker.backend.clone(), queue)).await?;
-        let mut locks = lock(&self.0);
+        let mut locks = self.0.lock();
         locks.retain(|_, lock| lock.strong_count() > 0);
         let lock = locks.get(queue).and_then(Weak::upgrade).unwrap_or_default();
         locks.insert(queue.to_owned(), Arc::downgrade(&lock));

@@ -3,12 +3,9 @@
 //! A scan locks its queue and can count as a delivery. An open page therefore keeps its result, even a
 //! failure, until the user asks again or changes the queue.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use queuey_core::backend::{format_error_chain, now_ms};
 use queuey_ops::Progress;
 use serde::Serialize;
@@ -24,7 +21,6 @@ use super::{
 };
 use crate::{
     broker::Broker,
-    cache::lock,
     failure::{Failure, Result},
     params::Params,
 };
@@ -117,7 +113,7 @@ impl Scans {
         request: &PageRequest,
     ) -> Result<Listing> {
         let selection = Selection::parse(request.params.clone())?;
-        let recent = reuse(&mut lock(&self.0), request);
+        let recent = reuse(&mut self.0.lock(), request);
         let scan = match recent {
             Some(scan) => scan,
             None => self.start(readers.open(broker, &selection.queue).await?, selection, request)?,
@@ -128,11 +124,11 @@ impl Scans {
 
     /// Discards the finished scans of a queue that has changed.
     pub(super) fn forget(&self, queue: &str) {
-        lock(&self.0).retain(|scan| scan.selection.queue != queue || scan.finished_ms().is_none());
+        self.0.lock().retain(|scan| scan.selection.queue != queue || scan.finished_ms().is_none());
     }
 
     fn start(&self, reader: Reader, selection: Selection, request: &PageRequest) -> Result<Arc<Scan>> {
-        let mut scans = lock(&self.0);
+        let mut scans = self.0.lock();
         if let Some(scan) = reuse(&mut scans, request) {
             return Ok(scan);
         }
@@ -166,7 +162,7 @@ fn reuse(scans: &mut Vec<Arc<Scan>>, request: &PageRequest) -> Option<Arc<Scan>>
     if scan.progress.is_stopped() || scan.finished_ms().is_some_and(|at| at <= request.newer_than) {
         return None;
     }
-    *lock(&scan.requested_at) = Instant::now();
+    *scan.requested_at.lock() = Instant::now();
     scans.push(scan.clone());
     Some(scan)
 }
@@ -174,7 +170,7 @@ fn reuse(scans: &mut Vec<Arc<Scan>>, request: &PageRequest) -> Option<Arc<Scan>>
 impl Scan {
     async fn run(&self, reader: &Reader) {
         let stop_when_idle = async {
-            while !reader.is_contended() || lock(&self.requested_at).elapsed() < IDLE_TIMEOUT {
+            while !reader.is_contended() || self.requested_at.lock().elapsed() < IDLE_TIMEOUT {
                 tokio::time::sleep(IDLE_TIMEOUT / 10).await;
             }
             self.progress.stop();
@@ -192,7 +188,7 @@ impl Scan {
         while let Some(letter) = scan.next_letter().await? {
             // Prefetched messages are always ready, so the loop would otherwise block its thread.
             tokio::task::coop::consume_budget().await;
-            let (summary, entries) = &mut *lock(&self.found);
+            let (summary, entries) = &mut *self.found.lock();
             if (self.skip..self.skip + WINDOW_SIZE).contains(&summary.matched) {
                 entries.push(Entry::new(&letter));
             }
@@ -208,7 +204,7 @@ impl Scan {
 
     fn listing(&self, offset: u64) -> Listing {
         let (finished_ms, error) = self.end.borrow().clone().unzip();
-        let (summary, entries) = &*lock(&self.found);
+        let (summary, entries) = &*self.found.lock();
         Listing {
             finished_ms,
             error: error.flatten(),

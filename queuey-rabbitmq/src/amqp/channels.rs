@@ -11,7 +11,7 @@
 use std::{
     ops::Deref,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU16, Ordering::SeqCst},
     },
 };
@@ -21,6 +21,7 @@ use lapin::{
     BasicProperties, Confirmation, Connection, ErrorKind,
     options::{BasicPublishOptions, BasicQosOptions},
 };
+use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::OnceCell};
 use tokio_util::sync::CancellationToken;
 
@@ -69,19 +70,19 @@ impl Channels {
 
     /// Takes a spare channel for the declares of one queue. `None` if there is none.
     pub(crate) fn take_spare(&self) -> Option<Channel> {
-        self.spare.lock().unwrap_or_else(PoisonError::into_inner).pop()
+        self.spare.lock().pop()
     }
 
     /// Keeps an open channel for the declares of the next queue. All its declares must have completed,
     /// because the reply to an abandoned declare may close the channel.
     pub(crate) fn keep_spare(&self, channel: Option<Channel>) {
         let usable = channel.filter(|channel| channel.status().connected());
-        self.spare.lock().unwrap_or_else(PoisonError::into_inner).extend(usable);
+        self.spare.lock().extend(usable);
     }
 
     /// Closes the spare channels.
     pub(crate) fn close_spare(&self) {
-        let spare = std::mem::take(&mut *self.spare.lock().unwrap_or_else(PoisonError::into_inner));
+        let spare = std::mem::take(&mut *self.spare.lock());
         drop(spare);
     }
 
@@ -128,7 +129,7 @@ impl Channels {
     /// Registers a new channel for [`Self::close`], and forgets closed channels.
     fn track(&self, channel: lapin::Channel) -> Channel {
         let new = Arc::new(OpenChannel { channel, closed: OnceCell::new() });
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         open.retain(|open| open.is_alive());
         open.push(new.clone());
         Channel(Arc::new(CloseOnDrop(new)))
@@ -140,7 +141,7 @@ impl Channels {
     ///
     /// Fails if the close handshake of the connection fails.
     pub(crate) async fn close(&self) -> lapin::Result<()> {
-        let open = std::mem::take(&mut *self.open.lock().unwrap_or_else(PoisonError::into_inner));
+        let open = std::mem::take(&mut *self.open.lock());
         join_all(open.iter().map(|open| open.close())).await;
         self.connection.close(200, "closed by the application".into()).await
     }

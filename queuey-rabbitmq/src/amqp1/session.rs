@@ -1,8 +1,9 @@
 //! Sessions, which share a connection as channels do in AMQP 0-9-1.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
 use ramqp_core::{
     transport::frame::encode_amqp_frame,
     types::performatives::{Begin, End, Flow, Performative},
@@ -39,7 +40,7 @@ impl Sessions {
     /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if at
     /// most `reserved` channel numbers are free.
     pub(super) fn begin(self: &Arc<Self>, reserved: u16) -> Option<Session> {
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         let is_free = |slot: &Slot| slot.incoming.is_none() && !slot.is_open_here;
         let index = slots.iter().position(is_free).unwrap_or(slots.len());
         let channel = u16::try_from(index).ok()?;
@@ -61,7 +62,7 @@ impl Sessions {
 
     /// Passes a frame to its session. RabbitMQ answers on the channel number that the client chose.
     pub(super) fn route(&self, channel: u16, frame: Frame) {
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         let Some(slot) = slots.get_mut(usize::from(channel)) else { return };
         let is_last = matches!(frame.0, Performative::End(_));
         if let Some(incoming) = &slot.incoming {
@@ -74,15 +75,11 @@ impl Sessions {
 
     /// Fails all sessions, after the connection has closed.
     pub(super) fn disconnect(&self) {
-        self.lock().iter_mut().for_each(|slot| slot.incoming = None);
+        self.slots.lock().iter_mut().for_each(|slot| slot.incoming = None);
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.outgoing.is_closed()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Slot>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -135,6 +132,6 @@ impl Drop for Session {
     fn drop(&mut self) {
         self.queue(&Performative::End(End::default()), None);
         self.send();
-        self.sessions.lock()[usize::from(self.channel)].is_open_here = false;
+        self.sessions.slots.lock()[usize::from(self.channel)].is_open_here = false;
     }
 }

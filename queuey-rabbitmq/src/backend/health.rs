@@ -1,7 +1,5 @@
 //! The state of the backend for probes.
 
-use std::sync::PoisonError;
-
 use queuey_core::Health;
 
 use super::Shared;
@@ -16,8 +14,7 @@ impl Shared {
         }
         let mut states = vec![self.services.connection.state()];
         states.extend(self.consuming.get().map(ConnectionHandle::state));
-        let consume_connect_failure =
-            self.consume_connect_failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let consume_connect_failure = self.consume_connect_failure.lock().clone();
         let answers = |state: &ConnectionStatus| state.live.is_some() && state.unresponsive.is_none();
         health.connected = states.iter().all(answers) && consume_connect_failure.is_none();
         health.blocked = states.iter().find_map(|state| state.blocked.clone());

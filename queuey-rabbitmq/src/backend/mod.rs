@@ -3,10 +3,11 @@
 use std::{
     any::Any,
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
+use parking_lot::Mutex;
 use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
     backend::Inbox,
@@ -160,7 +161,7 @@ impl Shared {
             ConnectionHandle::open("consume", self.context.for_connection(), self.dialler.named("consume"))
         };
         let connection = self.consuming.get_or_try_init(open).await;
-        let mut why = self.consume_connect_failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut why = self.consume_connect_failure.lock();
         *why = connection.as_ref().err().map(|error| {
             let (since, attempts) =
                 why.as_ref().map_or((SystemTime::now(), 0), |why| (why.since, why.attempts));

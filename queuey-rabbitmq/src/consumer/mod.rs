@@ -1,8 +1,9 @@
 //! Subscriptions to job queues. Each has its own channel, and opens a new one when it resubscribes.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use queuey_core::{BoxFuture, DeliveryStream, Result};
 
 mod protocol;
@@ -73,6 +74,6 @@ impl Consumers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

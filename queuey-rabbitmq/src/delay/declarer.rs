@@ -7,11 +7,12 @@ use std::{
     collections::HashMap,
     future::Future,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use lapin::types::ShortString;
+use parking_lot::Mutex;
 use queuey_core::Result;
 use tokio::sync::OwnedMutexGuard;
 
@@ -76,7 +77,7 @@ impl Declarer {
     /// Locks a queue name, so that only one task at a time declares it.
     pub(super) async fn lock_name(&self, name: &ShortString) -> OwnedMutexGuard<()> {
         let name_lock = {
-            let mut name_locks = lock(&self.name_locks);
+            let mut name_locks = self.name_locks.lock();
             if name_locks.len() > LOCK_PRUNE_THRESHOLD {
                 name_locks.retain(|_, name_lock| name_lock.strong_count() > 0);
             }
@@ -117,7 +118,7 @@ impl Declarer {
             () = live.lost.cancelled() => None,
         };
         let Some(answer) = answer else { return Ok(Err(not_connected())) };
-        let mut spare = lock(&self.spare);
+        let mut spare = self.spare.lock();
         if channel.status().connected()
             && spare.len() < MAX_SPARE_CHANNELS
             && declares < MAX_DECLARES_PER_CHANNEL
@@ -128,7 +129,7 @@ impl Declarer {
     }
 
     fn take_spare(&self, live: &Arc<LiveConnection>) -> Option<SpareChannel> {
-        let mut spare = lock(&self.spare);
+        let mut spare = self.spare.lock();
         spare.retain(|spare| spare.live.as_ptr() == Arc::as_ptr(live) && spare.channel.status().connected());
         spare.pop()
     }
@@ -144,8 +145,4 @@ impl Declarer {
         let _blocked = self.blocked_settlements.enter(queue, why);
         declaring.await
     }
-}
-
-pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,11 +5,12 @@ use std::{
     collections::HashMap,
     future::Future,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use lapin::types::ShortString;
+use parking_lot::{Mutex, MutexGuard};
 use queuey_core::{
     Error, Result,
     backend::now_ms,
@@ -18,7 +19,7 @@ use queuey_core::{
 use tracing::debug;
 
 use super::{
-    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, lock},
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES},
     lease::{Moment, doubled_ttl, has_lived, is_fresh, is_trusted},
     request::DelayRequest,
 };
@@ -247,6 +248,6 @@ impl HoldQueues {
     }
 
     fn lock(&self) -> MutexGuard<'_, Leases> {
-        lock(&self.leases)
+        self.leases.lock()
     }
 }

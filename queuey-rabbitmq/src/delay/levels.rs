@@ -4,16 +4,17 @@ use std::{
     collections::HashMap,
     future::Future,
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 use lapin::types::ShortString;
+use parking_lot::Mutex;
 use queuey_core::{Error, Result, backend::now_ms};
 use tracing::debug;
 use uuid::Uuid;
 
 use super::{
-    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, lock},
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES},
     request::DelayRequest,
 };
 use crate::{
@@ -60,7 +61,7 @@ impl DelayLevels {
             match self.publisher.publish_until(held, cancel.as_mut()).await {
                 Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => {
                     vanished += 1;
-                    lock(&self.declared).remove(&queue);
+                    self.declared.lock().remove(&queue);
                 }
                 held => return held,
             }
@@ -81,7 +82,7 @@ impl DelayLevels {
             }
             let making = self.declarer.declare(queue.as_str(), async |channel, live| {
                 let made = levels.declare_for(channel, queue.as_str(), route).await;
-                lock(&self.declared).insert(queue.clone(), (levels, Arc::downgrade(live)));
+                self.declared.lock().insert(queue.clone(), (levels, Arc::downgrade(live)));
                 made
             });
             match making.await? {
@@ -104,7 +105,7 @@ impl DelayLevels {
         let lives =
             |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
         let known =
-            lock(&self.declared).get(queue).filter(|(_, live)| lives(live)).map(|(levels, _)| *levels);
+            self.declared.lock().get(queue).filter(|(_, live)| lives(live)).map(|(levels, _)| *levels);
         known.unwrap_or_default()
     }
 }
@@ -119,13 +120,13 @@ impl ForbiddenLevels {
     pub(super) fn contains(&self, queue: &str) -> bool {
         let lives =
             |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(queue).is_some_and(lives)
+        self.0.lock().get(queue).is_some_and(lives)
     }
 
     /// Remembers a refusal, and logs a warning if it is the first one of the queue.
     pub(super) fn record(&self, queue: &str, live: Option<&Arc<LiveConnection>>) {
         let live = live.map(Arc::downgrade).unwrap_or_default();
-        let before = self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(queue.to_owned(), live);
+        let before = self.0.lock().insert(queue.to_owned(), live);
         if before.is_none() {
             warn_of_missing_levels(queue);
         }

@@ -8,11 +8,9 @@
 //! nonce and redelivery count were already settled is acked without running. The job id can't replace the
 //! nonce, because two enqueues may use the same id.
 
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::{HashMap, VecDeque};
 
+use parking_lot::{Mutex, MutexGuard};
 use queuey_core::Envelope;
 
 use crate::message::{ReceivedHeaders, Return};
@@ -65,7 +63,7 @@ impl RecentlySettled {
 
     /// Remembers the state with which a message was returned to its queue.
     pub(super) fn remember_return(&self, key: MessageKey, state: Return) {
-        let [newer, older] = &mut *self.returned.lock().unwrap_or_else(PoisonError::into_inner);
+        let [newer, older] = &mut *self.returned.lock();
         if newer.len() == MAX_REMEMBERED / 2 {
             *older = std::mem::take(newer);
         }
@@ -75,15 +73,11 @@ impl RecentlySettled {
     /// Returns the state that a redelivered message should have, if its return was lost. A return that
     /// reaches the broker changes the key.
     pub(super) fn lost_return(&self, key: MessageKey) -> Option<Return> {
-        self.returned
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .iter()
-            .find_map(|half| half.get(&key).copied())
+        self.returned.lock().iter().find_map(|half| half.get(&key).copied())
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<MessageKey>> {
-        self.acked.lock().unwrap_or_else(PoisonError::into_inner)
+        self.acked.lock()
     }
 }
 

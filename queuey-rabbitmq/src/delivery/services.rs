@@ -3,11 +3,12 @@
 use std::{
     collections::HashMap,
     future::Future,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use lapin::BasicProperties;
+use parking_lot::Mutex;
 use queuey_core::{Error, QueueConfig, Result};
 use tracing::warn;
 use uuid::Uuid;
@@ -86,7 +87,7 @@ impl SettleServices {
 
     /// Returns the messages of a queue that were settled recently. All subscriptions to the queue share them.
     pub(super) fn recently_settled(&self, queue: &str) -> Arc<RecentlySettled> {
-        let mut recently_settled = self.recently_settled.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recently_settled = self.recently_settled.lock();
         recently_settled.entry(queue.to_owned()).or_default().clone()
     }
 

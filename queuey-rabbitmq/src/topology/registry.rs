@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use lapin::types::ShortString;
+use parking_lot::Mutex;
 use queuey_core::{Error, QueueConfig, QueueKind, Result, backend::validate_queues};
 use tracing::{error, info, warn};
 
@@ -52,7 +53,7 @@ impl Topology {
         validate_queues(configs, self.options.names())?;
         // Names may also collide with queues that this backend declared earlier.
         let mut all: BTreeMap<String, QueueConfig> =
-            self.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
+            self.known.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
         all.extend(configs.iter().map(|config| (config.name.clone(), config.clone())));
         for name in all.keys() {
             let Some((owner, _)) = name.rsplit_once(".delay.") else { continue };
@@ -70,24 +71,24 @@ impl Topology {
 
     /// Returns the configuration of a queue, or `None` if this backend hasn't declared it.
     pub(crate) fn declared_config(&self, queue: &str) -> Option<Arc<QueueConfig>> {
-        self.lock().get(queue).map(|known| known.config.clone())
+        self.known.lock().get(queue).map(|known| known.config.clone())
     }
 
     /// Returns the suspension of a queue, or `None` if the queue is usable or unknown.
     pub(crate) fn suspension(&self, queue: &str) -> Option<Suspension> {
-        self.lock().get(queue).and_then(|known| known.suspension.clone())
+        self.known.lock().get(queue).and_then(|known| known.suspension.clone())
     }
 
     /// Returns the name and the reason of each suspended queue.
     pub(crate) fn suspended_queues(&self) -> Vec<(String, String)> {
-        let known = self.lock();
+        let known = self.known.lock();
         known.iter().filter_map(|(name, known)| Some((name.clone(), known.suspension.clone()?.why))).collect()
     }
 
     /// Registers a queue to be redeclared after a reconnect. For a known queue, keeps the first configuration
     /// and clears the [`Suspension`].
     pub(crate) fn remember(&self, config: &QueueConfig) {
-        match self.lock().entry(config.name.clone()) {
+        match self.known.lock().entry(config.name.clone()) {
             Entry::Occupied(mut known) => known.get_mut().suspension = None,
             Entry::Vacant(entry) => {
                 log_caveats(config, &self.options);
@@ -100,7 +101,7 @@ impl Topology {
     /// redeclares. Returns `false` if the same reason was already recorded. Ignores an unknown queue and
     /// returns `true`.
     fn suspend(&self, queue: &str, suspension: Suspension) -> bool {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let Some(known) = known.get_mut(queue) else { return true };
         let has_changed = known.suspension.as_ref().is_none_or(|before| before.why != suspension.why);
         known.suspension = Some(suspension);
@@ -109,7 +110,7 @@ impl Topology {
 
     /// Clears the suspension of a queue.
     pub(crate) fn resume(&self, queue: &str) {
-        if let Some(known) = self.lock().get_mut(queue) {
+        if let Some(known) = self.known.lock().get_mut(queue) {
             known.suspension = None;
         }
     }
@@ -130,21 +131,13 @@ impl Topology {
         let is_allowed = |known: &&DeclaredQueue| {
             !known.suspension.as_ref().is_some_and(|f| f.lasts == RefusalDuration::ForEver)
         };
-        self.lock().values().filter(is_allowed).map(|known| known.config.clone()).collect()
+        self.known.lock().values().filter(is_allowed).map(|known| known.config.clone()).collect()
     }
 
     /// Records the warning about a queue's outdated arguments as logged. Returns false if it already was.
     pub(super) fn mark_drawback_logged(&self, queue: &ShortString) -> bool {
-        lock(&self.logged_drawbacks).insert(queue.clone())
+        self.logged_drawbacks.lock().insert(queue.clone())
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, DeclaredQueue>> {
-        lock(&self.known)
-    }
-}
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Logs the limitations that follow from the settings of a newly declared queue.

@@ -7,9 +7,10 @@ use std::{
     any::TypeId,
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, PoisonError, RwLock},
+    sync::Arc,
 };
 
+use parking_lot::RwLock;
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::{
@@ -46,13 +47,13 @@ struct VerifiedShapes {
 impl VerifiedShapes {
     /// Returns a snapshot of the cache for `J`, which is empty before the first check.
     fn of<J: Job>() -> Arc<Self> {
-        let known = VERIFIED_SHAPES.read().unwrap_or_else(PoisonError::into_inner);
+        let known = VERIFIED_SHAPES.read();
         known.get(&TypeId::of::<J>()).cloned().unwrap_or_default()
     }
 
     /// Adds the fingerprints and the size of a payload that passed the check to the cache for `J`.
     fn record<J: Job>(new: &[u64], verified_bytes: usize) {
-        let mut known = VERIFIED_SHAPES.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = VERIFIED_SHAPES.write();
         let known = Arc::make_mut(known.entry(TypeId::of::<J>()).or_default());
         known.verified_bytes = known.verified_bytes.saturating_add(verified_bytes);
         for fingerprint in new {

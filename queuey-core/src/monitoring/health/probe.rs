@@ -3,11 +3,12 @@
 use std::{
     collections::HashMap,
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
@@ -87,7 +88,7 @@ impl BackendProbe {
             // A backend that was dropped is closed.
             None => Some(Health::default()),
         };
-        let mut first_seen = self.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut first_seen = self.first_seen.lock();
         let (health, earlier, now) = (health.as_ref(), std::mem::take(&mut *first_seen), Instant::now());
         let lasted: Lasted<'_> = &mut |problem| {
             let start = earlier.get(&problem).copied().unwrap_or(now);

@@ -1,13 +1,11 @@
 //! The cancellations that a worker knows, and its lease on them.
 
 use std::{
-    sync::{
-        PoisonError, RwLock,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst},
-    },
+    sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst},
     time::Duration,
 };
 
+use parking_lot::RwLock;
 use tokio::{
     sync::{Notify, futures::Notified},
     time::Instant,
@@ -68,7 +66,7 @@ impl Cancellations {
 
     /// Returns `true` if a known cancellation applies to the job.
     pub(crate) fn contains(&self, job: &Envelope) -> bool {
-        self.is_used() && self.set.read().unwrap_or_else(PoisonError::into_inner).contains(job)
+        self.is_used() && self.set.read().contains(job)
     }
 
     /// Waits until the worker knows every cancellation that has returned to its caller.
@@ -93,7 +91,7 @@ impl Cancellations {
 
     pub(super) fn extend(&self, records: &[Record]) {
         if !records.is_empty() {
-            self.set.write().unwrap_or_else(PoisonError::into_inner).extend(records, clock::now_ms());
+            self.set.write().extend(records, clock::now_ms());
             if !self.is_used.swap(true, SeqCst) {
                 // The lease may be waived, which is only safe for a log without cancellations.
                 self.lease_end_ms.store(0, SeqCst);

@@ -1,13 +1,11 @@
 //! State that a running worker records for health checks.
 
 use std::{
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{clock, monitoring::health::ExitReason, signal::Signal};
@@ -63,37 +61,33 @@ impl Liveness {
 
     /// Records that the runtime polled the health task, which shows that no job blocks the whole runtime.
     pub(crate) fn record_runtime_progress(&self) {
-        *lock(&self.runtime_ran_at) = std::time::Instant::now();
+        *self.runtime_ran_at.lock() = std::time::Instant::now();
     }
 
     /// Returns `true` if the runtime has polled the health task after `time`.
     pub(crate) fn runtime_ran_since(&self, time: std::time::Instant) -> bool {
-        *lock(&self.runtime_ran_at) > time
+        *self.runtime_ran_at.lock() > time
     }
 
     pub(crate) fn set_stage(&self, stage: RunStage) {
         let now = Instant::now();
         self.record_heartbeat(now);
-        *lock(&self.stage) = (stage, now);
+        *self.stage.lock() = (stage, now);
     }
 
     /// Returns the current stage and the time spent in it.
     pub(crate) fn stage(&self, now: Instant) -> (RunStage, Duration) {
-        let (stage, since) = *lock(&self.stage);
+        let (stage, since) = *self.stage.lock();
         (stage, now.saturating_duration_since(since))
     }
 
     /// Records that a runner task has panicked. The worker is degraded for a while, but stays live and ready.
     pub(crate) fn record_panic(&self) {
-        *lock(&self.panicked) = Some(Instant::now());
+        *self.panicked.lock() = Some(Instant::now());
     }
 
     /// Returns the time since a runner task last panicked, or `None` if none has.
     pub(crate) fn last_panic(&self, now: Instant) -> Option<Duration> {
-        lock(&self.panicked).map(|panicked| now.saturating_duration_since(panicked))
+        self.panicked.lock().map(|panicked| now.saturating_duration_since(panicked))
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

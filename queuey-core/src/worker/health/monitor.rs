@@ -1,10 +1,11 @@
 //! Collects the facts from which a worker's health is evaluated.
 
 use std::{
-    sync::{Arc, Mutex, atomic::Ordering::Relaxed},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
@@ -15,7 +16,7 @@ use crate::{
     },
     signal::Signal,
     worker::{
-        health::liveness::{Liveness, RunStage, lock},
+        health::liveness::{Liveness, RunStage},
         pause::state::Pauses,
         queue_state::{QueueState, busy_slots, read_counters},
         settings::Settings,
@@ -75,7 +76,7 @@ impl HealthMonitor {
 
     fn facts(&self, health: Option<&Health>, lasted: Lasted<'_>) -> WorkerFacts {
         // Lock before reading the counters, so that the snapshots are never newer than `stats`.
-        let mut snapshots = lock(&self.snapshots);
+        let mut snapshots = self.snapshots.lock();
         let (stats, now) = (read_counters(&self.states), Instant::now());
         let baseline = snapshots.baseline(&stats, now);
         let (phase, total) = (self.phase(now), self.settings.concurrency);

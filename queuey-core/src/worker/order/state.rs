@@ -3,11 +3,9 @@
 //! The broker can't change a message, so the worker saves these values separately. The next consumer of the
 //! shard loads them, and therefore neither repeats an attempt nor runs a retry early.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 use uuid::Uuid;
@@ -77,18 +75,18 @@ impl ShardState {
 
     /// Forgets all jobs, after the shard was handed over.
     pub(super) fn clear(&self) {
-        *self.lock() = Jobs::default();
+        *self.jobs.lock() = Jobs::default();
     }
 
     /// Adopts the state that the previous consumer saved. Ignores an invalid state.
     pub(super) fn load(&self, saved: &[u8]) {
         let jobs: Vec<JobState> = serde_json::from_slice(saved).unwrap_or_default();
-        self.lock().loaded = jobs.into_iter().map(|job| (job.id, job)).collect();
+        self.jobs.lock().loaded = jobs.into_iter().map(|job| (job.id, job)).collect();
     }
 
     /// Returns the loaded state of a job that has arrived, if any.
     pub(super) fn receive(&self, id: MessageId, is_redelivered: bool) -> Option<JobState> {
-        let mut jobs = self.lock();
+        let mut jobs = self.jobs.lock();
         if !is_redelivered {
             // Redeliveries come first, so the remaining jobs have finished.
             jobs.loaded.clear();
@@ -99,14 +97,14 @@ impl ShardState {
     }
 
     pub(super) fn set(&self, job: JobState) {
-        let mut jobs = self.lock();
+        let mut jobs = self.jobs.lock();
         jobs.received.insert(job.id, job);
         jobs.is_dirty = true;
     }
 
     /// Forgets a finished job. This needs no save, because the broker won't deliver the job again.
     pub(super) fn remove(&self, id: MessageId) {
-        self.lock().received.remove(&id);
+        self.jobs.lock().received.remove(&id);
     }
 
     /// Saves all changes. A failure is only logged, so that jobs keep running during a broker alarm.
@@ -124,12 +122,8 @@ impl ShardState {
 
     /// Serializes the whole state. Returns `None` if it is unchanged since the last call.
     fn take_changes(&self) -> Option<Vec<u8>> {
-        let mut jobs = self.lock();
+        let mut jobs = self.jobs.lock();
         std::mem::take(&mut jobs.is_dirty).then_some(())?;
         serde_json::to_vec(&Vec::from_iter(jobs.loaded.values().chain(jobs.received.values()))).ok()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Jobs> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

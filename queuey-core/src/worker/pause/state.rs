@@ -2,13 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering::SeqCst},
-    },
+    sync::atomic::{AtomicU64, Ordering::SeqCst},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::{
@@ -56,7 +54,7 @@ impl Pauses {
     /// Sets the pause that `source` requests for a queue. `None` withdraws the request.
     pub(crate) fn set(&self, queue: usize, source: PauseSource, pause: Option<Pause>) {
         let pause = pause.map(|pause| self.with_jitter(pause));
-        self.lock()[queue].set(source, pause);
+        self.requests.lock()[queue].set(source, pause);
         self.notify_changed();
     }
 
@@ -79,14 +77,14 @@ impl Pauses {
         let pause = Pause::new("a rate limit", truncate_for_log(why)).until_ms(until).spread(delay);
         // Running jobs hit the same limit one after the other; keep the longest pause.
         {
-            let mut requests = self.lock();
+            let mut requests = self.requests.lock();
             if requests[queue]
                 .active_from(PauseSource::RateLimit, now)
                 .is_some_and(|known| known.outlasts(&pause))
             {
                 return;
             }
-            lock(&self.unshared_rate_limits)[queue] = Some(pause.clone());
+            self.unshared_rate_limits.lock()[queue] = Some(pause.clone());
             requests[queue].set(PauseSource::RateLimit, Some(self.with_jitter(pause)));
         }
         self.notify_changed();
@@ -95,32 +93,32 @@ impl Pauses {
 
     /// Takes the rate-limit pauses that were added since the last call, by queue index.
     pub(crate) fn take_rate_limits(&self) -> Vec<Option<Pause>> {
-        lock(&self.unshared_rate_limits).iter_mut().map(Option::take).collect()
+        self.unshared_rate_limits.lock().iter_mut().map(Option::take).collect()
     }
 
     /// Asks the main loop for the run time of its oldest job. Returns `None` if no job runs or jobs are
     /// untimed. Never resolves after the main loop has ended.
     pub(crate) async fn longest_run_time(&self) -> Option<Duration> {
         let (sender, receiver) = oneshot::channel();
-        lock(&self.run_time_queries).push(sender);
+        self.run_time_queries.lock().push(sender);
         self.notify_changed();
         receiver.await.ok().flatten()
     }
 
     /// Takes the reply channels of the pending [`longest_run_time`](Self::longest_run_time) calls.
     pub(crate) fn take_run_time_queries(&self) -> Vec<oneshot::Sender<Option<Duration>>> {
-        std::mem::take(&mut lock(&self.run_time_queries))
+        std::mem::take(&mut self.run_time_queries.lock())
     }
 
     /// Returns `true` if any queue has a pause request, even an expired one. Most workers have none.
     fn has_requests(&self) -> bool {
-        self.lock().iter().any(|requests| *requests != PauseRequests::default())
+        self.requests.lock().iter().any(|requests| *requests != PauseRequests::default())
     }
 
     /// Returns the active pause that ends last for each queue, or `None` for a queue that isn't paused.
     pub(crate) fn current(&self) -> Vec<Option<Pause>> {
         let now = clock::now_ms();
-        self.lock().iter().map(|requests| requests.longest_active(now).cloned()).collect()
+        self.requests.lock().iter().map(|requests| requests.longest_active(now).cloned()).collect()
     }
 
     /// Returns the pause of each paused queue, by the name of the queue.
@@ -144,14 +142,6 @@ impl Pauses {
     pub(crate) async fn rate_limited(&self) {
         self.rate_limited.notified().await;
     }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<PauseRequests>> {
-        lock(&self.requests)
-    }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

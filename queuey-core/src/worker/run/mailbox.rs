@@ -5,9 +5,10 @@
 
 use std::{
     future::poll_fn,
-    sync::{Mutex, MutexGuard, PoisonError},
     task::{Poll, Waker},
 };
+
+use parking_lot::Mutex;
 
 /// Unread messages, and the waker of their only receiver. The senders must bound the number of messages.
 pub(super) struct Mailbox<T>(Mutex<(Vec<T>, Option<Waker>)>);
@@ -19,7 +20,7 @@ impl<T> Mailbox<T> {
 
     pub(super) fn send(&self, message: T) {
         let waker = {
-            let (messages, waker) = &mut *self.lock();
+            let (messages, waker) = &mut *self.0.lock();
             messages.push(message);
             waker.take()
         };
@@ -30,13 +31,13 @@ impl<T> Mailbox<T> {
 
     /// Returns all messages, and keeps the empty `buffer` for the next messages.
     pub(super) fn take(&self, buffer: Vec<T>) -> Vec<T> {
-        std::mem::replace(&mut self.lock().0, buffer)
+        std::mem::replace(&mut self.0.lock().0, buffer)
     }
 
     /// Waits until `read` returns a value for the unread messages.
     pub(super) fn wait_for<R>(&self, read: impl Fn(&mut Vec<T>) -> Option<R>) -> impl Future<Output = R> {
         poll_fn(move |cx| {
-            let (messages, waker) = &mut *self.lock();
+            let (messages, waker) = &mut *self.0.lock();
             let Some(value) = read(messages) else {
                 *waker = Some(cx.waker().clone());
                 return Poll::Pending;
@@ -48,9 +49,5 @@ impl<T> Mailbox<T> {
     /// Waits until there is an unread message.
     pub(super) async fn readable(&self) {
         self.wait_for(|messages| (!messages.is_empty()).then_some(())).await;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (Vec<T>, Option<Waker>)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -7,7 +7,7 @@ use std::{
     collections::HashSet,
     io,
     net::{Shutdown, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -16,6 +16,7 @@ use lapin::{
     tcp::{AsyncTcpStream, TLSConfig},
     uri::AMQPScheme,
 };
+use parking_lot::{Mutex, MutexGuard};
 use queuey_core::{Error, Result};
 use socket2::{SockRef, Socket as RawSocket};
 use tokio::net::lookup_host;
@@ -71,7 +72,7 @@ impl FailedAddresses {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<SocketAddr>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -100,7 +101,7 @@ impl Dialler {
     pub(crate) async fn dial(&self) -> Result<DialledConnection> {
         let credentials = self.current_credentials().await?;
         let mut errors = Vec::new();
-        let last = || self.last.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || self.last.0.lock();
         let all = self.addresses.len();
         let first = last().map_or_else(|| fastrand::usize(..all.max(1)), |last| last + 1);
         for index in (first..first + all).map(|index| index % all) {
@@ -258,7 +259,7 @@ pub(crate) struct Socket {
 impl Socket {
     /// Stores the connected socket. Fails if `shutdown` was already called.
     fn keep(&self, raw: RawSocket) -> io::Result<()> {
-        let mut kept = self.raw.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.raw.lock();
         if self.shutdown.is_cancelled() {
             return Err(io::ErrorKind::TimedOut.into());
         }
@@ -269,7 +270,7 @@ impl Socket {
     /// Shuts the socket down immediately, or aborts the connect in progress.
     pub(crate) fn shutdown(&self) {
         self.shutdown.cancel();
-        if let Some(raw) = self.raw.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(raw) = self.raw.lock().take() {
             // The socket may be closed already.
             let _ = raw.shutdown(Shutdown::Both);
         }

@@ -2,10 +2,11 @@
 
 use std::{
     panic::AssertUnwindSafe,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use tracing::{debug, error, info, warn};
 
 use crate::{event::ConnectionEvent, options::RabbitMqOptions};
@@ -48,7 +49,7 @@ impl EventReporter {
 
     /// Counts an event, and returns true if it is within the rate limit.
     fn may_log(&self) -> bool {
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.logged.lock();
         if logged.0.elapsed() >= LOG_PERIOD {
             *logged = (Instant::now(), 0);
         }

@@ -5,15 +5,15 @@
 //! releases its permit.
 
 use std::{
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use queuey_core::{Error, Result};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tracing::debug;
 
-use super::request_queue::lock;
 use crate::{
     amqp::{
         channels::Channel,
@@ -90,7 +90,7 @@ impl ChannelPool {
     /// Takes the open channel of `live` that was used last, and drops unusable channels on the way.
     fn take_idle(&self, live: &Arc<LiveConnection>) -> Option<(Channel, Instant)> {
         loop {
-            let (owner, channel, opened_at) = lock(&self.idle).pop()?;
+            let (owner, channel, opened_at) = self.idle.lock().pop()?;
             if owner.as_ptr() == Arc::as_ptr(live)
                 && channel.status().connected()
                 && !live.lost.is_cancelled()
@@ -114,7 +114,7 @@ impl ChannelPool {
     /// Ends a lease whose publishes were all confirmed. `nacked` is true if any confirm was a nack.
     pub(super) fn release(&self, lease: ChannelLease<'_>, nacked: bool) {
         let needs_replacement = nacked && lease.opened_at.elapsed() >= MIN_REPLACEMENT_AGE;
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         if !needs_replacement && idle.len() < usize::from(self.size) {
             idle.push((Arc::downgrade(&lease.live), lease.channel, lease.opened_at));
         }
@@ -122,12 +122,12 @@ impl ChannelPool {
 
     /// Records that this user may not publish.
     pub(super) fn forbid(&self, refusal: Refusal) {
-        *lock(&self.forbidden) = Some((Instant::now(), refusal));
+        *self.forbidden.lock() = Some((Instant::now(), refusal));
     }
 
     /// Returns the refusal from [`Self::forbid`]. `None` after [`ACCESS_REFUSED_PAUSE`].
     pub(super) fn recent_refusal(&self) -> Option<Refusal> {
-        let forbidden = lock(&self.forbidden);
+        let forbidden = self.forbidden.lock();
         let (at, refusal) = forbidden.as_ref()?;
         (at.elapsed() < ACCESS_REFUSED_PAUSE).then(|| refusal.clone())
     }

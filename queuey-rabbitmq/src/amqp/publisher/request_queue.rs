@@ -5,10 +5,11 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use lapin::types::ShortString;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{
@@ -45,7 +46,7 @@ impl Routes {
         message: &Message,
         spawn: impl FnOnce(Arc<RequestQueue>),
     ) -> Arc<RequestQueue> {
-        let mut all = lock(&self.writers);
+        let mut all = self.writers.lock();
         let writers = all.get(message.queue()).map_or(&[][..], Vec::as_slice);
         let with_room = writers.iter().find(|writer| writer.load() < capacity_for(message));
         let is_at_limit = writers.len() >= self.max_writers_per_queue;
@@ -67,9 +68,9 @@ impl Routes {
     /// Removes the request queue of an idle writer. Returns false if a caller has pushed a request, or still
     /// can.
     pub(super) fn remove_unused(&self, queue: &Arc<RequestQueue>) -> bool {
-        let mut all = lock(&self.writers);
+        let mut all = self.writers.lock();
         // The map and the writer have one reference each. Callers get theirs under the lock.
-        if Arc::strong_count(queue) > 2 || lock(&queue.requests).iter().any(|requests| !requests.is_empty()) {
+        if Arc::strong_count(queue) > 2 || queue.requests.lock().iter().any(|requests| !requests.is_empty()) {
             return false;
         }
         let mut writers = all.remove(&queue.destination).unwrap_or_default();
@@ -85,7 +86,7 @@ impl RequestQueue {
     /// Queues a request. If the writer has stopped, the request fails.
     pub(super) fn push(&self, message: Arc<Message>, limit: WaitLimit) -> Reply {
         let (request, reply) = PublishRequest::new(message, limit, self.load.clone());
-        if let Some(requests) = &mut *lock(&self.requests) {
+        if let Some(requests) = &mut *self.requests.lock() {
             requests.push_back(request);
         }
         self.pushed.notify_one();
@@ -94,23 +95,19 @@ impl RequestQueue {
 
     /// Moves all queued requests to the back of `waiting`.
     pub(super) fn take(&self, waiting: &mut VecDeque<PublishRequest>) {
-        if let Some(requests) = &mut *lock(&self.requests) {
+        if let Some(requests) = &mut *self.requests.lock() {
             waiting.append(requests);
         }
     }
 
     /// Fails all queued and future requests.
     pub(super) fn close(&self) {
-        *lock(&self.requests) = None;
+        *self.requests.lock() = None;
     }
 
     fn load(&self) -> usize {
         Arc::strong_count(&self.load) - 1
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -145,6 +142,6 @@ mod tests {
         drop(caller);
         assert!(!routes.remove_unused(&writers[0]));
         writers[0].take(&mut VecDeque::new());
-        assert!(routes.remove_unused(&writers[0]) && lock(&routes.writers).is_empty());
+        assert!(routes.remove_unused(&writers[0]) && routes.writers.lock().is_empty());
     }
 }

@@ -4,7 +4,7 @@
 use std::{
     pin::{Pin, pin},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     task::{Context, Poll, ready},
@@ -12,6 +12,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, Stream};
+use parking_lot::{Mutex, MutexGuard};
 use queuey_core::{BoxFuture, Delivery, Error, Result};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -285,11 +286,11 @@ impl Subscription {
     }
 
     fn lock_suspended(&self) -> MutexGuard<'_, Option<String>> {
-        self.suspended.lock().unwrap_or_else(PoisonError::into_inner)
+        self.suspended.lock()
     }
 
     fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<DeliverySource>, CancellationToken)>> {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sources.lock()
     }
 }
 
