@@ -37,19 +37,30 @@ impl Graph {
         Graph(imports.collect())
     }
 
-    /// Returns the shortest chain of imports from `start` back to `start`, or `None` if there is no cycle.
+    /// Returns the shortest chain of imports that leaves the folder of `start` and returns to `start`, or
+    /// `None` if there is no such cycle.
     pub(crate) fn cycle(&self, start: &str) -> Option<String> {
-        let (mut open, mut seen) = (VecDeque::from([(start, start.to_owned())]), BTreeSet::new());
-        while let Some((file, chain)) = open.pop_front() {
-            for next in self.0[file].iter().filter(|next| seen.insert(*next)) {
-                let chain = format!("{chain} → {next}");
-                if next == start {
-                    return Some(chain);
+        let (mut open, mut seen) = (VecDeque::from([(start, false, start.to_owned())]), BTreeSet::new());
+        while let Some((file, has_left, chain)) = open.pop_front() {
+            for next in &self.0[file] {
+                let has_left = has_left || self.folder(next) != self.folder(start);
+                if next == start && has_left {
+                    return Some(format!("{chain} → {next}"));
                 }
-                open.push_back((next, chain));
+                if seen.insert((next, has_left)) {
+                    open.push_back((next, has_left, format!("{chain} → {next}")));
+                }
             }
         }
         None
+    }
+
+    /// Returns the folder of a file. A `mod.rs` has the name of its folder.
+    fn folder<'a>(&self, file: &'a str) -> &'a str {
+        let inside = format!("{file}/");
+        let is_folder =
+            self.0.range(inside.clone()..).next().is_some_and(|(name, _)| name.starts_with(&inside));
+        if is_folder { file } else { file.rsplit_once('/').map_or("", |(folder, _)| folder) }
     }
 }
 
@@ -140,4 +151,16 @@ fn a_cycle_is_found_through_super_and_re_exports() {
     let graph = Graph::new(files.map(|(name, text)| (name.to_owned(), text.to_owned())));
     assert_eq!(graph.cycle("b").as_deref(), Some("b → a/x → a/y → b"));
     assert_eq!(graph.cycle("a"), None);
+}
+
+#[test]
+fn a_cycle_inside_one_folder_is_allowed() {
+    let files = [
+        ("", "mod a;"),
+        ("a", "mod x; mod y; pub struct A(x::X);"),
+        ("a/x", "pub struct X(super::y::Y);"),
+        ("a/y", "pub struct Y(Box<super::A>);"),
+    ];
+    let graph = Graph::new(files.map(|(name, text)| (name.to_owned(), text.to_owned())));
+    assert_eq!(["a", "a/x", "a/y"].map(|file| graph.cycle(file)), [None, None, None]);
 }

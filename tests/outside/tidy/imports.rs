@@ -1,4 +1,4 @@
-//! Imports form no cycle, and follow the tables in ARCHITECTURE.md.
+//! Imports form no cycle between folders, and follow the tables in ARCHITECTURE.md.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use crate::{
 };
 
 #[test]
-fn files_form_no_cycle() {
+fn folders_form_no_cycle() {
     let mut cycles = Vec::new();
     for folder in crates() {
         let graph = Graph::of_crate(&folder);

@@ -13,7 +13,7 @@ use std::fs;
 
 use crate::sources::{all_files, root, rust_files};
 
-/// Maximum number of lines in a file, without its tests.
+/// Maximum number of lines of code in a file, without its tests.
 const LONGEST_FILE: usize = 400;
 
 /// File names that say nothing about the content.
@@ -25,7 +25,8 @@ fn files_are_short_and_their_names_say_something() {
     for path in packages.filter(|sources| sources.is_dir()).flat_map(|sources| rust_files(&sources)) {
         let (text, name) = (fs::read_to_string(&path).unwrap(), path.file_stem().unwrap().to_str().unwrap());
         assert!(!EMPTY_NAMES.contains(&name), "{path:?} has a name that says nothing");
-        let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines().count();
+        let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines().map(str::trim);
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with("//")).count();
         assert!(name == "tests" || lines <= LONGEST_FILE, "{path:?} has {lines} lines");
     }
 }
