@@ -57,6 +57,7 @@
 //! | `dashboard` | `dashboard`: the web dashboard, for your axum application |
 //! | `cli` | `ops::main`: the `queuey` command line in your program, with your queue definitions |
 
+pub mod backend;
 mod connect;
 #[cfg(feature = "metrics")]
 pub mod metrics;

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, future::ready};
-use queuey::{
-    BoxFuture, DeliveryStream, Envelope, Error, Health, Inbox, Result, ShardTransport,
-    cancel::{CancelStreams, StreamReader},
-    control::Joining,
-    permits::{Incoming, PermitTransport, Subscription},
-    recurring::TakingSeat,
+use queuey::backend::{
+    BoxFuture, CancelStreams, DeliveryStream, Envelope, Error, Health, Inbox, Joining, PermitTransport,
+    Result, ShardTransport, StreamReader, TakingSeat,
+    permits::{Incoming, Subscription},
 };
 use tokio::{sync::watch, time::sleep};
 use uuid::Uuid;

@@ -15,9 +15,8 @@ use lapin::{
 use queuey::{
     Backend, BoxFuture, DeliveryStream, Envelope, Health, Inbox, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Result,
-    cancel::{CancelStreams, cancel_stream_names},
-    control::Joining,
-    permits::PermitTransport,
+    backend::{CancelStreams, Joining, Listing, PermitTransport, TakingSeat},
+    cancel::cancel_stream_names,
     topology,
 };
 
@@ -63,6 +62,8 @@ struct Recorded {
     queues: Mutex<Vec<String>>,
 }
 
+// A method that is missing here would silently fall back to the default of the trait.
+#[deny(clippy::missing_trait_methods)]
 impl Backend for Recorded {
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
@@ -153,6 +154,26 @@ impl Backend for Recorded {
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         self.backend.join_control(log)
+    }
+
+    fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
+        self.backend.is_marked(queue)
+    }
+
+    fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
+        self.backend.prepare_schedules(queues)
+    }
+
+    fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
+        self.backend.take_seat(queue)
+    }
+
+    fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
+        self.backend.schedules(queue)
+    }
+
+    fn operator(self: Arc<Self>) -> Option<Box<dyn std::any::Any>> {
+        Arc::new(self.backend.clone()).operator()
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

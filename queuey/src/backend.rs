@@ -1,0 +1,22 @@
+//! Everything that a backend for another broker needs. Applications don't need this module.
+//!
+//! A backend implements [`Backend`] and [`Delivery`]. Each other trait adds one feature:
+//!
+//! | feature | traits | their messages |
+//! |---|---|---|
+//! | order per key | [`ShardTransport`], [`ShardConsumer`] | |
+//! | shared rates | [`PermitTransport`], [`PermitLink`] | [`permits`] |
+//! | cancelling | [`CancelStreams`], [`StreamReader`] | [`cancel`] |
+//! | pauses and reports | [`Line`] | [`control`] |
+//! | schedules | [`Seat`] | [`recurring`] |
+//! | operator tools | [`Operate`], [`Reading`] | [`operate`] |
+
+pub use queuey_core::{
+    BoxFuture, DeadLetterCause, Envelope, Error, QueueConfig, QueueKind, Result,
+    backend::*,
+    cancel::{self, CancelStreams, StreamReader},
+    control::{self, Joining, Line},
+    operate::{self, Operate, Reading},
+    permits::{self, PermitLink, PermitTransport},
+    recurring::{self, Listing, Seat, TakingSeat},
+};
