@@ -11,14 +11,19 @@ fn ok() -> impl JobHandler<Job = Task> {
 
 /// `Duration::MAX` means no timeout.
 #[tokio::test(start_paused = true)]
-async fn shutdown_timeout_of_duration_max() {
+async fn a_shutdown_timeout_of_duration_max_waits_for_a_long_job() {
     let backend = Arc::new(MemoryBackend::new());
+    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Task).await.unwrap();
+    let long = FnHandler::<Task, _>::new(async |_, _| {
+        tokio::time::sleep(Duration::from_secs(600)).await;
+        Ok(())
+    });
     let worker =
-        Running::start(Worker::<Set>::builder(backend.clone()).handler(ok()).shutdown_timeout(Duration::MAX))
+        Running::start(Worker::<Set>::builder(backend.clone()).handler(long).shutdown_timeout(Duration::MAX))
             .await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    worker.handle.shutdown();
-    worker.join().await.unwrap();
+    until("the job runs", || worker.stats().started == 1).await;
+    let report = worker.stop().await;
+    assert_eq!((report.finished, report.aborted.len(), backend.succeeded(Set::Work).len()), (1, 0, 1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,7 +15,10 @@ mod edges;
 mod isolation;
 mod odd;
 mod reports;
-mod misc;
+mod payloads;
+mod reasons;
+mod failures;
+mod shutdowns;
 mod drains;
 mod stress;
 
