@@ -95,3 +95,24 @@ async fn jobs_start_although_every_read_outlasts_the_lease() {
         assert!(starts.count() >= 15 && starts.peak(SECOND) <= 5, "{}", starts.count());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_job_whose_lease_ends_before_its_permit_arrives_obeys_a_new_pause() {
+    calls!(|queue| shared_rate(queue, "10/s"));
+    let (backend, worker, starts) = start::<Call>(Link::default()).await;
+    worker.until_ended(10).await;
+    backend.set(Link { latency: SECOND * 6 / 10, ..Link::default() });
+    sleep(SECOND * 9 / 10).await;
+    let before = starts.count();
+    worker.handle.pause(Set::Work).unwrap();
+    sleep(SECOND * 10).await;
+    assert_eq!(starts.count(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_of_the_cancel_log_take_nothing_from_a_low_rate() {
+    calls!(|queue| queue.rate("2/s".parse().unwrap()));
+    let (_, _worker, starts) = start::<Call>(Link { latency: SECOND / 10, ..Link::default() }).await;
+    sleep(SECOND * 30).await;
+    assert!((59..=60).contains(&starts.count()), "{}", starts.count());
+}

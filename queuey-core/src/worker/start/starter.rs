@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::{
     backend::{Backend, Delivery},
     clock,
+    fleet::cancel::log::transport::LEASE,
     monitoring::observe::StallReason,
     worker::{
         answer_times::{AnswerTimes, Question},
@@ -47,6 +48,8 @@ pub(crate) struct Starter {
     pub(crate) answer_times: AnswerTimes,
     /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
     ready: VecDeque<Start>,
+    /// Suspects that wait in their slots for a lease on the cancel log.
+    suspects: Vec<(Entry<Pending>, Slot)>,
     /// Guard of each blocked queue that has jobs, by queue index.
     waits: BTreeMap<usize, Wait>,
     /// True while a queue is blocked for the cancel log.
@@ -82,6 +85,7 @@ impl Starter {
             calls: BatchCalls::default(),
             answer_times: AnswerTimes::default(),
             ready: VecDeque::new(),
+            suspects: Vec::new(),
             waits: BTreeMap::new(),
             awaits_lease: false,
             timer: Timer::default(),
@@ -127,26 +131,14 @@ impl Starter {
     #[inline]
     pub(crate) fn next(&mut self, now: Instant) -> Option<Start> {
         while self.ready.is_empty() {
-            let Some((mut entry, slot)) =
-                self.scheduler.next(now, |(job, _)| notify_if_lost(&self.shared, job))
+            let Some((entry, slot)) = self.scheduler.next(now, |(job, _)| notify_if_lost(&self.shared, job))
             else {
                 self.rates.claims.request(now);
                 self.record_waiting();
                 return None;
             };
-            match self.decide(&mut entry.item.0, now) {
-                // A suspect waits in its slot. In the backlog, it would have to wait for isolation again.
-                StartDecision::Wait(block) if slot.mode == StartMode::Concurrent => {
-                    self.block(entry, slot, block);
-                }
-                StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
-                _ if self.rates.needs_permit(&entry.item.0) => {
-                    self.rates.claim(entry, slot, &mut self.scheduler.backlog.blocks);
-                }
-                _ => {
-                    self.record_start(entry.arrival.queue, now);
-                    return self.start(entry.item, None, slot, now);
-                }
+            if let start @ Some(_) = self.admit(entry, slot, now) {
+                return start;
             }
         }
         self.next_ready()
@@ -164,6 +156,7 @@ impl Starter {
 
     /// Waits for a leader's reply or a lease, and applies it. Returns `true` at the scheduler's deadline.
     pub(crate) async fn wait_for_change(&mut self) -> bool {
+        let deadline = self.scheduler.deadline().into_iter().chain(self.renew_ahead()).min();
         let known = self.shared.cancellations.as_ref().filter(|_| self.awaits_lease);
         tokio::select! {
             biased;
@@ -173,11 +166,8 @@ impl Starter {
                 },
                 None => self.rates.on_timeout(queue, &mut self.scheduler),
             },
-            Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => {
-                self.scheduler.backlog.blocks.lift(Block::CancelLog);
-                self.awaits_lease = false;
-            }
-            () = self.timer.sleep_until(self.scheduler.deadline()) => return true,
+            Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => self.on_lease(),
+            () = self.timer.sleep_until(deadline) => return true,
         }
         false
     }
@@ -185,6 +175,7 @@ impl Starter {
     /// Removes all unstarted deliveries. Returns one group per queue.
     pub(crate) fn clear(&mut self) -> Vec<Vec<Pending>> {
         self.rates.withdraw_claims(&mut self.scheduler);
+        self.suspects.drain(..).for_each(|(entry, slot)| self.scheduler.withdraw(entry, slot));
         self.scheduler.backlog.clear()
     }
 
@@ -201,6 +192,24 @@ impl Starter {
         }
     }
 
+    /// Applies the decision on a job that has a slot. Returns `None` if the job waits for a lease or a permit.
+    #[inline]
+    fn admit(&mut self, mut entry: Entry<Pending>, slot: Slot, now: Instant) -> Option<Start> {
+        let queue = entry.arrival.queue;
+        match self.decide(&mut entry.item.0, now) {
+            StartDecision::Wait(block) => self.block(entry, slot, block),
+            StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
+            StartDecision::Run if self.rates.needs_permit(&entry.item.0) => {
+                self.rates.claim(entry, slot, &mut self.scheduler.backlog.blocks);
+            }
+            StartDecision::Run => {
+                self.record_start(queue, now);
+                return self.start(entry.item, None, slot, now);
+            }
+        }
+        None
+    }
+
     /// Decides on a job that has a slot, and notes the time that a question has left.
     #[inline]
     fn decide(&mut self, job: &mut Execution, decided_at: Instant) -> StartDecision {
@@ -215,10 +224,40 @@ impl Starter {
         decide(Facts::of(job, &self.shared, needed))
     }
 
+    /// Blocks a job's queue, and returns the job to the backlog. A suspect keeps its slot instead, because it
+    /// would have to wait for its isolation again.
     fn block(&mut self, entry: Entry<Pending>, slot: Slot, block: Block) {
         self.awaits_lease |= block == Block::CancelLog;
         self.scheduler.backlog.blocks.set(entry.arrival.queue, block);
-        self.scheduler.withdraw(entry, slot);
+        match slot.mode {
+            StartMode::Concurrent => self.scheduler.withdraw(entry, slot),
+            _ => self.suspects.push((entry, slot)),
+        }
+    }
+
+    /// Lifts the blocks for the cancel log, and decides again on the suspects that have waited.
+    fn on_lease(&mut self) {
+        self.awaits_lease = false;
+        self.scheduler.backlog.blocks.lift(Block::CancelLog);
+        for (entry, slot) in std::mem::take(&mut self.suspects) {
+            if self.scheduler.backlog.is_paused(entry.arrival.queue) || entry.item.0.delivery.is_lost() {
+                self.scheduler.withdraw(entry, slot);
+            } else if let Some(start) = self.admit(entry, slot, Instant::now()) {
+                self.ready.push_back(start);
+            }
+        }
+    }
+
+    /// Renews the lease shortly before a rate lets the next job start, so that the job needn't wait for a read.
+    /// Returns the time for that renewal if it is still ahead.
+    fn renew_ahead(&self) -> Option<Instant> {
+        let (end, known) = (self.scheduler.backlog.blocks.next_end()?, self.shared.cancellations.as_ref()?);
+        let renew_at = end.checked_sub(LEASE / 2).filter(|_| !self.waits.is_empty())?;
+        if Instant::now() < renew_at {
+            return Some(renew_at);
+        }
+        known.has_lease();
+        None
     }
 
     /// Returns the start of a job. If the job begins a call of a batch handler, the other jobs follow in `ready`.
@@ -263,10 +302,10 @@ impl Starter {
         let reason = |queue| match backlog.blocks.get(queue)? {
             // The claims are outside the backlog. Their request times out within a second.
             Block::Permits => Some(StallReason::Rate),
+            Block::CancelLog => Some(StallReason::CancelLog),
             _ if backlog.count(queue) == 0 => None,
             Block::Rate(_) => Some(StallReason::Rate),
             Block::NoLeader => Some(StallReason::NoLeader),
-            Block::CancelLog => Some(StallReason::CancelLog),
         };
         if !self.waits.is_empty() {
             self.waits.retain(|queue, wait| reason(*queue) == Some(wait.reason));
