@@ -97,3 +97,21 @@ async fn a_new_question_runs_although_the_previous_questions_were_too_slow() {
     sleep(SECOND * 2).await;
     producer.ask(&Sleep(MILLISECOND), SECOND).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_with_free_capacity_runs_a_question_that_has_little_time_left() {
+    prices!(|queue| queue);
+    let backend = Arc::new(MemoryBackend::new());
+    let handler = FnHandler::answering(async |_: Price, _| {
+        sleep(MILLISECOND * 800).await;
+        Ok(())
+    });
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
+    let producer = Producer::<Set>::new(backend).await.unwrap();
+    for _ in 0..5 {
+        // The pause stands for a slow link: the question arrives with 850 ms left.
+        worker.handle.pause_for(Set::Work, MILLISECOND * 150).unwrap();
+        sleep(MILLISECOND).await;
+        producer.ask(&Price {}, SECOND).await.unwrap();
+    }
+}

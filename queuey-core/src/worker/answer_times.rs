@@ -2,7 +2,8 @@
 //!
 //! Under overload, the oldest living question would start just before its deadline, and so would every
 //! question after it. All slots and permits would then go to answers that arrive too late. Once a question has
-//! run out of time, the worker therefore skips the questions of that handler that have too little time left.
+//! run out of time, the worker therefore skips the questions of that handler that have too little time left,
+//! if other jobs wait for their capacity.
 
 use std::{collections::BTreeMap, time::Duration};
 

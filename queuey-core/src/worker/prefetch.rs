@@ -66,6 +66,11 @@ impl Prefetch {
 }
 
 impl PrefetchPermit {
+    /// Returns `true` if the worker accepts no further delivery of the queue.
+    pub(crate) fn fills_prefetch(&self) -> bool {
+        self.prefetch.is_full()
+    }
+
     /// Makes room for another delivery, so that a slow settlement doesn't block the queue.
     pub(crate) fn begin_settling(&mut self) {
         if std::mem::take(&mut self.is_active)

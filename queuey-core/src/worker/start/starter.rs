@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
 };
 
 use futures_util::future::OptionFuture;
@@ -196,7 +195,7 @@ impl Starter {
     #[inline]
     fn admit(&mut self, mut entry: Entry<Pending>, slot: Slot, now: Instant) -> Option<Start> {
         let queue = entry.arrival.queue;
-        match self.decide(&mut entry.item.0, now) {
+        match self.decide(&mut entry.item, now) {
             StartDecision::Wait(block) => self.block(entry, slot, block),
             StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
             StartDecision::Run if self.rates.needs_permit(&entry.item.0) => {
@@ -212,16 +211,26 @@ impl Starter {
 
     /// Decides on a job that has a slot, and notes the time that a question has left.
     #[inline]
-    fn decide(&mut self, job: &mut Execution, decided_at: Instant) -> StartDecision {
+    fn decide(&mut self, (job, permit): &mut Pending, decided_at: Instant) -> StartDecision {
         let envelope = job.delivery.envelope();
         job.question = envelope.asker().zip(job.handler).map(|(asker, handler)| {
             let limit = asker.time_left(envelope.enqueued_at_ms).unwrap_or_default();
             let time_left = asker.time_left(clock::now_ms()).unwrap_or_default();
             Box::new(Question { handler, limit, time_left, decided_at })
         });
-        let needed =
-            job.question.as_ref().map_or(Duration::ZERO, |question| self.answer_times.needed(**question));
+        let needed = job.question.as_ref().map(|question| self.answer_times.needed(**question));
+        let needed = needed.filter(|_| self.has_rivals(job, permit)).unwrap_or_default();
         decide(Facts::of(job, &self.shared, needed))
+    }
+
+    /// Returns `true` if other jobs wait for the capacity that `job` would take. Jobs behind a full prefetch or
+    /// behind an order key are invisible, so they are assumed.
+    fn has_rivals(&self, job: &Execution, permit: &PrefetchPermit) -> bool {
+        let settings = &self.shared.settings;
+        let batch = job.handler.and_then(|handler| settings.registry.get(handler).batch.as_ref());
+        self.scheduler.backlog.count(job.queue) >= batch.map_or(1, |batch| batch.size)
+            || permit.fills_prefetch()
+            || settings.queues[job.queue].config.shards.is_some()
     }
 
     /// Blocks a job's queue, and returns the job to the backlog. A suspect keeps its slot instead, because it
@@ -280,7 +289,7 @@ impl Starter {
             && let Some(mut job) = self.scheduler.backlog.pop_member(queue, limit_index)
         {
             if !notify_if_lost(&self.shared, &job.0) {
-                let skip = self.decide(&mut job.0, now).skip();
+                let skip = self.decide(&mut job, now).skip();
                 if skip.is_none() {
                     self.record_start(queue, now);
                 }
