@@ -227,3 +227,24 @@ async fn a_stall_ends_with_a_pause_an_empty_queue_and_the_worker() {
     assert!(backend.inner.pending(Set::Work.name()).is_empty());
     assert!(worker.handle.health().checks.iter().all(|check| check.state == CheckState::Ok));
 }
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_end_inside_a_layer_do_not_end_a_stall() {
+    calls!(|queue| queue.prefetch(32));
+    let begun = Arc::new(std::sync::atomic::AtomicU32::new(0));
+    let handler = FnHandler::<Call, _>::new(move |_, _| {
+        let time = SECOND * 4 * (begun.fetch_add(1, SeqCst) + 1);
+        async move {
+            sleep(time).await;
+            Ok(())
+        }
+    });
+    let passing = async |ctx: JobContext, next: Next| next.run(ctx).await;
+    let builder =
+        |builder: WorkerBuilder<Set>| builder.handler(handler).layer(passing).concurrency(10).control(true);
+    let fixture = Fixture::start::<Call>([Link::default(); 2], builder).await;
+    sleep(SECOND).await;
+    fixture.backend.set(SILENT);
+    sleep(SECOND * 30).await;
+    assert_eq!(noted(&fixture.reports.0), [("cancel_log", true)]);
+}

@@ -20,8 +20,9 @@ const LAYER_FAILURE_WINDOW: Duration = Duration::from_secs(2);
 pub(crate) struct Waits {
     /// Number of guards, by reason.
     guards: [AtomicU64; StallReason::ALL.len()],
-    /// Number of attempts that have passed all layers.
-    passed_layers: AtomicU64,
+    /// Number of attempts that have passed all layers, plus those that have finished their job. A layer may do
+    /// that in place of the handler.
+    progress: AtomicU64,
     /// Unix time in milliseconds at which the last attempt ended before its handler.
     layer_failed_at_ms: AtomicU64,
 }
@@ -50,8 +51,13 @@ impl Waits {
         })
     }
 
-    pub(crate) fn passed_layers(&self) -> u64 {
-        self.passed_layers.load(Relaxed)
+    pub(crate) fn record_progress(&self) {
+        self.progress.fetch_add(1, Relaxed);
+    }
+
+    /// Returns a number that changes whenever the layers let a job advance.
+    pub(crate) fn progress(&self) -> u64 {
+        self.progress.load(Relaxed)
     }
 }
 
@@ -59,7 +65,7 @@ impl Wait {
     /// Ends the wait of an attempt that has reached its handler.
     pub(crate) fn pass(mut self) {
         self.has_passed = true;
-        self.waits.passed_layers.fetch_add(1, Relaxed);
+        self.waits.record_progress();
     }
 }
 

@@ -67,7 +67,7 @@ impl Stalls {
 
     /// Returns the reason for which a queue waits, and its number of starts. `None` if no job waits.
     fn read(&self, queue: usize) -> Option<(StallReason, u64)> {
-        let HealthMonitor { settings, states, outages, .. } = &*self.monitor;
+        let HealthMonitor { states, outages, .. } = &*self.monitor;
         let (state, counts) = (&states[queue], states[queue].counters.read());
         let lacks_link =
             || outages.find(|topic, name| topic == Topic::Permits && name == state.name).is_some();
@@ -75,9 +75,7 @@ impl Stalls {
             StallReason::NoLeader if lacks_link() => StallReason::Permits,
             reason => reason,
         };
-        // A layer may also finish a job in place of its handler.
-        let past_layers = state.waits.passed_layers() + counts.succeeded + counts.discarded;
-        Some((reason, if settings.layers.is_empty() { counts.started } else { past_layers }))
+        Some((reason, if reason == StallReason::Layer { state.waits.progress() } else { counts.started }))
     }
 
     /// Publishes a queue's stall, and reports it if it has changed. Warns once per stall, except of a rate.

@@ -73,6 +73,11 @@ pub(super) async fn run_attempt(
     let run = pin!(AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind());
     let outcome = warn_of_blocking(observer.context, run).await;
     let outcome = outcome.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
+    if !observer.context.shared.settings.layers.is_empty()
+        && matches!(outcome, Outcome::Succeeded | Outcome::Failed { kind: JobErrorKind::Discard, .. })
+    {
+        observer.context.state.waits.record_progress();
+    }
     let RunningAttempt { delivery, output, .. } = in_flight.attempt().take()?;
     let outcome = output.filter(|_| outcome.failure().is_none()).map_or(outcome, Outcome::Produced);
     Some(Attempt { delivery, outcome, own_policy })
