@@ -29,7 +29,7 @@ use crate::{
 };
 
 mod delay;
-mod schedule_queue;
+mod single_active;
 mod control;
 mod cancel;
 mod permits;
@@ -37,7 +37,7 @@ mod body;
 mod dead_letters;
 mod queue;
 mod arguments;
-mod schedule_subscription;
+mod schedules;
 mod history;
 mod delivery;
 mod operate;
@@ -325,13 +325,13 @@ impl Backend for MemoryBackend {
     }
 
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
-        Box::pin(async move {
-            Ok(schedule_subscription::subscribe(self.0.get_queue(&queue.name)?, self.0.closed.clone()))
-        })
+        Box::pin(
+            async move { Ok(schedules::subscribe(self.0.get_queue(&queue.name)?, self.0.closed.clone())) },
+        )
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        Box::pin(async move { Ok(self.0.get_queue(queue)?.schedules.listing()) })
+        Box::pin(async move { Ok(schedules::listing(&*self.0.get_queue(queue)?)) })
     }
 
     fn prepare_control<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<()>> {

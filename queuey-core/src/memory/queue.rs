@@ -18,11 +18,12 @@ use super::{
     body::Body,
     dead_letters::DeadLetterQueue,
     delay::{DelayQueue, due_after},
-    schedule_queue::ScheduleQueue,
+    single_active::SingleActiveQueue,
 };
 use crate::{
     envelope::Envelope,
     error::{Error, Result},
+    fleet::recurring::Received,
     queue::{QueueConfig, QueueKind},
 };
 
@@ -40,7 +41,8 @@ pub(super) struct MemoryQueue {
     config: QueueConfig,
     /// Number of unsettled deliveries over all consumers.
     pub(super) unsettled: AtomicUsize,
-    pub(super) schedules: ScheduleQueue,
+    /// The schedule queue, which stores the last run of each schedule.
+    pub(super) schedules: Mutex<SingleActiveQueue<Received>>,
     state: Mutex<State>,
 }
 
@@ -103,7 +105,7 @@ impl Message {
 impl MemoryQueue {
     pub(super) fn new(config: QueueConfig) -> Self {
         let (id, unsettled) = (NEXT_QUEUE_ID.fetch_add(1, SeqCst), AtomicUsize::new(0));
-        MemoryQueue { id, config, unsettled, schedules: ScheduleQueue::default(), state: Mutex::default() }
+        MemoryQueue { id, config, unsettled, schedules: Mutex::default(), state: Mutex::default() }
     }
 
     pub(super) fn config(&self) -> &QueueConfig {

@@ -1,16 +1,19 @@
-//! A worker's subscription to a schedule queue.
+//! In-memory schedule queues: their listing, and a worker's subscription.
 
 use std::{sync::Arc, task::Poll, time::Duration};
 
 use futures_util::stream;
 
-use super::{queue::MemoryQueue, schedule_queue::LEADER_NAME};
+use super::queue::MemoryQueue;
 use crate::{
     BoxFuture,
     envelope::Envelope,
     fleet::recurring::{Firing, Listing, Notice, Seat, Seated, Told},
     signal::Signal,
 };
+
+/// Display name of the leader. All workers of a memory backend share one process.
+const LEADER_NAME: &str = "this process";
 
 /// A subscription to the schedule queue of `queue`. Unsubscribes on drop.
 struct ScheduleSubscription {
@@ -19,12 +22,24 @@ struct ScheduleSubscription {
     closed: Arc<Signal>,
 }
 
+/// Returns the leader's name and the last-run record of each schedule of `queue`.
+pub(super) fn listing(queue: &MemoryQueue) -> Listing {
+    let schedules = queue.schedules.lock();
+    let firings = schedules.unacked().filter_map(|(_, notice)| match notice {
+        Notice::Fired(firing) => Some(firing.clone()),
+        _ => None,
+    });
+    Listing::new(schedules.active().map(|_| LEADER_NAME.to_owned()), firings)
+}
+
 /// Subscribes to the schedule queue of `queue`.
 pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Signal>) -> Seated {
-    let id = queue.schedules.subscribe();
+    let (id, mut receiver) = queue.schedules.lock().subscribe();
     let subscription = ScheduleSubscription { id, queue: queue.clone(), closed: closed.clone() };
     let notices = stream::poll_fn(move |context| {
-        if closed.is_cancelled() { Poll::Ready(None) } else { queue.schedules.poll_next(id, context) }
+        // The channel may still have notices that now belong to the next subscriber.
+        let has_ended = closed.is_cancelled() || !queue.schedules.lock().is_subscribed(id);
+        if has_ended { Poll::Ready(None) } else { receiver.poll_recv(context) }
     });
     (Box::new(subscription), Box::pin(notices))
 }
@@ -33,9 +48,14 @@ impl ScheduleSubscription {
     /// Publishes `notice` to the schedule queue and then `job` to its queue. Returns `InDoubt` without
     /// publishing if the subscription has ended.
     fn publish(&self, job: Option<&Envelope>, notice: Option<Notice>) -> Told {
-        if self.closed.is_cancelled() || !self.queue.schedules.publish(self.id, notice) {
+        let mut schedules = self.queue.schedules.lock();
+        if self.closed.is_cancelled() || !schedules.is_subscribed(self.id) {
             return Told::InDoubt;
         }
+        if let Some(notice) = notice {
+            schedules.publish(|tag| (tag, notice));
+        }
+        drop(schedules);
         let published = job.map_or(Ok(()), |job| self.queue.publish(job.clone(), Duration::ZERO));
         published.map_or_else(Told::Refused, |()| Told::Kept)
     }
@@ -64,16 +84,21 @@ impl Seat for ScheduleSubscription {
     }
 
     fn let_go(&self, number: u64) -> BoxFuture<'_, ()> {
-        Box::pin(async move { self.queue.schedules.ack(number) })
+        Box::pin(async move {
+            let mut schedules = self.queue.schedules.lock();
+            if schedules.is_subscribed(self.id) {
+                schedules.ack(number);
+            }
+        })
     }
 
     fn leave(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.queue.schedules.unsubscribe(self.id) })
+        Box::pin(async { self.queue.schedules.lock().unsubscribe(self.id) })
     }
 }
 
 impl Drop for ScheduleSubscription {
     fn drop(&mut self) {
-        self.queue.schedules.unsubscribe(self.id);
+        self.queue.schedules.lock().unsubscribe(self.id);
     }
 }
