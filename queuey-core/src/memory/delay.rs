@@ -53,10 +53,7 @@ impl<T> DelayQueue<T> {
 
     /// Removes the earliest item and returns it with its due time. Returns `None` if no item is due.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Instant, T)> {
-        let first = self.delayed.first_entry()?;
-        if first.key().0 > now {
-            return None;
-        }
+        let first = self.delayed.first_entry().filter(|first| first.key().0 <= now)?;
         let ((due, _), item) = first.remove_entry();
         Some((due, item))
     }

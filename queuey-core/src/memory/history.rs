@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::queue::MemoryQueue;
 use crate::envelope::Envelope;
@@ -64,7 +64,7 @@ impl HistoryState {
 impl AckHistory {
     pub(super) fn record(&self, queue: &MemoryQueue, envelope: Box<Envelope>, kind: AckKind) {
         let bytes = envelope.estimated_size() + ENTRY_OVERHEAD_BYTES;
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.bytes += bytes;
         state.deliveries.push_back(AckedDelivery { queue_id: queue.id, envelope, kind, bytes });
         // Usually one entry is evicted, and then the vector doesn't allocate.
@@ -78,17 +78,13 @@ impl AckHistory {
     }
 
     pub(super) fn for_queue(&self, queue: &MemoryQueue, filter: impl Fn(AckKind) -> bool) -> Vec<Envelope> {
-        let state = self.lock();
+        let state = self.0.lock();
         let of_queue = state.deliveries.iter().filter(|acked| acked.queue_id == queue.id);
         of_queue.filter(|acked| filter(acked.kind)).map(|acked| (*acked.envelope).clone()).collect()
     }
 
     pub(super) fn all(&self) -> Vec<(Envelope, AckKind)> {
-        self.lock().deliveries.iter().map(|acked| ((*acked.envelope).clone(), acked.kind)).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HistoryState> {
-        self.0.lock()
+        self.0.lock().deliveries.iter().map(|acked| ((*acked.envelope).clone(), acked.kind)).collect()
     }
 }
 
@@ -117,6 +113,6 @@ mod tests {
         assert_eq!(last[62].0.enqueued_at_ms, 99);
         assert_eq!(record(65 * megabyte, 1).len(), 1);
         assert_eq!(record(1, 2).len(), 2);
-        assert!(history.lock().bytes < 1024);
+        assert!(history.0.lock().bytes < 1024);
     }
 }

@@ -144,13 +144,13 @@ impl MemoryBackend {
     /// Returns the dead-lettered jobs of a queue with their reasons, the oldest first.
     #[track_caller]
     pub fn dead_letters(&self, queue: impl QueueName) -> Vec<(Envelope, String)> {
-        self.0.expect_queue(queue.queue_name()).dead_letters()
+        self.0.expect_queue(queue.queue_name()).with_dead_letters(|dead| dead.jobs())
     }
 
     /// Returns the body and parse error of each dead-lettered malformed message of a queue, the oldest first.
     #[track_caller]
     pub fn malformed(&self, queue: impl QueueName) -> Vec<(Vec<u8>, String)> {
-        self.0.expect_queue(queue.queue_name()).malformed()
+        self.0.expect_queue(queue.queue_name()).with_dead_letters(|dead| dead.malformed())
     }
 
     /// Returns a queue's deliveries in the [`settled`](Self::settled) history, the oldest first.
@@ -180,12 +180,12 @@ impl MemoryBackend {
 
     /// Returns the sorted names of the declared queues, without dead-letter queues.
     pub fn queue_names(&self) -> Vec<String> {
-        self.0.queues().keys().cloned().collect()
+        self.0.queues.read().keys().cloned().collect()
     }
 
     /// Returns the configuration that a queue was first declared with, or `None` if it is undeclared.
     pub fn queue_config(&self, queue: impl QueueName) -> Option<QueueConfig> {
-        self.0.queues().get(queue.queue_name()).map(|queue| queue.config().clone())
+        self.0.queues.read().get(queue.queue_name()).map(|queue| queue.config().clone())
     }
 
     /// Returns true if the backend was closed.
@@ -207,14 +207,10 @@ impl MemoryBackend {
 }
 
 impl Shared {
-    fn queues(&self) -> parking_lot::RwLockReadGuard<'_, BTreeMap<String, Arc<MemoryQueue>>> {
-        self.queues.read()
-    }
-
     /// Returns a queue for inspection. Panics if it is undeclared.
     #[track_caller]
     fn expect_queue(&self, name: &str) -> Arc<MemoryQueue> {
-        let queues = self.queues();
+        let queues = self.queues.read();
         let Some(queue) = queues.get(name) else {
             let names: Vec<&str> = queues.keys().map(String::as_str).collect();
             let listed =
@@ -232,7 +228,7 @@ impl Shared {
 
     fn get_queue(&self, queue: &str) -> Result<Arc<MemoryQueue>> {
         self.ensure_open()?;
-        self.queues().get(queue).cloned().ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
+        self.queues.read().get(queue).cloned().ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
     }
 
     fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
@@ -271,7 +267,7 @@ impl Shared {
         if let Some(shard) = envelope.shard().filter(|_| delay.is_none_or(|delay| delay.is_zero())) {
             return self.publish_to_shard(envelope, shard);
         }
-        let queues = self.queues();
+        let queues = self.queues.read();
         let Some(queue) = queues.get(&envelope.queue) else {
             let queue = envelope.queue.clone();
             return Err(match delay {
@@ -315,7 +311,7 @@ impl Backend for MemoryBackend {
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move {
             let declared = self.0.get_queue(&queue.name)?;
-            let old = self.0.queues().get(old).cloned().ok_or_else(|| Error::NoQueue(old.to_owned()))?;
+            let old = self.0.queues.read().get(old).cloned().ok_or_else(|| Error::NoQueue(old.to_owned()))?;
             Ok(self.0.subscribe(old, declared, queue).take_until(stop).boxed())
         })
     }
@@ -372,7 +368,7 @@ impl Backend for MemoryBackend {
 
     fn health(&self) -> BoxFuture<'_, Health> {
         Box::pin(async move {
-            let queues = self.0.queues();
+            let queues = self.0.queues.read();
             let consumed = queues.values().filter(|queue| queue.consumers() > 0);
             let mut health = Health { connected: !self.is_closed(), ..Health::default() };
             if health.connected {
@@ -386,7 +382,7 @@ impl Backend for MemoryBackend {
         Box::pin(async move {
             self.0.closed.cancel();
             self.0.inbox.close();
-            self.0.queues().values().for_each(|queue| queue.wake_all());
+            self.0.queues.read().values().for_each(|queue| queue.wake_all());
             Ok(())
         })
     }

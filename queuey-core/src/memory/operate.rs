@@ -77,7 +77,7 @@ enum ResolvedQueue {
 impl Shared {
     fn find(&self, name: &str) -> Result<ResolvedQueue> {
         self.ensure_open()?;
-        let queues = self.queues();
+        let queues = self.queues.read();
         let dead_letters = || name.strip_suffix(DEAD_SUFFIX).and_then(|queue| queues.get(queue));
         let found = queues.get(name).cloned().map(ResolvedQueue::Jobs);
         found

@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures_util::task::AtomicWaker;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::{
@@ -137,8 +137,7 @@ impl MemoryQueue {
 
     /// Appends a message to its priority level, behind delayed messages that are already due.
     pub(super) fn push(&self, message: Message) {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
+        let mut state = self.current_state();
         self.push_locked(&mut state, message, None);
         state.wake();
     }
@@ -190,8 +189,7 @@ impl MemoryQueue {
     /// Takes the next ready message and counts it as unsettled. If there is none, registers `waker` and
     /// returns `Err` with the due time of the next delayed message, if any.
     pub(super) fn pop_or_register(&self, waker: &Arc<AtomicWaker>) -> Result<Message, Option<Instant>> {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
+        let mut state = self.current_state();
         let next = state.ready.values_mut().find_map(VecDeque::pop_front);
         if next.is_some() {
             self.unsettled.fetch_add(1, SeqCst);
@@ -205,18 +203,20 @@ impl MemoryQueue {
         })
     }
 
-    /// Makes due messages ready, and drops or dead-letters expired messages.
-    fn process_timers(&self, state: &mut State) {
+    /// Locks the state, makes due messages ready, and drops or dead-letters expired messages.
+    fn current_state(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
         if state.delayed.is_empty() && self.config.message_ttl.is_none() {
-            return;
+            return state;
         }
         let now = Instant::now();
         while let Some((due, message)) = state.delayed.pop_due(now) {
-            self.push_locked(state, message, Some(due));
+            self.push_locked(&mut state, message, Some(due));
         }
         if self.config.message_ttl.is_some() {
-            self.expire(state, now);
+            self.expire(&mut state, now);
         }
+        state
     }
 
     /// Removes the expired messages at the head of each priority level. They are dead-lettered on a quorum
@@ -247,36 +247,20 @@ impl MemoryQueue {
 
     /// Calls `act` with the dead-letter queue, after processing expired messages.
     pub(super) fn with_dead_letters<T>(&self, act: impl FnOnce(&mut DeadLetterQueue) -> T) -> T {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
-        act(&mut state.dead)
+        act(&mut self.current_state().dead)
     }
 
     /// Deletes all ready messages and returns their number.
     pub(super) fn purge(&self) -> usize {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
-        std::mem::take(&mut state.ready).values().map(VecDeque::len).sum()
+        std::mem::take(&mut self.current_state().ready).values().map(VecDeque::len).sum()
     }
 
     pub(super) fn ready(&self) -> Vec<Envelope> {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
-        state.ready.values().flatten().filter_map(Message::envelope).cloned().collect()
+        self.current_state().ready.values().flatten().filter_map(Message::envelope).cloned().collect()
     }
 
     pub(super) fn delayed(&self) -> Vec<Envelope> {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
-        state.delayed.iter().filter_map(Message::envelope).cloned().collect()
-    }
-
-    pub(super) fn dead_letters(&self) -> Vec<(Envelope, String)> {
-        self.with_dead_letters(|dead| dead.jobs())
-    }
-
-    pub(super) fn malformed(&self) -> Vec<(Vec<u8>, String)> {
-        self.with_dead_letters(|dead| dead.malformed())
+        self.current_state().delayed.iter().filter_map(Message::envelope).cloned().collect()
     }
 
     pub(super) fn add_consumer(&self, waker: Arc<AtomicWaker>) {
@@ -300,8 +284,7 @@ impl MemoryQueue {
 
     /// Returns the activity counter, or `None` if a message is ready, delayed or unsettled.
     pub(super) fn activity_if_idle(&self) -> Option<u64> {
-        let mut state = self.state.lock();
-        self.process_timers(&mut state);
+        let state = self.current_state();
         let ready = state.ready.values().any(|level| !level.is_empty());
         let idle = !ready && state.delayed.is_empty() && self.unsettled.load(SeqCst) == 0;
         idle.then_some(state.activity)
