@@ -280,7 +280,8 @@ pub struct Fatal(FatalMark);
 
 /// The source of every [`Fatal`]. A transparent wrapper hides the `Fatal` from downcasts, but exposes this
 /// source.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
 struct FatalMark(BoxError);
 
 impl Fatal {
@@ -309,18 +310,6 @@ impl fmt::Debug for Fatal {
 impl StdError for Fatal {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
         Some(&self.0)
-    }
-}
-
-impl fmt::Display for FatalMark {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl StdError for FatalMark {
-    fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        self.0.source()
     }
 }
 
