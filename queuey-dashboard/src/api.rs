@@ -68,11 +68,8 @@ async fn export(app: App, uri: Uri) -> Result<Response> {
     });
     let name = selection.queue.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
     let disposition = format!("attachment; filename=\"{name}.dead.jsonl\"");
-    Ok((
-        [(CONTENT_TYPE, "application/x-ndjson"), (CONTENT_DISPOSITION, &disposition)],
-        Body::from_stream(body),
-    )
-        .into_response())
+    let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CONTENT_DISPOSITION, &disposition)];
+    Ok((headers, Body::from_stream(body)).into_response())
 }
 
 async fn replay(app: App, form: String) -> Result<Response> {
@@ -102,8 +99,8 @@ async fn delete(app: App, form: String) -> Result<Response> {
 }
 
 async fn start(app: &App, queue: &str, task: Task, limit: u64) -> Result<Response> {
-    Ok((StatusCode::ACCEPTED, to_json(&app.dead.start(&app.broker, queue, task, limit).await?))
-        .into_response())
+    let operation = app.dead.start(&app.broker, queue, task, limit).await?;
+    Ok((StatusCode::ACCEPTED, to_json(&operation)).into_response())
 }
 
 async fn stop(app: App, form: String) -> Result<StatusCode> {
@@ -138,18 +135,10 @@ async fn drain(app: App, form: String) -> Result<StatusCode> {
 
 async fn join_for_queue(app: &App, name: &str) -> Result<Fleet> {
     app.broker.ensure_unblocked().await?;
-    let log = app
-        .overview()
-        .await?
-        .queues
-        .iter()
-        .find(|queue| queue.name == name)
-        .and_then(|queue| queue.log.clone());
-    join(
-        app,
-        &log.ok_or_else(|| Failure::not_found(format!("there is no queue `{name}` with a control log")))?,
-    )
-    .await
+    let overview = app.overview().await?;
+    let log = overview.queues.iter().find(|queue| queue.name == name).and_then(|queue| queue.log.as_ref());
+    let unknown = || Failure::not_found(format!("there is no queue `{name}` with a control log"));
+    join(app, log.ok_or_else(unknown)?).await
 }
 
 async fn join(app: &App, log: &str) -> Result<Fleet> {

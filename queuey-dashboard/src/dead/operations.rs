@@ -94,22 +94,13 @@ impl Operations {
         let id = recent.last().map_or(1, |(_, view)| view.borrow().id + 1);
         if recent.len() >= MAX_OPERATIONS {
             let oldest = recent.iter().position(|(_, view)| view.borrow().finished_ms.is_some());
-            recent.remove(
-                oldest.ok_or_else(|| {
-                    Failure::unavailable("too many operations are running; try again later")
-                })?,
-            );
+            let busy = || Failure::unavailable("too many operations are running; try again later");
+            recent.remove(oldest.ok_or_else(busy)?);
         }
         let queue = letters.queue().to_owned();
-        let (sender, view) = watch::channel(Operation {
-            id,
-            kind,
-            queue,
-            limit,
-            done: 0,
-            finished_ms: None,
-            problems: Vec::new(),
-        });
+        let operation =
+            Operation { id, kind, queue, limit, done: 0, finished_ms: None, problems: Vec::new() };
+        let (sender, view) = watch::channel(operation);
         recent.push((letters.progress().clone(), view));
         Ok(sender)
     }

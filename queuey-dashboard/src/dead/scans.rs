@@ -134,9 +134,8 @@ impl Scans {
         }
         if scans.len() >= MAX_SCANS {
             let oldest = scans.iter().position(|scan| scan.finished_ms().is_some());
-            scans.remove(
-                oldest.ok_or_else(|| Failure::unavailable("too many scans are running; try again later"))?,
-            );
+            let busy = || Failure::unavailable("too many scans are running; try again later");
+            scans.remove(oldest.ok_or_else(busy)?);
         }
         let scan = Arc::new(Scan {
             params: request.params.clone(),
@@ -205,6 +204,7 @@ impl Scan {
     fn listing(&self, offset: u64) -> Listing {
         let (finished_ms, error) = self.end.borrow().clone().unzip();
         let (summary, entries) = &*self.found.lock();
+        let page = entries.iter().skip((offset - self.skip) as usize).take(PAGE_SIZE as usize);
         Listing {
             finished_ms,
             error: error.flatten(),
@@ -214,12 +214,7 @@ impl Scan {
             groups: summary.groups(),
             types: summary.types.clone(),
             fields: summary.repeating_fields(),
-            dead_letters: entries
-                .iter()
-                .skip((offset - self.skip) as usize)
-                .take(PAGE_SIZE as usize)
-                .cloned()
-                .collect(),
+            dead_letters: page.cloned().collect(),
             fixed: self.selection.fixed.clone(),
         }
     }
