@@ -10,8 +10,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::{
-    context::Context,
-    exit::{Exit, Failure},
+    Context, Exit, Failure, Result,
     fleet::{ControlLogArg, find_logs, log_for_queue},
     output::sanitize_line,
 };
@@ -32,7 +31,7 @@ pub(crate) struct CancelArgs {
     control: ControlLogArg,
 }
 
-pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("cancelling jobs")?;
     let backend = Arc::new(context.connect().await?);
     let log = choose_log(args, context, &backend).await?;
@@ -54,11 +53,7 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit, Fa
 }
 
 /// Returns the only control log that fits, because several applications may use the same tag.
-async fn choose_log(
-    args: &CancelArgs,
-    context: &Context,
-    backend: &Arc<RabbitMqBackend>,
-) -> Result<String, Failure> {
+async fn choose_log(args: &CancelArgs, context: &Context, backend: &Arc<RabbitMqBackend>) -> Result<String> {
     if let Some(queue) = &args.queue {
         return log_for_queue(backend, queue, &args.control).await;
     }
@@ -100,7 +95,7 @@ async fn find_dead_letters(
 }
 
 /// Prints a line for each id and tag. `dead` has the queue of each id that is a dead letter.
-fn report(args: &CancelArgs, dead: &BTreeMap<Uuid, String>, context: &Context) -> Result<Exit, Failure> {
+fn report(args: &CancelArgs, dead: &BTreeMap<Uuid, String>, context: &Context) -> Result<Exit> {
     for id in &args.ids {
         let queue = dead.get(id);
         let text = match queue {

@@ -6,11 +6,7 @@ use queuey_core::{Backend, QueueConfig};
 use queuey_ops::{DeadLetters, Management, QueueSeen};
 use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
-use crate::{
-    exit::{Exit, Failure},
-    options::GlobalOptions,
-    output::Output,
-};
+use crate::{Exit, Failure, Result, options::GlobalOptions, output::Output};
 
 /// Settings, output and broker connections of one command.
 pub(crate) struct Context {
@@ -49,23 +45,23 @@ impl Context {
         }
     }
 
-    fn url(&self) -> Result<&str, Failure> {
+    fn url(&self) -> Result<&str> {
         let missing =
             "no broker URL: set `--url`, $QUEUEY_URL or $AMQP_URL: amqp://user:password@host:5672/vhost";
         self.url.as_deref().ok_or_else(|| Failure::new(Exit::Usage, missing))
     }
 
-    pub(crate) async fn connect(&self) -> Result<RabbitMqBackend, Failure> {
+    pub(crate) async fn connect(&self) -> Result<RabbitMqBackend> {
         self.connect_with(RabbitMqOptions::default()).await
     }
 
     /// Connects with no timeout for publishes that a broker alarm blocks. A message in flight arrives when
     /// the alarm ends, so publishing it again after a timeout would duplicate it.
-    pub(crate) async fn connect_to_publish(&self) -> Result<RabbitMqBackend, Failure> {
+    pub(crate) async fn connect_to_publish(&self) -> Result<RabbitMqBackend> {
         self.connect_with(RabbitMqOptions::default().blocked_timeout(None)).await
     }
 
-    async fn connect_with(&self, options: RabbitMqOptions) -> Result<RabbitMqBackend, Failure> {
+    async fn connect_with(&self, options: RabbitMqOptions) -> Result<RabbitMqBackend> {
         let options = options.connection_name("queuey command line").dead_suffix(&self.dead_suffix);
         let connected = RabbitMqBackend::with_options(self.url()?, options).await;
         let backend = connected.map_err(|error| {
@@ -81,7 +77,7 @@ impl Context {
     /// # Errors
     ///
     /// [`Exit::Usage`] if the broker URL is missing or a URL is invalid.
-    pub(crate) fn management(&self) -> Result<Management, Failure> {
+    pub(crate) fn management(&self) -> Result<Management> {
         let proxy = std::env::var("QUEUEY_MGMT_PROXY").ok().filter(|proxy| !proxy.is_empty());
         let management = Management::new(self.url()?, self.mgmt_url.as_deref());
         let management = match proxy {
@@ -92,12 +88,12 @@ impl Context {
     }
 
     /// Lists the queues over the management API. The message of a failure ends with `hint`.
-    pub(crate) async fn list_queues(&self, hint: &str) -> Result<Vec<QueueSeen>, Failure> {
+    pub(crate) async fn list_queues(&self, hint: &str) -> Result<Vec<QueueSeen>> {
         let queues = self.management()?.queues().await;
         queues.map_err(|error| Failure::new(Exit::NoAccess, format!("{error}{hint}")))
     }
 
-    pub(crate) async fn dead_letters(&self, queue: &str) -> Result<DeadLetters, Failure> {
+    pub(crate) async fn dead_letters(&self, queue: &str) -> Result<DeadLetters> {
         // Accept the name of the dead-letter queue too, because the management UI shows that name.
         let queue = queue.strip_suffix(&self.dead_suffix).unwrap_or(queue);
         Ok(DeadLetters::open(&Arc::new(self.connect_to_publish().await?), queue).await?)
@@ -105,7 +101,7 @@ impl Context {
 
     /// Returns the known queues. If there are none, asks the management API for all queues that have a
     /// dead-letter queue.
-    pub(crate) async fn queues_with_dead_letters(&self) -> Result<Vec<String>, Failure> {
+    pub(crate) async fn queues_with_dead_letters(&self) -> Result<Vec<String>> {
         if !self.known_queues.is_empty() {
             return Ok(self.known_queues.iter().map(|queue| queue.name.clone()).collect());
         }

@@ -7,11 +7,7 @@ use queuey_core::QueueConfig;
 use queuey_dashboard::{Access, Dashboard};
 use serde_json::json;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    signal::shutdown_signal,
-};
+use crate::{Context, Exit, Failure, Result, signal::shutdown_signal};
 
 #[derive(Debug, Args)]
 pub(crate) struct DashboardArgs {
@@ -30,7 +26,7 @@ pub(crate) struct DashboardArgs {
     token: Option<String>,
 }
 
-pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit> {
     let dashboard = Dashboard::new(Arc::new(context.connect_to_publish().await?))
         .management(context.management()?)
         .queues(context.known_queues.iter().cloned())

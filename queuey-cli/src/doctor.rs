@@ -3,14 +3,11 @@
 use queuey_ops::{Finding, Severity, examine};
 use serde_json::json;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-};
+use crate::{Context, Exit, Result};
 
 const COLUMNS: [&str; 3] = ["state", "about", "detail"];
 
-pub(crate) async fn run(context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(context: &Context) -> Result<Exit> {
     let backend = context.connect().await?;
     let findings = examine(&backend, Some(&context.management()?)).await;
     let object = |finding: &Finding| json!({ "state": finding.severity.as_str(), "about": finding.about, "detail": finding.detail });

@@ -4,6 +4,8 @@ use std::{path::Path, process::ExitCode};
 
 use queuey_core::{Error, backend::format_error_chain};
 
+pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
+
 /// Exit code of the process. Scripts rely on these values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {

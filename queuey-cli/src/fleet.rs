@@ -7,10 +7,7 @@ use queuey_core::{__private::hostname, Backend, control::WorkerReport};
 use queuey_ops::{Fleet, is_stream};
 use queuey_rabbitmq::RabbitMqBackend;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-};
+use crate::{Context, Exit, Failure, Result};
 
 /// Time limit for the answers of workers.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(6);
@@ -37,7 +34,7 @@ pub(crate) fn operator_name() -> String {
 pub(crate) async fn await_replies<T, E: Into<Failure>>(
     backend: &RabbitMqBackend,
     request: impl Future<Output = Result<T, E>>,
-) -> Result<T, Failure> {
+) -> Result<T> {
     let blocked = async || {
         let reason = backend.health().await.blocked?;
         let why = format!("workers can't answer while the broker blocks publishers ({reason})");
@@ -59,7 +56,7 @@ pub(crate) async fn join_for_queue(
     backend: &Arc<RabbitMqBackend>,
     queue: &str,
     control: &ControlLogArg,
-) -> Result<Fleet, Failure> {
+) -> Result<Fleet> {
     Ok(Fleet::join(backend, &log_for_queue(backend, queue, control).await?, &operator_name()).await?)
 }
 
@@ -68,7 +65,7 @@ pub(crate) async fn log_for_queue(
     backend: &Arc<RabbitMqBackend>,
     queue: &str,
     control: &ControlLogArg,
-) -> Result<String, Failure> {
+) -> Result<String> {
     let log = match &control.log {
         Some(log) => Some(log.clone()),
         None => Fleet::log_of(&**backend, queue).await?,
@@ -85,7 +82,7 @@ pub(crate) async fn join_all(
     backend: &Arc<RabbitMqBackend>,
     queue: Option<&str>,
     control: &ControlLogArg,
-) -> Result<Vec<(String, Fleet)>, Failure> {
+) -> Result<Vec<(String, Fleet)>> {
     if let Some(queue) = queue {
         return Ok(vec![(String::new(), join_for_queue(backend, queue, control).await?)]);
     }
@@ -102,7 +99,7 @@ pub(crate) async fn find_logs(
     context: &Context,
     backend: &Arc<RabbitMqBackend>,
     control: &ControlLogArg,
-) -> Result<BTreeSet<String>, Failure> {
+) -> Result<BTreeSet<String>> {
     let mut logs: BTreeSet<String> = control.log.iter().cloned().collect();
     if logs.is_empty() {
         for queue in &context.known_queues {
@@ -120,7 +117,7 @@ pub(crate) async fn find_logs(
 }
 
 /// Lists the control logs over the management API.
-async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failure> {
+async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>> {
     let hint = "; name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
     let queues = context.list_queues(hint).await?;
     let logs = queues.into_iter().filter(|queue| queue.name.ends_with(".control") && is_stream(queue));
@@ -128,7 +125,7 @@ async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>, Failur
 }
 
 /// Collects the status reports of all workers. Each [`Fleet`] is a group of workers that share a control log.
-pub(crate) async fn worker_reports(fleets: &mut [(String, Fleet)]) -> Result<Vec<WorkerReport>, Failure> {
+pub(crate) async fn worker_reports(fleets: &mut [(String, Fleet)]) -> Result<Vec<WorkerReport>> {
     let mut reports = Vec::new();
     for (_, fleet) in fleets {
         reports.extend(fleet.workers().await?);

@@ -5,19 +5,16 @@ use std::io::{self, Write};
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use crate::{
-    arguments::Arguments,
-    exit::{Exit, Failure},
-};
+use crate::{Exit, Result, arguments::Arguments};
 
-pub(crate) fn completions(shell: Shell) -> Result<Exit, Failure> {
+pub(crate) fn completions(shell: Shell) -> Result<Exit> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "queuey", &mut script);
     io::stdout().write_all(&script)?;
     Ok(Exit::Done)
 }
 
-pub(crate) fn man() -> Result<Exit, Failure> {
+pub(crate) fn man() -> Result<Exit> {
     let mut page = Vec::new();
     clap_mangen::Man::new(Arguments::command()).render(&mut page)?;
     io::stdout().write_all(&page)?;

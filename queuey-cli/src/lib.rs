@@ -35,7 +35,7 @@ mod generate;
 
 use arguments::{Arguments, Command};
 use context::Context;
-use exit::{Exit, Failure};
+use exit::{Exit, Failure, Result};
 use signal::unless_interrupted;
 
 /// Runs the command line with the arguments of this process and returns the exit code.
@@ -77,7 +77,7 @@ pub async fn run(arguments: impl IntoIterator<Item = OsString>, known: Vec<Queue
     }
 }
 
-async fn execute(arguments: Arguments, known: Vec<QueueConfig>) -> Result<Exit, Failure> {
+async fn execute(arguments: Arguments, known: Vec<QueueConfig>) -> Result<Exit> {
     let known = spec::extend_from_file(known, arguments.options.spec.as_deref())?;
     let context = Context::new(&arguments.options, known);
     let result = match arguments.command {

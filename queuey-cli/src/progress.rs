@@ -5,7 +5,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use queuey_ops::Progress;
 
-use crate::{context::Context, signal::shutdown_signal};
+use crate::{Context, signal::shutdown_signal};
 
 /// Time that an operation runs before its progress bar appears.
 const PROGRESS_BAR_DELAY: Duration = Duration::from_secs(1);

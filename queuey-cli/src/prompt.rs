@@ -4,11 +4,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 
 use tokio::sync::oneshot;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    signal::unless_interrupted,
-};
+use crate::{Context, Exit, Failure, Result, signal::unless_interrupted};
 
 impl Context {
     /// Checks that `action` can be confirmed, either by `--yes` or at a prompt.
@@ -16,7 +12,7 @@ impl Context {
     /// # Errors
     ///
     /// [`Exit::Refused`] if there is neither `--yes` nor a terminal.
-    pub(crate) fn ensure_confirmable(&self, action: &str) -> Result<(), Failure> {
+    pub(crate) fn ensure_confirmable(&self, action: &str) -> Result<()> {
         if self.assume_yes || io::stdin().is_terminal() && io::stderr().is_terminal() {
             return Ok(());
         }
@@ -25,7 +21,7 @@ impl Context {
     }
 
     /// Checks like [`ensure_confirmable`](Self::ensure_confirmable), except in a dry run.
-    pub(crate) fn ensure_confirmable_unless(&self, dry_run: bool, action: &str) -> Result<(), Failure> {
+    pub(crate) fn ensure_confirmable_unless(&self, dry_run: bool, action: &str) -> Result<()> {
         if dry_run { Ok(()) } else { self.ensure_confirmable(action) }
     }
 
@@ -34,7 +30,7 @@ impl Context {
     /// # Errors
     ///
     /// [`Exit::Refused`] for any answer except yes, and [`Exit::Interrupted`] after a signal.
-    pub(crate) async fn confirm(&self, question: &str) -> Result<(), Failure> {
+    pub(crate) async fn confirm(&self, question: &str) -> Result<()> {
         if self.assume_yes {
             return Ok(());
         }

@@ -7,8 +7,7 @@ use queuey_core::{Backend, operate::Operate};
 use serde_json::json;
 
 use crate::{
-    context::Context,
-    exit::{Exit, Failure},
+    Context, Exit, Failure, Result,
     fleet::{ControlLogArg, await_replies, join_for_queue},
     stats::show_if_blocked,
     time::format_time,
@@ -42,7 +41,7 @@ enum ScheduleCommand {
     },
 }
 
-pub(crate) async fn run(args: &SchedulesArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &SchedulesArgs, context: &Context) -> Result<Exit> {
     match &args.command {
         Some(ScheduleCommand::Run { queue, schedule, dry_run, control }) => {
             run_now((queue, schedule), *dry_run, control, context).await
@@ -57,7 +56,7 @@ async fn run_now(
     dry_run: bool,
     control: &ControlLogArg,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     context.ensure_confirmable_unless(dry_run, "running a scheduled job")?;
     let backend = Arc::new(context.connect().await?);
     let request = async {
@@ -82,7 +81,7 @@ async fn run_now(
     Ok(Exit::Done)
 }
 
-async fn list(queue: &str, context: &Context) -> Result<Exit, Failure> {
+async fn list(queue: &str, context: &Context) -> Result<Exit> {
     let backend = context.connect().await?;
     let listing = match await_replies(&backend, backend.schedules(queue)).await {
         Ok(listing) => listing,

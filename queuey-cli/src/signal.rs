@@ -1,11 +1,9 @@
 //! Waits for Ctrl-C and SIGTERM.
 
-use crate::exit::Failure;
+use crate::{Failure, Result};
 
 /// Runs `work`, but cancels it and fails on Ctrl-C or SIGTERM. `work` must be cancel safe.
-pub(crate) async fn unless_interrupted<T>(
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         biased;
         done = work => done,

@@ -6,7 +6,7 @@ use queuey_core::QueueConfig;
 use queuey_ops::{other_format, without_mark};
 use serde::{Deserialize, Serialize};
 
-use crate::exit::Failure;
+use crate::{Failure, Result};
 
 const VERSION: u32 = 1;
 
@@ -17,10 +17,7 @@ struct Spec {
 }
 
 /// Appends the queues from the spec file, if there is one, to `known`.
-pub(crate) fn extend_from_file(
-    mut known: Vec<QueueConfig>,
-    file: Option<&Path>,
-) -> Result<Vec<QueueConfig>, Failure> {
+pub(crate) fn extend_from_file(mut known: Vec<QueueConfig>, file: Option<&Path>) -> Result<Vec<QueueConfig>> {
     let Some(file) = file else { return Ok(known) };
     let bytes = std::fs::read(file).map_err(|error| Failure::of_file(file, error))?;
     let Spec { v, queues } = parse(&bytes).map_err(|why| Failure::of_file(file, why))?;

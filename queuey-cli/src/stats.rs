@@ -9,8 +9,7 @@ use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
 
 use crate::{
-    context::Context,
-    exit::{Exit, Failure},
+    Context, Exit, Failure, Result,
     fleet::{self, ControlLogArg},
     shards::{count_in_flight, count_ready, find_shards},
     signal::shutdown_signal,
@@ -54,7 +53,7 @@ struct Sources<'a> {
     fleets: Vec<(String, Fleet)>,
 }
 
-pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit> {
     let backend = Arc::new(context.connect().await?);
     let joining = fleet::join_all(context, &backend, args.queue.as_deref(), &args.control);
     let fleets = match fleet::await_replies(&backend, joining).await {
@@ -97,7 +96,7 @@ pub(crate) async fn show_if_blocked(
     failure: Failure,
     queue: Option<&str>,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     let Some(reason) = backend.health().await.blocked else { return Err(failure) };
     message!(
         "workers can't answer while the broker blocks publishers ({reason}); showing the broker's statistics"
@@ -111,7 +110,7 @@ pub(crate) async fn show_if_blocked(
 
 impl Sources<'_> {
     /// Returns one JSON object of statistics for `queue`, or one for each work queue if `queue` is `None`.
-    async fn rows(&mut self, queue: Option<&str>) -> Result<Vec<Value>, Failure> {
+    async fn rows(&mut self, queue: Option<&str>) -> Result<Vec<Value>> {
         let workers = self.workers().await;
         let api = self.context.management()?;
         let (listed, list_error) = match api.queues().await {

@@ -7,11 +7,7 @@ use queuey_core::operate::Difference;
 use queuey_ops::{Plan, Planned, Standing, clean_up, declare, plan};
 use serde_json::{Value, json};
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    spec,
-};
+use crate::{Context, Exit, Failure, Result, spec};
 
 const COLUMNS: [&str; 3] = ["state", "queue", "detail"];
 
@@ -37,7 +33,7 @@ pub(crate) enum TopologyCommand {
     },
 }
 
-pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<Exit> {
     if let TopologyCommand::Prune { dry_run } = command {
         return run_prune(*dry_run, context).await;
     }
@@ -67,7 +63,7 @@ pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<
     }
 }
 
-fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Context) -> Result<(), Failure> {
+fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Context) -> Result<()> {
     let difference =
         |one: &Difference| json!({ "argument": one.argument, "found": one.found, "wanted": one.wanted });
     let object = |one: &Planned| {
@@ -84,7 +80,7 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Conte
     Ok(())
 }
 
-async fn run_declare(context: &Context) -> Result<Exit, Failure> {
+async fn run_declare(context: &Context) -> Result<Exit> {
     context.ensure_confirmable("creating queues")?;
     let (backend, management) = (context.connect().await?, context.management()?);
     let before = plan(&backend, &context.known_queues, Some(&management)).await?;
@@ -105,7 +101,7 @@ async fn run_declare(context: &Context) -> Result<Exit, Failure> {
 }
 
 /// Runs `topology prune`, which deletes the delay and schedule queues left over from deleted queues.
-async fn run_prune(dry_run: bool, context: &Context) -> Result<Exit, Failure> {
+async fn run_prune(dry_run: bool, context: &Context) -> Result<Exit> {
     context.ensure_confirmable_unless(dry_run, "deleting queues")?;
     let management = context.management()?;
     let backend = context.connect().await?;

@@ -10,8 +10,7 @@ use queuey_core::{backend::now_ms, control::WorkerReport};
 use serde_json::{Value, json};
 
 use crate::{
-    context::Context,
-    exit::{Exit, Failure},
+    Context, Exit, Failure, Result,
     fleet::{self, ControlLogArg},
     stats::show_if_blocked,
     time::format_duration,
@@ -43,7 +42,7 @@ pub(crate) enum WorkerCommand {
     },
 }
 
-pub(crate) async fn list(args: &WorkersArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn list(args: &WorkersArgs, context: &Context) -> Result<Exit> {
     const COLUMNS: [&str; 8] = ["id", "host", "pid", "version", "slots", "running", "oldest", "queues"];
     let backend = Arc::new(context.connect().await?);
     let request = async {
@@ -91,7 +90,7 @@ fn worker_to_json(worker: &WorkerReport) -> Value {
     })
 }
 
-pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exit> {
     let WorkerCommand::Drain { id, dry_run, control } = command;
     context.ensure_confirmable_unless(dry_run, "to shut a worker down")?;
     let backend = Arc::new(context.connect().await?);

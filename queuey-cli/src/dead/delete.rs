@@ -10,11 +10,7 @@ use super::{
     export::start_new_line,
     report::{describe_remaining, for_each_match, format_lower_bound, interrupted_or},
 };
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-};
+use crate::{Context, Exit, Failure, Result, output::format_count};
 
 /// Numbers of dead letters that a scan matched and left unread.
 struct MatchCount {
@@ -29,7 +25,7 @@ async fn confirm_deletion(
     MatchCount { matched, unseen }: MatchCount,
     dry_run: bool,
     context: &Context,
-) -> Result<bool, Failure> {
+) -> Result<bool> {
     let count = format_lower_bound(matched, unseen);
     if dry_run {
         let remaining = letters.settled_count().await?;
@@ -41,11 +37,7 @@ async fn confirm_deletion(
     Ok(true)
 }
 
-async fn print_report(
-    letters: &DeadLetters,
-    report: SweepReport,
-    context: &Context,
-) -> Result<Exit, Failure> {
+async fn print_report(letters: &DeadLetters, report: SweepReport, context: &Context) -> Result<Exit> {
     let (removed, unseen, remaining) = (report.done, report.unseen, letters.settled_count().await?);
     let unseen_note =
         if unseen > 0 { format!(", {} not scanned", format_count(unseen)) } else { String::new() };
@@ -68,7 +60,7 @@ pub(super) struct DeleteRequest {
 }
 
 /// Deletes the selected dead letters after a confirmation. Fails if a selection by id finds none.
-pub(super) async fn remove(request: DeleteRequest, context: &Context) -> Result<Exit, Failure> {
+pub(super) async fn remove(request: DeleteRequest, context: &Context) -> Result<Exit> {
     let DeleteRequest { queue, filter, has_ids, dry_run, export } = request;
     let check_found = |found| match found {
         0 if has_ids => Err(Failure::new(Exit::Failed, "no such dead letters")),
@@ -103,7 +95,7 @@ pub(super) async fn remove(request: DeleteRequest, context: &Context) -> Result<
     print_report(&letters, report, context).await
 }
 
-pub(super) async fn purge(queue: &QueueArg, dry_run: bool, context: &Context) -> Result<Exit, Failure> {
+pub(super) async fn purge(queue: &QueueArg, dry_run: bool, context: &Context) -> Result<Exit> {
     context.ensure_confirmable_unless(dry_run, "deleting dead letters")?;
     let letters = context.dead_letters(&queue.name).await?;
     // Fail if another scan is running: the count and the purge would both miss its unacked messages.

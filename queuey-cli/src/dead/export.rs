@@ -9,11 +9,7 @@ use std::{
 use queuey_ops::{Durable, Filter};
 
 use super::{arguments::QueueArg, report::finish_scan};
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-};
+use crate::{Context, Exit, Failure, Result, output::format_count};
 
 /// Buffered standard output that can be synced to disk if it is a file.
 struct StdoutWriter {
@@ -56,12 +52,7 @@ impl Durable for StdoutWriter {
     }
 }
 
-pub(super) async fn run(
-    queue: &QueueArg,
-    filter: Filter,
-    remove: bool,
-    context: &Context,
-) -> Result<Exit, Failure> {
+pub(super) async fn run(queue: &QueueArg, filter: Filter, remove: bool, context: &Context) -> Result<Exit> {
     let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     if remove {
         // A pipe is not durable, because its reader may exit before it has stored the data.

@@ -10,13 +10,9 @@ use queuey_ops::{Import, ImportReport, Progress, import};
 use serde_json::json;
 
 use super::arguments::ImportArgs;
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-};
+use crate::{Context, Exit, Failure, Result, output::format_count};
 
-pub(super) async fn run(args: &ImportArgs, context: &Context) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &ImportArgs, context: &Context) -> Result<Exit> {
     let is_stdin = args.file == Path::new("-");
     if !args.dry_run {
         context.ensure_confirmable("an import")?;
@@ -58,7 +54,7 @@ pub(super) async fn run(args: &ImportArgs, context: &Context) -> Result<Exit, Fa
     print_report(&report, is_stopped, args.dry_run, context)
 }
 
-fn open(file: &Path) -> Result<Box<dyn BufRead + Send>, Failure> {
+fn open(file: &Path) -> Result<Box<dyn BufRead + Send>> {
     if file == Path::new("-") {
         return Ok(Box::new(BufReader::new(io::stdin())));
     }
@@ -87,7 +83,7 @@ fn print_report(
     is_stopped: bool,
     is_dry_run: bool,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     let ImportReport { imported, repeated, unconfirmed, last_line, .. } = report;
     let stopped = report.stopped.as_ref().map(|(line, why)| json!({ "line": line, "why": why }));
     let verb = if is_dry_run { "would be imported" } else { "imported" };

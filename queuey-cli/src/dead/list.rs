@@ -10,12 +10,7 @@ use super::{
     arguments::{FilterArgs, QueueArg},
     report::{describe_unseen, finish_scan, for_each_match, info_to_json, interrupted_or},
 };
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-    time::format_time,
-};
+use crate::{Context, Exit, Failure, Result, output::format_count, time::format_time};
 
 /// Returns the reason without a prefix that repeats the cause, such as
 /// `max attempts (5) exhausted after attempt 5: `.
@@ -25,7 +20,7 @@ fn short_reason(info: &DeadLetterInfo) -> &str {
 }
 
 /// Prints the number of dead letters for each queue and cause.
-pub(super) async fn overview(context: &Context) -> Result<Exit, Failure> {
+pub(super) async fn overview(context: &Context) -> Result<Exit> {
     const COLUMNS: [&str; 4] = ["queue", "cause", "count", "oldest"];
     let (mut all, mut exit) = (0, Exit::Done);
     let queues = context.queues_with_dead_letters().await?;
@@ -81,7 +76,7 @@ pub(super) async fn run(
     filters: &FilterArgs,
     limit: u64,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     const COLUMNS: [&str; 5] = ["id", "type", "cause", "dead_at", "reason"];
     let letters = context.dead_letters(&queue.name).await?;
     let (filter, has_ids) = (filters.filter(), filters.have_ids());

@@ -14,12 +14,9 @@ mod import;
 use arguments::{DeadArgs, DeadCommand};
 use delete::DeleteRequest;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-};
+use crate::{Context, Exit, Failure, Result};
 
-pub(crate) async fn run(dead: DeadArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(dead: DeadArgs, context: &Context) -> Result<Exit> {
     let Some(command) = dead.command else { return list::overview(context).await };
     match command {
         DeadCommand::Ls { queue, filters, limit } => list::run(&queue, &filters, limit, context).await,

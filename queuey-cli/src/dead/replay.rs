@@ -10,16 +10,12 @@ use super::{
     arguments::ReplayArgs,
     report::{describe_remaining, describe_unseen, for_each_match, format_lower_bound, interrupted_or},
 };
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-};
+use crate::{Context, Exit, Failure, Result, output::format_count};
 
 /// Maximum number of reasons printed for dead letters that were not replayed.
 const MAX_PRINTED_REASONS: usize = 10;
 
-pub(super) async fn run(args: &ReplayArgs, context: &Context) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &ReplayArgs, context: &Context) -> Result<Exit> {
     let filter = args.ids.add_to(args.filters.filter());
     if filter.is_empty() && args.limit.is_none() && !args.all {
         return Err(Failure::new(
@@ -102,7 +98,7 @@ fn print_report(
     report: &ReplayReport,
     dry_run: bool,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     let ReplayReport { replayed, skipped, failed, unconfirmed, remaining, unseen, .. } = report;
     for (id, why) in report.stayed.iter().take(MAX_PRINTED_REASONS) {
         let id = id.map_or_else(|| "a message".to_owned(), |id| id.to_string());

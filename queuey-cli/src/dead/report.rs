@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use queuey_ops::{DeadLetterInfo, DeadLetters, Scan};
 use serde_json::{Value, json};
 
-use crate::{exit::Exit, output::format_count, time::format_time};
+use crate::{Exit, output::format_count, time::format_time};
 
 /// Calls `visit` for each match of `scan`, and ends the scan. Returns the number of unread dead letters.
 pub(super) async fn for_each_match<E: From<queuey_core::Error>>(

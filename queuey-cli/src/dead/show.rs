@@ -6,18 +6,9 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{arguments::QueueArg, report::info_to_json};
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::sanitize_line,
-};
+use crate::{Context, Exit, Failure, Result, output::sanitize_line};
 
-pub(super) async fn run(
-    queue: &QueueArg,
-    id: Uuid,
-    payload: bool,
-    context: &Context,
-) -> Result<Exit, Failure> {
+pub(super) async fn run(queue: &QueueArg, id: Uuid, payload: bool, context: &Context) -> Result<Exit> {
     let letters = context.dead_letters(&queue.name).await?;
     let found = context.with_progress(letters.progress(), letters.get(id)).await;
     if letters.progress().is_stopped() {

@@ -10,13 +10,7 @@ mod relocate;
 mod retire;
 mod wait;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    fleet::ControlLogArg,
-    signal::unless_interrupted,
-    time::parse_duration,
-};
+use crate::{Context, Exit, Result, fleet::ControlLogArg, signal::unless_interrupted, time::parse_duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
@@ -46,7 +40,7 @@ pub(crate) enum QueueCommand {
     },
 }
 
-pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit> {
     match command {
         QueueCommand::Pause(args) => unless_interrupted(pause::pause(args, context)).await,
         QueueCommand::Resume(args) => unless_interrupted(pause::pause_or_resume(&args, None, context)).await,

@@ -12,8 +12,7 @@ use queuey_ops::{Fleet, Reached};
 use serde_json::json;
 
 use crate::{
-    context::Context,
-    exit::{Exit, Failure},
+    Context, Exit, Failure, Result,
     fleet::{self, ControlLogArg, operator_name},
     signal::shutdown_signal,
     time::{format_time, parse_duration},
@@ -53,7 +52,7 @@ pub(crate) struct QueueSelection {
     control: ControlLogArg,
 }
 
-pub(crate) async fn pause(args: PauseArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn pause(args: PauseArgs, context: &Context) -> Result<Exit> {
     let pause = Pause::new(operator_name(), args.why);
     let until = args.time.and_then(|time| SystemTime::now().checked_add(time));
     let millis = until.and_then(|until| until.duration_since(UNIX_EPOCH).ok()).map(|until| until.as_millis());
@@ -69,7 +68,7 @@ pub(crate) async fn pause_or_resume(
     selection: &QueueSelection,
     pause: Option<&Pause>,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     let verb = if pause.is_some() { "Pause" } else { "Resume" };
     context.ensure_confirmable_unless(selection.dry_run, &format!("to {} queues", verb.to_lowercase()))?;
     let backend = Arc::new(context.connect().await?);
@@ -128,7 +127,7 @@ pub(crate) async fn pause_or_resume(
 }
 
 /// Fails with [`Exit::NoAccess`] if the broker blocks publishers. The message includes `outcome`.
-async fn ensure_unblocked(backend: &impl Backend, outcome: &str) -> Result<(), Failure> {
+async fn ensure_unblocked(backend: &impl Backend, outcome: &str) -> Result<()> {
     let Some(reason) = backend.health().await.blocked else { return Ok(()) };
     let why = format!("the broker blocks publishers ({reason}): {outcome}; clear the alarm and try again");
     Err(Failure::new(Exit::NoAccess, why))
@@ -139,7 +138,7 @@ async fn wait_until_applied(
     targets: &mut [(Fleet, Vec<String>)],
     is_pause: bool,
     backend: &dyn Operate,
-) -> Result<Reached, Failure> {
+) -> Result<Reached> {
     let mut reached = Reached::default();
     for (fleet, queues) in targets {
         let of_fleet = fleet.until(queues, is_pause, APPLY_TIMEOUT).await?;
@@ -157,11 +156,7 @@ async fn wait_until_applied(
 
 /// Estimates the number of workers that still consume the paused `queues` and did not reply. Subtracts
 /// `known`, the consumers of workers that replied, from the highest consumer count of any queue.
-async fn count_unresponsive_consumers(
-    backend: &dyn Operate,
-    queues: &[String],
-    known: u64,
-) -> Result<usize, Failure> {
+async fn count_unresponsive_consumers(backend: &dyn Operate, queues: &[String], known: u64) -> Result<usize> {
     let mut most = 0;
     for queue in queues {
         let mut left = 0;
@@ -184,7 +179,7 @@ async fn resolve_targets(
     pause: Option<&Pause>,
     context: &Context,
     backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
-) -> Result<Vec<(Fleet, Vec<String>)>, Failure> {
+) -> Result<Vec<(Fleet, Vec<String>)>> {
     if selection.all {
         let mut targets = Vec::new();
         for (log, mut fleet) in fleet::join_all(context, backend, None, &selection.control).await? {

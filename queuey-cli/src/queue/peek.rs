@@ -7,11 +7,7 @@ use queuey_core::operate::Operate;
 use queuey_ops::peek;
 use serde_json::json;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    time::format_time,
-};
+use crate::{Context, Exit, Failure, Result, time::format_time};
 
 const COLUMNS: [&str; 5] = ["id", "type", "attempt", "enqueued_at", "size"];
 
@@ -30,7 +26,7 @@ pub(crate) struct PeekArgs {
     count_a_delivery: bool,
 }
 
-pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit> {
     if !args.count_a_delivery {
         let why = "peeking counts as a delivery of each job, and the broker gives up on a job at its delivery limit: \
                    pass `--count-a-delivery` to accept this";

@@ -7,11 +7,7 @@ use queuey_core::{QueueConfig, Rate, operate::Operate};
 use queuey_ops::{Move, Progress, delayed_in_place, held_for, relocate};
 use serde_json::json;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-};
+use crate::{Context, Exit, Result, output::format_count};
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveArgs {
@@ -31,7 +27,7 @@ pub(crate) struct MoveArgs {
     dry_run: bool,
 }
 
-pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     context.ensure_confirmable_unless(args.dry_run, "moving jobs")?;
     let backend: Arc<dyn Operate> = Arc::new(context.connect_to_publish().await?);
     let ready = backend.level(&args.from).await?.ready;

@@ -4,11 +4,7 @@ use clap::Args;
 use queuey_ops::{Retired, retire};
 use serde_json::json;
 
-use crate::{
-    context::Context,
-    exit::{Exit, Failure},
-    output::format_count,
-};
+use crate::{Context, Exit, Failure, Result, output::format_count};
 
 #[derive(Debug, Args)]
 pub(crate) struct RetireArgs {
@@ -20,7 +16,7 @@ pub(crate) struct RetireArgs {
     blind: bool,
 }
 
-pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit, Failure> {
+pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit> {
     let queue = &args.queue;
     context.ensure_confirmable("deleting a queue")?;
     context.confirm(&format!("Delete {queue} if it is unused?")).await?;

@@ -11,8 +11,7 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use crate::{
-    context::Context,
-    exit::{Exit, Failure},
+    Context, Exit, Failure, Result,
     fleet::{ControlLogArg, join_for_queue},
     output::format_count,
     shards::{count_in_flight, count_ready, find_shards},
@@ -45,7 +44,7 @@ pub(crate) async fn run(
     timeout: Duration,
     control: &ControlLogArg,
     context: &Context,
-) -> Result<Exit, Failure> {
+) -> Result<Exit> {
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
     if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
@@ -125,7 +124,7 @@ impl InFlightSource {
         queue: &str,
         control: &ControlLogArg,
         context: &Context,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self> {
         // Prefer the management API, because it also counts prefetched jobs that have not started.
         let management = context.management()?;
         if management.queues().await.is_ok() {
