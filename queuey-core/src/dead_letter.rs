@@ -2,7 +2,7 @@
 
 use std::{fmt, future::Future};
 
-use crate::{BoxFuture, envelope::Envelope};
+use crate::{BoxFuture, Envelope};
 
 /// A job that failed permanently. It is stored with its reason in the dead-letter queue of its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]

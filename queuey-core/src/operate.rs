@@ -8,13 +8,7 @@ use std::{
 
 use serde_json::{Map, Value};
 
-use crate::{
-    BoxFuture,
-    backend::Backend,
-    envelope::Envelope,
-    error::{Error, Result},
-    queue::QueueConfig,
-};
+use crate::{Backend, BoxFuture, Envelope, Error, QueueConfig, Result};
 
 pub use crate::error::Difference;
 

@@ -4,13 +4,7 @@ use std::{fmt, pin::Pin, time::Duration};
 
 use futures_util::{FutureExt, Stream};
 
-use crate::{
-    BoxFuture,
-    dead_letter::DeadLetterCause,
-    envelope::Envelope,
-    error::{Error, Result, fmt_with_sources},
-    queue::QueueConfig,
-};
+use crate::{BoxFuture, DeadLetterCause, Envelope, Error, QueueConfig, Result, error::fmt_with_sources};
 
 /// The deliveries of one consumer.
 ///

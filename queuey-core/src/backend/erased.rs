@@ -9,17 +9,12 @@ use std::{
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
-    envelope::Envelope,
-    error::Result,
-    fleet::{
-        cancel::log::transport::CancelStreams,
-        control::log::Joining,
-        permits::PermitTransport,
-        recurring::{Listing, TakingSeat},
-    },
-    queue::QueueConfig,
+    Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, Result,
+    backend::{Inbox, ShardTransport},
+    cancel::CancelStreams,
+    control::Joining,
+    permits::PermitTransport,
+    recurring::{Listing, TakingSeat},
 };
 
 /// Turns a shared backend into a trait object. An `Arc<B>` can't be cast directly, because `B` may be a trait

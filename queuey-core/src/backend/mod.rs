@@ -21,16 +21,11 @@ use futures_util::StreamExt;
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    envelope::Envelope,
-    error::{Error, Result},
-    fleet::{
-        cancel::log::transport::CancelStreams,
-        control::log::Joining,
-        permits::PermitTransport,
-        recurring::{Listing, TakingSeat},
-    },
-    queue::QueueConfig,
+    BoxFuture, Envelope, Error, QueueConfig, Result,
+    cancel::CancelStreams,
+    control::Joining,
+    permits::PermitTransport,
+    recurring::{Listing, TakingSeat},
 };
 
 mod address;

@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 
 use super::delivery::Delivery;
-use crate::{BoxFuture, error::Result, queue::QueueConfig};
+use crate::{BoxFuture, QueueConfig, Result};
 
 /// Access to the shards of [ordered queues](QueueConfig::shards).
 ///

@@ -5,13 +5,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{
-    clock,
-    envelope::trace_context::TraceContext,
-    error::{Error, Result, redact_values},
-    job::Job,
-    queue::QueueSet,
-};
+use crate::{Error, Job, QueueSet, Result, TraceContext, clock, error::redact_values};
 
 pub(crate) mod trace_context;
 mod wire;

@@ -9,11 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::to_raw_value;
 
 use super::Envelope;
-use crate::{
-    error::{Error, Result},
-    job::Job,
-    queue::QueueSet,
-};
+use crate::{Error, Job, QueueSet, Result};
 
 const FIELD: &str = "order_key";
 

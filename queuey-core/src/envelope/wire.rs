@@ -15,7 +15,7 @@ use serde::{
 use serde_json::value::RawValue;
 
 use super::Envelope;
-use crate::envelope::trace_context::TraceContext;
+use crate::TraceContext;
 
 impl Serialize for Envelope {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -6,15 +6,8 @@ use futures_util::FutureExt;
 use serde_json::value::to_raw_value;
 
 use crate::{
-    BoxFuture,
-    error::BoxError,
-    handler::{
-        FnHandler,
-        context::{JobContext, RunOutput},
-        extract::IntoJobResult,
-        job_error::{JobError, JobResult},
-    },
-    job::Question,
+    BoxError, BoxFuture, FnHandler, JobContext, JobError, JobResult, Question,
+    handler::{context::RunOutput, extract::IntoJobResult},
 };
 
 impl JobContext {

@@ -4,14 +4,7 @@ use std::{fmt, marker::PhantomData, ops::Deref, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 
-use crate::{
-    handler::{
-        context::JobContext,
-        job_error::{JobError, JobResult},
-    },
-    job::Job,
-    retry::RetryPolicy,
-};
+use crate::{Job, JobContext, JobError, JobResult, RetryPolicy};
 
 /// Default for the maximum time that a job waits for its batch to fill.
 pub(crate) const DEFAULT_WITHIN: Duration = Duration::from_millis(500);

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::{BoxFuture, envelope::Envelope, job::Job, monitoring::observe::Subject, queue::QueueSet};
+use crate::{BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject};
 
 /// Id, counters, metadata and cancellation signal of a running job. Cheap to clone.
 ///

@@ -6,15 +6,7 @@ use std::{
     fmt,
 };
 
-use crate::{
-    error::{BoxError, BuildError, Place},
-    handler::{
-        context::JobContext,
-        job_error::{JobError, JobResult},
-        next_job::NextJob,
-    },
-    job::Job,
-};
+use crate::{BoxError, BuildError, Job, JobContext, JobError, JobResult, NextJob, Place};
 
 /// An argument of a `#[handler]` function that provides shared state.
 ///

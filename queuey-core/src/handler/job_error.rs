@@ -3,8 +3,9 @@
 use std::{error::Error as StdError, fmt, sync::Arc, time::Duration};
 
 use crate::{
+    BoxError,
     duration::format_short,
-    error::{BoxError, chain, fmt_with_sources, format_error_chain},
+    error::{chain, fmt_with_sources, format_error_chain},
 };
 
 /// The result of a handler. `Ok` acknowledges the job.

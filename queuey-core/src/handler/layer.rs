@@ -5,12 +5,7 @@
 
 use std::{fmt, future::Future, sync::Arc};
 
-use crate::{
-    BoxFuture,
-    dead_letter::DeadLetter,
-    envelope::Envelope,
-    handler::{context::JobContext, job_error::JobResult},
-};
+use crate::{BoxFuture, DeadLetter, Envelope, JobContext, JobResult};
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
 ///

@@ -2,14 +2,7 @@
 
 use std::{fmt, future::Future, marker::PhantomData, sync::Arc, time::Duration};
 
-use crate::{
-    handler::{
-        context::JobContext,
-        job_error::{JobError, JobResult},
-    },
-    job::Job,
-    retry::RetryPolicy,
-};
+use crate::{Job, JobContext, JobError, JobResult, RetryPolicy};
 
 pub(crate) mod job_error;
 pub(crate) mod context;

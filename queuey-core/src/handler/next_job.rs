@@ -2,14 +2,7 @@
 
 use std::{fmt, marker::PhantomData};
 
-use crate::{
-    envelope::{Envelope, Link},
-    handler::{
-        context::{JobContext, RunOutput},
-        job_error::Fatal,
-    },
-    job::Job,
-};
+use crate::{Envelope, Fatal, Job, JobContext, envelope::Link, handler::context::RunOutput};
 
 /// The job that follows the running job in its [`Chain`](crate::Chain).
 ///

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
-use crate::{error::BuildError, job::Job, queue::QueueSet};
+use crate::{BuildError, Job, QueueSet};
 
 /// Layers by queue and job name.
 static JOBS: Mutex<BTreeMap<(&str, &str), JobLayers>> = Mutex::new(BTreeMap::new());

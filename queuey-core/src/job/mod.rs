@@ -7,11 +7,7 @@ use std::{
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{
-    error::Place,
-    queue::{QueueSet, rate::Rate},
-    retry::RetryPolicy,
-};
+use crate::{Place, QueueSet, Rate, RetryPolicy};
 
 pub(crate) mod unraw;
 

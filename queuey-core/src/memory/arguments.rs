@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::queue::MemoryQueue;
 use crate::{
-    error::{Difference, Result, queue_mismatch_error},
-    queue::{QueueConfig, QueueKind, QueueSuffixes},
+    QueueConfig, QueueKind, Result,
+    error::{Difference, queue_mismatch_error},
+    queue::QueueSuffixes,
 };
 
 impl MemoryQueue {

@@ -1,6 +1,6 @@
 //! Parsed message bodies.
 
-use crate::{envelope::Envelope, error::format_error_chain};
+use crate::{Envelope, error::format_error_chain};
 
 /// Body of a message. Boxed, so that moving a message is cheap.
 pub(super) enum Body {

@@ -9,9 +9,8 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
-    BoxFuture,
-    error::{Error, Result},
-    fleet::cancel::{CANCEL_RETENTION, CancelStreams, StreamReader},
+    BoxFuture, Error, Result,
+    cancel::{CANCEL_RETENTION, CancelStreams, StreamReader},
     signal::Signal,
 };
 

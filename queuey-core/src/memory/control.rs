@@ -10,9 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use crate::{
-    BoxFuture,
-    error::{Error, Result},
-    fleet::control::log::{Answers, Entry, Joined, Line, Message},
+    BoxFuture, Error, Result,
+    control::log::{Answers, Entry, Joined, Line, Message},
     signal::Signal,
 };
 

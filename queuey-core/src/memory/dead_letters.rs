@@ -7,8 +7,7 @@ use std::{
 
 use super::body::Body;
 use crate::{
-    clock,
-    envelope::Envelope,
+    Envelope, clock,
     operate::{Death, Message, Read},
 };
 

@@ -4,10 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::{
-    error::{Error, Result},
-    queue::{MAX_DELAY, QueueKind},
-};
+use crate::{Error, MAX_DELAY, QueueKind, Result};
 
 /// Delayed messages of a queue, ordered by due time and then by insertion.
 pub(super) struct DelayQueue<T> {

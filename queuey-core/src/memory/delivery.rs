@@ -23,12 +23,8 @@ use super::{
     queue::{MemoryQueue, Message, MessageMeta},
 };
 use crate::{
-    BoxFuture,
-    backend::{Continuation, Delivery, DeliveryStream, SettleError, Settlement},
-    envelope::Envelope,
-    error::{self, Error, Result},
-    queue::QueueKind,
-    signal::Signal,
+    BoxFuture, Delivery, DeliveryStream, Envelope, Error, QueueKind, Result, SettleError, Settlement,
+    backend::Continuation, error, signal::Signal,
 };
 
 /// Maximum length of the body in an [`Error::Malformed`].

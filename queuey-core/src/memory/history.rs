@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 
 use super::queue::MemoryQueue;
-use crate::envelope::Envelope;
+use crate::Envelope;
 
 /// Maximum number of deliveries in the history.
 const MAX_ENTRIES: usize = 10_000;

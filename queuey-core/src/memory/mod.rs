@@ -13,18 +13,14 @@ use parking_lot::RwLock;
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    backend::{Backend, DeliveryStream, Health, Inbox, ShardTransport},
-    envelope::Envelope,
-    error::{Error, Result},
-    fleet::{
-        cancel::log::transport::CancelStreams,
-        control::log::Joining,
-        permits::PermitTransport,
-        recurring::{Listing, TakingSeat},
-    },
+    Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, QueueName, Result,
+    backend::{Inbox, ShardTransport},
+    cancel::CancelStreams,
+    control::Joining,
     operate::Operate,
-    queue::{QueueConfig, QueueName, QueueSuffixes, validate_queues},
+    permits::PermitTransport,
+    queue::{QueueSuffixes, validate_queues},
+    recurring::{Listing, TakingSeat},
     signal::Signal,
 };
 

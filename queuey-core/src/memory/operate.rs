@@ -8,11 +8,9 @@ use super::{
     queue::{self, MemoryQueue, check_size},
 };
 use crate::{
-    BoxFuture,
-    envelope::Envelope,
-    error::{Error, Result},
+    BoxFuture, Envelope, Error, QueueConfig, Result,
     operate::{Death, Inspected, Level, Message, Operate, Read, Reading, Replayed},
-    queue::{QueueConfig, QueueSuffixes, validate_queues},
+    queue::{QueueSuffixes, validate_queues},
 };
 
 const DEAD_SUFFIX: &str = QueueSuffixes::DEFAULT.dead;

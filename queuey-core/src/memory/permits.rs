@@ -7,10 +7,8 @@ use parking_lot::Mutex;
 
 use super::single_active::SingleActiveQueue;
 use crate::{
-    BoxFuture,
-    error::Result,
-    fleet::permits::{Incoming, Outgoing, PermitLink, PermitTransport, Subscription},
-    queue::QueueConfig,
+    BoxFuture, QueueConfig, Result,
+    permits::{Incoming, Outgoing, PermitLink, PermitTransport, Subscription},
 };
 
 /// The permit queues, by the name of their work queue.

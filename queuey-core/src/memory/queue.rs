@@ -20,12 +20,7 @@ use super::{
     delay::{DelayQueue, due_after},
     single_active::SingleActiveQueue,
 };
-use crate::{
-    envelope::Envelope,
-    error::{Error, Result},
-    fleet::recurring::Received,
-    queue::{QueueConfig, QueueKind},
-};
+use crate::{Envelope, Error, QueueConfig, QueueKind, Result, recurring::Received};
 
 /// Highest priority on a quorum queue; higher values are clamped. RabbitMQ 4.3 has 32 levels.
 const MAX_QUORUM_PRIORITY: u8 = 31;

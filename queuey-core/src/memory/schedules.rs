@@ -6,9 +6,8 @@ use futures_util::stream;
 
 use super::queue::MemoryQueue;
 use crate::{
-    BoxFuture,
-    envelope::Envelope,
-    fleet::recurring::{Firing, Listing, Notice, Seat, Seated, Told},
+    BoxFuture, Envelope,
+    recurring::{Firing, Listing, Notice, Seat, Seated, Told},
     signal::Signal,
 };
 

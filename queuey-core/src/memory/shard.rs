@@ -6,7 +6,7 @@ use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 
 use super::queue::MemoryQueue;
-use crate::queue::{QueueConfig, QueueKind};
+use crate::{QueueConfig, QueueKind};
 
 pub(super) struct Shard {
     pub(super) queue: Arc<MemoryQueue>,

@@ -9,11 +9,8 @@ use futures_util::task::AtomicWaker;
 
 use super::{MemoryBackend, Shared, delivery::Consumer, queue::MemoryQueue, shard::Shard};
 use crate::{
-    BoxFuture,
-    backend::{DeliveryStream, ShardConsumer, ShardMessage, ShardTransport, shard_owner},
-    envelope::Envelope,
-    error::{Error, Result},
-    queue::QueueConfig,
+    BoxFuture, DeliveryStream, Envelope, Error, QueueConfig, Result,
+    backend::{ShardConsumer, ShardMessage, ShardTransport, shard_owner},
 };
 
 impl Shared {

@@ -2,7 +2,7 @@
 
 use tracing::{Span, info_span};
 
-use crate::envelope::Envelope;
+use crate::Envelope;
 
 /// Target of the span, so that a log filter for the worker includes it.
 const TARGET: &str = "queuey_core::worker";

@@ -14,8 +14,8 @@ use std::{
 use tracing::{Span, error};
 
 use crate::{
-    envelope::{Envelope, trace_context::TraceContext},
-    monitoring::observe::{Observer, Subject},
+    Envelope, TraceContext,
+    observe::{Observer, Subject},
 };
 
 /// A hook that creates spans for jobs and carries their trace context from producer to worker. The crate
@@ -96,7 +96,7 @@ impl GuardedPropagator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitoring::observe::Observation;
+    use crate::observe::Observation;
 
     struct Panics;
 

@@ -6,15 +6,13 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::{
-    BoxFuture,
-    backend::{Backend, Reply},
+    Backend, BoxFuture, Envelope, Error, Producer, Question, QueueSet, Result, SameSet, Unanswered,
+    backend::Reply,
     clock,
-    envelope::{Asker, Envelope},
-    error::{Error, Result, Unanswered, redact_values},
-    job::{Question, SameSet},
+    envelope::Asker,
+    error::redact_values,
     monitoring::observe::{Observation, QuestionOutcome},
-    producer::{Producer, options::PublishMode, publisher::Publisher},
-    queue::QueueSet,
+    producer::{options::PublishMode, publisher::Publisher},
 };
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {

@@ -6,14 +6,8 @@ use futures_util::future::{join, join_all};
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    envelope::Envelope,
-    error::Result,
-    job::{Job, SameSet},
-    producer::{
-        options::{EnqueueOptions, PublishMode},
-        publisher::Publisher,
-    },
+    BoxFuture, EnqueueOptions, Envelope, Job, Result, SameSet,
+    producer::{options::PublishMode, publisher::Publisher},
 };
 
 /// Jobs of a queue set that are enqueued together. Their types may differ. Created by

@@ -2,14 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::{
-    BoxFuture,
-    backend::Backend,
-    error::Result,
-    fleet::{cancel::cancel_jobs, control::control_name},
-    producer::Producer,
-    queue::QueueSet,
-};
+use crate::{Backend, BoxFuture, Producer, QueueSet, Result, cancel::cancel_jobs, control::control_name};
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Cancels a job in all workers with [`control(true)`](crate::WorkerBuilder::control), including workers

@@ -5,17 +5,8 @@ use std::{fmt, iter, marker::PhantomData, time::Duration};
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    backend::Backend,
-    clock,
-    envelope::{ChainStep, Envelope},
-    error::{Error, Result},
-    job::{Job, SameSet},
-    producer::{
-        Producer,
-        options::{EnqueueOptions, PublishMode},
-    },
-    queue::{MAX_DELAY, QueueSet},
+    Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
+    clock, envelope::ChainStep, producer::options::PublishMode,
 };
 
 /// Jobs of a queue set, each of which is enqueued when the previous job has succeeded:

@@ -5,13 +5,9 @@ use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    backend::{Backend, erase},
-    envelope::Envelope,
-    error::Result,
-    job::{Job, SameSet},
+    Backend, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
+    backend::erase,
     monitoring::{observe::Observer, propagator::Propagator},
-    queue::{QueueConfig, QueueSet},
 };
 
 mod options;

@@ -5,13 +5,10 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 use crate::{
+    Envelope, Error, Job, QueueSet, Result,
+    cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
-    envelope::Envelope,
-    error::{Error, Result},
-    fleet::cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
-    job::Job,
     monitoring::observe::Operation,
-    queue::QueueSet,
 };
 
 /// Delay, priority, id and metadata of a job, for [`Producer::enqueue_with`](crate::Producer::enqueue_with).

@@ -12,10 +12,7 @@ use tracing::Instrument;
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture,
-    backend::Backend,
-    envelope::Envelope,
-    error::{Error, Result},
+    Backend, BoxFuture, Envelope, Error, Result,
     monitoring::{
         observe::{Observation, Observer, Observers, Operation, Scope},
         propagator::{Propagation, Propagator},

@@ -3,12 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{OnRetry, QueueConfig, QueueKind};
-use crate::{
-    config_keys::config_keys,
-    duration::ConfigDuration,
-    queue::rate::{Rate, RateOver},
-    retry::RetryPolicy,
-};
+use crate::{Rate, RateOver, RetryPolicy, config_keys::config_keys, duration::ConfigDuration};
 
 config_keys! {
     "the keys of a queue",

@@ -4,10 +4,7 @@ use std::{fmt::Debug, hash::Hash, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    queue::rate::{Rate, RateOver},
-    retry::RetryPolicy,
-};
+use crate::{Rate, RateOver, RetryPolicy};
 
 /// Default `max_priority` of a classic queue.
 pub const DEFAULT_MAX_PRIORITY: u8 = 10;

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use crate::queue::QueueSet;
+use crate::QueueSet;
 
 /// A value that identifies a queue: a variant of a queue set, or the queue's name on the broker.
 #[diagnostic::on_unimplemented(

@@ -1,6 +1,6 @@
 //! Tuples of queue sets.
 
-use crate::queue::{QueueConfig, QueueSet};
+use crate::{QueueConfig, QueueSet};
 
 /// The queue sets of a program: one, or a tuple of up to eight.
 #[diagnostic::on_unimplemented(

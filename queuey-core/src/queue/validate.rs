@@ -5,10 +5,7 @@ use std::{collections::HashMap, time::Duration};
 use queuey_syntax::queue::{companion_role, shard_owner};
 
 use super::{QueueConfig, QueueKind};
-use crate::{
-    error::{Error, Result},
-    queue::rate::RateOver,
-};
+use crate::{Error, RateOver, Result};
 
 /// Maximum `x-message-ttl` that queuey accepts: 2^32 - 1 ms.
 const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);

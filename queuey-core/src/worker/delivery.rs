@@ -13,9 +13,8 @@ use tokio::{
 };
 
 use crate::{
-    BoxFuture,
-    backend::Delivery,
-    handler::context::{CancelSignals, CancelSource, Cancelled, OutputAccess, RunOutput},
+    BoxFuture, Cancelled, Delivery,
+    handler::context::{CancelSignals, CancelSource, OutputAccess, RunOutput},
     signal::Signal,
     worker::{
         answer_times::Question, backlog::redelivery::Admission, cancel::state::Cancellations,

@@ -3,13 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use crate::{
-    clock,
-    error::{Error, Result},
-    monitoring::health::WorkerHealth,
-    queue::{
-        QueueName,
-        pause::{Pause, PauseSource},
-    },
+    Error, Pause, QueueName, Result, WorkerHealth, clock,
+    queue::pause::PauseSource,
     worker::{queue_state::read_counters, report::RunReport, shared::WorkerShared, stats::Stats},
 };
 

@@ -10,13 +10,8 @@ use tokio::{task::JoinSet, time::Instant};
 use tracing::info;
 
 use crate::{
-    BoxFuture,
-    backend::Backend,
-    error::{Error, Result},
-    job::{Job, SameSet},
-    monitoring::observe::{Observation, StallReason},
-    queue::QueueSet,
-    retry::RetryPolicy,
+    Backend, BoxFuture, Error, Job, QueueSet, Result, RetryPolicy, SameSet,
+    observe::{Observation, StallReason},
     worker::{
         cancel::follower::spawn_follower,
         control::listener::spawn_listener,

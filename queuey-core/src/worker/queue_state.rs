@@ -8,7 +8,7 @@ use std::sync::{
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
-    monitoring::observe::StallReason,
+    observe::StallReason,
     worker::{
         stats::{Counters, Stats, snapshot},
         waits::Waits,

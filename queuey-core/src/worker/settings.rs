@@ -4,15 +4,12 @@
 use std::{path::PathBuf, time::Duration};
 
 use crate::{
-    backend::Delivery,
+    Delivery, QueueConfig, QueueKind,
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
     handler::layer::Layers,
-    monitoring::{
-        observe::{Observation, Observers, Operation, Scope},
-        propagator::Propagation,
-    },
-    queue::{QueueConfig, QueueKind},
+    observe::{Observation, Observers, Operation, Scope},
+    propagator::Propagation,
     worker::handlers::registry::Registry,
 };
 

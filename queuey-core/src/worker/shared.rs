@@ -5,11 +5,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::join_all;
 
 use crate::{
-    BoxFuture,
-    backend::Backend,
-    envelope::Envelope,
-    monitoring::health::BackendProbe,
-    queue::QueueConfig,
+    Backend, BackendProbe, BoxFuture, Envelope, QueueConfig,
     signal::Signal,
     worker::{
         cancel::state::Cancellations,

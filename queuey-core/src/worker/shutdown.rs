@@ -6,8 +6,7 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use crate::{
-    backend::Backend,
-    clock,
+    Backend, clock,
     error::format_error_chain,
     worker::{
         handle::WorkerHandle, receive::Consumers, report::RunReport, run::executor::Executor,

@@ -11,9 +11,8 @@ use std::{
 };
 
 use crate::{
-    clock,
-    dead_letter::DeadLetterCause,
-    monitoring::observe::{JobOutcome, Observation},
+    DeadLetterCause, clock,
+    observe::{JobOutcome, Observation},
 };
 
 /// Snapshot of a worker's counters since it was built. Dereferences to the [`Counts`] of all queues together.

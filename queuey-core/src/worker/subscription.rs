@@ -6,10 +6,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::{
-    backend::RetryPause,
-    error::{Error, Result, format_error_chain},
-};
+use crate::{Error, Result, backend::RetryPause, error::format_error_chain};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{clock, monitoring::observe::StallReason};
+use crate::{clock, observe::StallReason};
 
 /// Time for which a layer counts as holding jobs after it has failed one. It bridges the way of a requeued job
 /// through the broker.

@@ -13,10 +13,7 @@ use std::{
 use parking_lot::RwLock;
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::{
-    error::{Error, Result},
-    job::Job,
-};
+use crate::{Error, Job, Result};
 
 mod difference;
 mod shape;

@@ -10,10 +10,7 @@ pub use crate::fleet::cancel::log::transport::{
     CANCEL_RETENTION, CancelStreams, StreamReader, cancel_stream_names,
 };
 use crate::{
-    BoxFuture,
-    backend::Backend,
-    clock,
-    error::{Error, Result},
+    Backend, BoxFuture, Error, Result, clock,
     fleet::cancel::log::{
         record::{CancelMessage, MAX_RECORDS, Record, TAG_PREFIX, is_due_too_late, tag_key},
         transport::LEASE,

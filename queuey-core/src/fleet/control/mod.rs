@@ -29,11 +29,7 @@ pub use crate::fleet::control::log::{
     Answers, Change, ControlState, Entry, Heard, Joined, Joining, Line, Message, QueueReport, Request,
     WorkerReport, control_name, control_names,
 };
-use crate::{
-    backend::Backend,
-    clock,
-    error::{Error, Result},
-};
+use crate::{Backend, Error, Result, clock};
 
 pub(crate) mod log;
 

@@ -12,7 +12,7 @@ use super::{
     message::{Decision, Grant, KeyLimit, LEASE, Request},
     window::{Quota, Window},
 };
-use crate::{clock, queue::rate::Rate};
+use crate::{Rate, clock};
 
 /// Key of the queue's own limit.
 const QUEUE_KEY: u64 = 0;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::queue::rate::Rate;
+use crate::Rate;
 
 /// Time after a request within which the worker may use its permits.
 pub(crate) const LEASE: Duration = Duration::from_secs(1);

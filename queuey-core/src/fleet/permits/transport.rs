@@ -2,7 +2,7 @@
 
 use futures_util::stream::BoxStream;
 
-use crate::{BoxFuture, error::Result, queue::QueueConfig};
+use crate::{BoxFuture, QueueConfig, Result};
 
 /// Name suffix of the queue through which workers share the rate limits of a queue.
 pub const PERMIT_QUEUE_SUFFIX: &str = ".rate-permits";

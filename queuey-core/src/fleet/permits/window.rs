@@ -8,7 +8,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::message::LEASE;
-use crate::queue::rate::Rate;
+use crate::Rate;
 
 /// Longest deferral, as a power of two in seconds. Delays are powers of two, because each needs a delay queue.
 const MAX_DELAY_EXPONENT: u32 = 12;

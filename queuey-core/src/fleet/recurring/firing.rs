@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{envelope::Envelope, error::Error};
+use crate::{Envelope, Error};
 
 /// Record of a schedule's latest run. It is published with that run's job, or alone to update the record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

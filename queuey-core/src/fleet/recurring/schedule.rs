@@ -9,7 +9,7 @@ use super::{
     missed::{CatchUp, Missed},
     recurrence::Recurrence,
 };
-use crate::error::{Error, Result};
+use crate::{Error, Result};
 
 /// Maximum length of a schedule's name, which is sent with every firing.
 const MAX_NAME_BYTES: usize = 255;

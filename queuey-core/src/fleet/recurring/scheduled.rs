@@ -14,12 +14,7 @@ use super::{
     firing::Firing,
     schedule::{Schedule, Tick},
 };
-use crate::{
-    envelope::Envelope,
-    error::{Error, Place, Result},
-    job::Job,
-    queue::QueueSet,
-};
+use crate::{Envelope, Error, Job, Place, QueueSet, Result};
 
 /// UUIDv5 namespace for scheduled jobs. A run has the same job id on every worker.
 const JOB_ID_NAMESPACE: Uuid = Uuid::from_u128(0x6f1c_98d2_3c6e_5b0a_9d61_2f5f_0c3a_71e4);

@@ -8,7 +8,7 @@ use super::{
     firing::{Firing, Notice, Told},
     listing::Listing,
 };
-use crate::{BoxFuture, envelope::Envelope, error::Result};
+use crate::{BoxFuture, Envelope, Result};
 
 /// An unacknowledged message of a schedule queue, with the delivery tag to [acknowledge](Seat::let_go) it.
 pub type Received = (u64, Notice);

@@ -15,10 +15,7 @@ use super::{
     WorkerHealth,
     rules::{ConnectionStatus, HealthFacts, WorkerFacts, evaluate},
 };
-use crate::{
-    backend::{Backend, Health, WeakBackend},
-    clock,
-};
+use crate::{Backend, Health, backend::WeakBackend, clock};
 
 /// Health probe for a process without a worker, such as a web service that enqueues.
 /// [`WorkerHandle::health`](crate::WorkerHandle::health) includes the same checks.

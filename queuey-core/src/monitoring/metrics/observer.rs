@@ -9,7 +9,7 @@ use super::{
     metric::{Metric, NO_QUEUE_LABEL},
     table::{ALL, INITIAL_SERIES, Id, measure},
 };
-use crate::monitoring::observe::{Observation, Observer, Scope};
+use crate::observe::{Observation, Observer, Scope};
 
 /// The `job_type` label of jobs without a handler. Their real names would make the cardinality unbounded.
 const UNHANDLED_JOB_TYPE: &str = "_OTHER";
@@ -136,7 +136,7 @@ mod tests {
     use std::{sync::mpsc, time::Duration};
 
     use super::*;
-    use crate::{error::Error, monitoring::observe::Operation};
+    use crate::{Error, observe::Operation};
 
     #[test]
     fn labels_come_from_the_scope_and_from_the_event() {

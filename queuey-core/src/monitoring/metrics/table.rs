@@ -11,8 +11,8 @@ use super::metric::{
     Metric,
 };
 use crate::{
-    error::Error,
-    monitoring::observe::{
+    Error,
+    observe::{
         ConnectionState::{Blocked, Closed, Down, Up},
         JobOutcome, Observation,
     },

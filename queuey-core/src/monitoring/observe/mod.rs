@@ -20,7 +20,7 @@ use std::{sync::Arc, time::Duration};
 
 use uuid::Uuid;
 
-use crate::{envelope::Envelope, error::Error};
+use crate::{Envelope, Error};
 
 mod outcome;
 mod connection;

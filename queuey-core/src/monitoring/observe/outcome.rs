@@ -1,6 +1,6 @@
 //! Outcomes of runs and deliveries.
 
-use crate::dead_letter::DeadLetterCause;
+use crate::DeadLetterCause;
 
 /// Outcome of a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -20,7 +20,7 @@ use std::collections::{HashSet, VecDeque};
 
 use uuid::Uuid;
 
-use crate::backend::Delivery;
+use crate::Delivery;
 
 /// Maximum number of job ids in [`OwnRequeues`].
 const MAX_OWN_REQUEUES: usize = 4096;
@@ -124,11 +124,7 @@ impl OwnRequeues {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        BoxFuture,
-        backend::{SettleError, Settlement},
-        envelope::Envelope,
-    };
+    use crate::{BoxFuture, Envelope, SettleError, Settlement};
 
     struct FakeDelivery(Envelope, bool, Option<u32>);
 

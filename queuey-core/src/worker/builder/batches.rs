@@ -1,8 +1,8 @@
 //! Checks of batch handlers in `build()`, and the prefetch that they need.
 
 use crate::{
+    BuildError,
     duration::format_short,
-    error::BuildError,
     worker::{
         handlers::registry::{RegisteredBatch, RegisteredHandler, Registry},
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, Settings},

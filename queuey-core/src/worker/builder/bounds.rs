@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use crate::{
+    BuildError, Error, MAX_DELAY,
     duration::format_short,
-    error::{BuildError, Error},
-    queue::MAX_DELAY,
     worker::{handlers::registry::Registry, settings::ConsumedQueue},
 };
 

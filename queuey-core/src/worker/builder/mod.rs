@@ -3,19 +3,12 @@
 use std::{fmt, marker::PhantomData, panic::Location, path::PathBuf, sync::Arc, time::Duration};
 
 use crate::{
-    backend::{Backend, erase},
-    dead_letter::DeadLetterHook,
-    error::{Origin, Result},
-    fleet::recurring::{JobSchedule, ScheduledJob},
-    handler::{JobHandler, batch::BatchHandler, layer::Layer},
-    job::{Job, SameSet},
-    monitoring::{
-        health::BackendProbe,
-        observe::Observer,
-        propagator::{Propagation, Propagator},
-    },
-    queue::QueueSet,
-    retry::RetryPolicy,
+    Backend, BackendProbe, BatchHandler, DeadLetterHook, Job, JobHandler, Layer, Origin, QueueSet, Result,
+    RetryPolicy, SameSet,
+    backend::erase,
+    observe::Observer,
+    propagator::{Propagation, Propagator},
+    recurring::{JobSchedule, ScheduledJob},
     worker::{
         Worker,
         builder::options::{ErasedQueueSet, WorkerOptions},

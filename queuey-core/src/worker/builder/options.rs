@@ -12,20 +12,14 @@ use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use crate::{
-    BoxFuture,
-    backend::Backend,
+    Backend, BackendProbe, BoxFuture, BuildError, Error, Origin, QueueConfig, QueueSet, Result, RetryPolicy,
+    control::control_name,
     dead_letter::ErasedHook,
-    error::{BuildError, Error, Origin, Result},
-    fleet::{control::control_name, recurring::ScheduledJob},
     handler::{extract::States, layer::ErasedLayer, required_layers::register_layers},
     job::JobRegistration,
-    monitoring::{
-        health::BackendProbe,
-        observe::{Observers, Scope},
-        propagator::Propagation,
-    },
-    queue::{QueueConfig, QueueSet},
-    retry::RetryPolicy,
+    observe::{Observers, Scope},
+    propagator::Propagation,
+    recurring::ScheduledJob,
     worker::{
         builder::{
             batches::{check_batches, raise_prefetches},

@@ -1,9 +1,7 @@
 //! Broker setup before a worker starts.
 
 use crate::{
-    backend::Backend,
-    error::{Error, Result},
-    queue::QueueConfig,
+    Backend, Error, QueueConfig, Result,
     worker::{
         builder::rates::prepare_rates, handlers::registry::Registry, schedules::table::QueueSchedules,
         settings::ConsumedQueue,

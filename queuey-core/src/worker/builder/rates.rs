@@ -1,8 +1,7 @@
 //! Checks and broker setup for the rates that all workers share.
 
 use crate::{
-    backend::Backend,
-    error::{Error, Result},
+    Backend, Error, Result,
     worker::{handlers::registry::Registry, settings::ConsumedQueue},
 };
 

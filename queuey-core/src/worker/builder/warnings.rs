@@ -5,9 +5,8 @@ use std::collections::HashMap;
 use tracing::warn;
 
 use crate::{
+    QueueKind, RetryPolicy,
     duration::format_short,
-    queue::QueueKind,
-    retry::RetryPolicy,
     worker::{
         handlers::registry::RegisteredHandler,
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, Settings},

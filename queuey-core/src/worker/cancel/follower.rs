@@ -10,10 +10,10 @@ use tracing::warn;
 
 use super::{state::Cancellations, subscription::Subscription};
 use crate::{
-    backend::Backend,
-    error::{Error, Result, format_error_chain},
-    fleet::cancel::{CancelStreams, cancel_stream_names},
-    monitoring::observe::{Observation, Observers},
+    Backend, Error, Result,
+    cancel::{CancelStreams, cancel_stream_names},
+    error::format_error_chain,
+    observe::{Observation, Observers},
     signal::Signal,
     worker::subscription::{Outages, Resubscribe, Topic},
 };

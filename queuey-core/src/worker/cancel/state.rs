@@ -12,9 +12,9 @@ use tokio::{
 };
 
 use crate::{
+    Envelope,
+    cancel::log::{record::Record, set::CancelSet, transport::LEASE},
     clock,
-    envelope::Envelope,
-    fleet::cancel::log::{record::Record, set::CancelSet, transport::LEASE},
 };
 
 /// Number of consecutive reads that outlast the lease, from which on each read grants [`SLOW_LINK_LEASE`].

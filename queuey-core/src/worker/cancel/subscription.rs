@@ -9,9 +9,8 @@ use uuid::Uuid;
 
 use super::{state::Cancellations, unpacked::Unpacked};
 use crate::{
-    backend::Backend,
-    error::{Error, Result},
-    fleet::cancel::{CancelStreams, StreamReader, cancel_stream_names, log::record::CancelMessage},
+    Backend, Error, Result,
+    cancel::{CancelStreams, StreamReader, cancel_stream_names, log::record::CancelMessage},
 };
 
 /// Time after which a new subscription without a message counts as empty.

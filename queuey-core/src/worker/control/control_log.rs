@@ -5,11 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::{
-    backend::Backend,
-    clock,
-    error::{Error, format_error_chain},
-};
+use crate::{Backend, Error, clock, error::format_error_chain};
 
 /// Maximum time that `build()` waits for the control log to be declared.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);

@@ -13,11 +13,9 @@ use tokio::{sync::oneshot, task::JoinHandle};
 use tracing::{info, warn};
 
 use crate::{
-    backend::Backend,
-    clock,
+    Backend, Pause, clock,
+    control::{Change, ControlState, Event, Member, Request},
     error::format_error_chain,
-    fleet::control::{Change, ControlState, Event, Member, Request},
-    queue::pause::Pause,
     worker::{
         control::state::Control,
         subscription::{Outages, Resubscribe, Topic},

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::{
     clock,
-    fleet::control::{ControlState, QueueReport, WorkerReport},
+    control::{ControlState, QueueReport, WorkerReport},
     queue::pause::PauseSource,
     signal::Signal,
     worker::{

@@ -6,14 +6,8 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::Span;
 
 use crate::{
-    error::Origin,
-    handler::{
-        JobHandler,
-        batch::{BatchHandler, JobBatch, call_batch},
-        context::JobContext,
-        job_error::{JobError, JobResult},
-    },
-    retry::RetryPolicy,
+    BatchHandler, JobBatch, JobContext, JobError, JobHandler, JobResult, Origin, RetryPolicy,
+    handler::batch::call_batch,
     worker::handlers::registry::{BatchCall, DecodedJob, RegisteredBatch, RegisteredHandler, TypedJob},
 };
 

@@ -10,16 +10,11 @@ use std::{
 use tracing::warn;
 
 use crate::{
-    BoxFuture,
-    error::{BuildError, Origin, Place},
+    BoxFuture, BuildError, FnBatchHandler, FnHandler, Job, JobBatch, JobContext, JobResult, Origin, Place,
     handler::{
-        FnHandler,
-        batch::{DEFAULT_WITHIN, FnBatchHandler, JobBatch},
-        context::JobContext,
+        batch::DEFAULT_WITHIN,
         extract::{BatchArg, HandlerArg, Source, States},
-        job_error::JobResult,
     },
-    job::Job,
     worker::handlers::registry::RegisteredHandler,
 };
 

@@ -5,7 +5,7 @@ use std::{any::TypeId, collections::HashMap};
 use tracing::warn;
 
 use crate::{
-    error::{BuildError, Place},
+    BuildError, Place,
     job::{JobRegistration, JobType},
     worker::handlers::registry::Registry,
 };

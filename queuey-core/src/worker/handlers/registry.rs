@@ -5,13 +5,8 @@ use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
 use serde_json::value::RawValue;
 
 use crate::{
-    BoxFuture,
-    error::{BuildError, Origin},
-    handler::{JobHandler, batch::JobBatch, context::JobContext, job_error::JobResult},
-    job::{Job, JobType},
-    monitoring::observe::Observers,
-    queue::{QueueSet, rate::Rate},
-    retry::RetryPolicy,
+    BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueSet, Rate,
+    RetryPolicy, job::JobType, observe::Observers,
 };
 
 /// The handlers of a worker.

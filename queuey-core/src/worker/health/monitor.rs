@@ -9,11 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
-    backend::Health,
-    clock,
-    monitoring::health::{
-        BackendProbe, Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts, WorkerHealth,
-    },
+    BackendProbe, Health, WorkerHealth, clock,
+    monitoring::health::{Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts},
     signal::Signal,
     worker::{
         health::liveness::{Liveness, RunStage},

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::{
-    monitoring::observe::{Observation, StallReason},
+    observe::{Observation, StallReason},
     worker::{health::monitor::HealthMonitor, subscription::Topic},
 };
 
@@ -111,7 +111,7 @@ impl Drop for Stalls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitoring::observe::StallReason::{CancelLog, NoLeader, Rate};
+    use crate::observe::StallReason::{CancelLog, NoLeader, Rate};
 
     #[test]
     fn a_spell_ignores_a_brief_reason_and_ends_with_a_start() {

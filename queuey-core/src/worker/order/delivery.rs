@@ -8,14 +8,7 @@ use super::{
     lanes::Keyed,
     state::{JobState, ShardState, message_id},
 };
-use crate::{
-    BoxFuture,
-    backend::{Delivery, SettleError, Settlement},
-    clock,
-    envelope::Envelope,
-    error::Error,
-    queue::MAX_DELAY,
-};
+use crate::{BoxFuture, Delivery, Envelope, Error, MAX_DELAY, SettleError, Settlement, clock};
 
 /// Delay of a deferral that asks for zero.
 const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);

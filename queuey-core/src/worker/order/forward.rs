@@ -10,11 +10,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
-    backend::{Backend, Delivery, DeliveryStream, RetryPause, Settlement},
-    dead_letter::DeadLetterCause,
-    envelope::Envelope,
-    error::{Error, Result, format_error_chain},
-    queue::QueueConfig,
+    Backend, DeadLetterCause, Delivery, DeliveryStream, Envelope, Error, QueueConfig, Result, Settlement,
+    backend::RetryPause,
+    error::format_error_chain,
     worker::{
         settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
         shared::WorkerShared,

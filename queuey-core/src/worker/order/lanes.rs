@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::queue::OnRetry;
+use crate::OnRetry;
 
 /// A job with its key.
 pub(super) struct Keyed<T> {

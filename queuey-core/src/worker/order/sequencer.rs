@@ -27,10 +27,11 @@ use super::{
     session::Session,
 };
 use crate::{
-    backend::{Backend, Delivery, DeliveryStream, ShardMessage, ShardTransport},
+    Backend, Delivery, DeliveryStream, Result,
+    backend::{ShardMessage, ShardTransport},
     clock,
-    error::{Result, format_error_chain},
-    monitoring::observe::{Observation, StallReason},
+    error::format_error_chain,
+    observe::{Observation, StallReason},
     worker::{
         queue_state::QueueState,
         settings::ConsumedQueue,

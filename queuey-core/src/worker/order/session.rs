@@ -7,10 +7,9 @@ use tracing::info;
 
 use super::{delivery::ShardJob, lanes::Keyed, state::ShardState};
 use crate::{
-    backend::{Delivery, RetryPause, ShardConsumer, ShardTransport},
+    Delivery, Error, QueueConfig, Result,
+    backend::{RetryPause, ShardConsumer, ShardTransport},
     clock,
-    error::{Error, Result},
-    queue::QueueConfig,
     worker::settings::ConsumedQueue,
 };
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 use uuid::Uuid;
 
-use crate::{backend::ShardTransport, envelope::Envelope, error::format_error_chain};
+use crate::{Envelope, backend::ShardTransport, error::format_error_chain};
 
 /// Job id, enqueue time and number of replays. A replay or a second enqueue may reuse the job id.
 pub(super) type MessageId = (Uuid, u64, u32);

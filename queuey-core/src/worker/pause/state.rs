@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::{
-    clock,
+    Pause, clock,
     error::truncate_for_log,
-    queue::pause::{Pause, PauseRequests, PauseSource},
+    queue::pause::{PauseRequests, PauseSource},
     worker::settings::ConsumedQueue,
 };
 

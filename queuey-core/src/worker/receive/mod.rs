@@ -16,8 +16,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
-    backend::{Backend, Delivery, DeliveryStream},
-    error::{Error, Result, format_error_chain},
+    Backend, Delivery, DeliveryStream, Error, Result,
+    error::format_error_chain,
     worker::{
         order::{forward::forward_to_shards, sequencer::consume_shards},
         prefetch::{Prefetch, PrefetchPermit},

@@ -7,8 +7,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use crate::{
-    backend::{Backend, DeliveryStream},
-    error::{Error, Result},
+    Backend, DeliveryStream, Error, Result,
     worker::{
         shared::WorkerShared,
         subscription::{Resubscribe, Topic},

@@ -15,16 +15,9 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::{
-    BoxFuture,
-    backend::Delivery,
-    clock,
-    handler::{
-        context::JobContext,
-        job_error::{JobError, JobErrorKind, JobResult},
-        layer::{HandlerCall, Next},
-    },
-    monitoring::observe::{Failure, Observation, StallReason, Subject},
-    retry::RetryPolicy,
+    BoxFuture, Delivery, JobContext, JobError, JobErrorKind, JobResult, Next, RetryPolicy, clock,
+    handler::layer::HandlerCall,
+    observe::{Failure, Observation, StallReason, Subject},
     worker::{
         backlog::redelivery::redelivery_count,
         delivery::{InFlight, RunningAttempt},

@@ -13,11 +13,9 @@ use tokio::{
 use tracing::{Instrument, info_span};
 
 use crate::{
-    handler::{
-        batch::{JobBatch, call_batch},
-        job_error::{JobError, JobResult},
-    },
-    monitoring::observe::Observation,
+    JobBatch, JobError, JobResult,
+    handler::batch::call_batch,
+    observe::Observation,
     worker::{
         handlers::{
             batch::BatchMember,

@@ -7,7 +7,7 @@ use tracing::Instrument;
 use uuid::Uuid;
 
 use crate::{
-    monitoring::observe::JobOutcome,
+    observe::JobOutcome,
     worker::{
         delivery::{Execution, RunningAttempt},
         receive::Consumers,

@@ -11,10 +11,11 @@ use tracing::{Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
-    backend::Backend,
-    dead_letter::Malformed,
-    error::{Error, Result, format_error_chain},
-    monitoring::{job_span::job_span, observe::Subject, propagator::Starting},
+    Backend, Error, Malformed, Result,
+    error::format_error_chain,
+    monitoring::job_span::job_span,
+    observe::Subject,
+    propagator::Starting,
     worker::{
         backlog::{
             redelivery::{Admission, redelivery_count},

@@ -9,8 +9,8 @@ use futures_util::future::OptionFuture;
 use tokio::time::timeout;
 
 use crate::{
-    handler::job_error::JobErrorKind,
-    monitoring::observe::{JobOutcome, StallReason},
+    JobErrorKind,
+    observe::{JobOutcome, StallReason},
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight, IsolationGate},

@@ -10,11 +10,8 @@ use tracing::info;
 use uuid::Uuid;
 
 use crate::{
-    backend::Backend,
-    clock,
-    error::Result,
-    monitoring::observe::Observation,
-    queue::{QueueKind, pause::Pause},
+    Backend, Pause, QueueKind, Result, clock,
+    observe::Observation,
     worker::{receive::Consumers, run::executor::Executor, settings::ConsumedQueue, shared::WorkerShared},
 };
 

@@ -7,7 +7,7 @@ use futures_util::{StreamExt, future::join_all};
 use tokio::{task::JoinSet, time::timeout};
 
 use crate::{
-    backend::DeliveryStream,
+    DeliveryStream,
     worker::{
         delivery::{Execution, Pending},
         settle::operations::{republish_received, republish_unstarted, requeue_unstarted},

@@ -5,9 +5,9 @@ use std::{any::TypeId, collections::HashMap, sync::Arc};
 use tracing::warn;
 
 use crate::{
-    envelope::Envelope,
-    error::{BuildError, format_error_chain},
-    fleet::recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
+    BuildError, Envelope,
+    error::format_error_chain,
+    recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
     signal::Signal,
     worker::{handlers::registry::Registry, settings::Settings},
 };

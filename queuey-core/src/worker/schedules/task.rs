@@ -9,15 +9,10 @@ use tokio::{task::JoinSet, time::Instant};
 use tracing::{debug, error, info, warn};
 
 use crate::{
-    BoxFuture,
-    backend::Backend,
-    clock,
-    envelope::Envelope,
+    Backend, BoxFuture, Envelope, clock,
     error::format_error_chain,
-    fleet::recurring::{
-        Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob,
-    },
-    monitoring::observe::{Observation, Operation},
+    observe::{Observation, Operation},
+    recurring::{Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob},
     signal::Signal,
     worker::{
         schedules::table::{QueueSchedules, Schedules},

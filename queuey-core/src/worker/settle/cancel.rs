@@ -1,7 +1,7 @@
 //! Discards cancelled jobs, before their start or in place of another run.
 
 use crate::{
-    backend::{Delivery, Settlement},
+    Delivery, Settlement,
     worker::settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
 };
 

@@ -1,11 +1,7 @@
 //! Chooses the settlement of a successful job in a chain. Pure: the time is an argument.
 
 use crate::{
-    backend::{Continuation, Settlement},
-    clock,
-    dead_letter::DeadLetterCause,
-    envelope::Envelope,
-    queue::QueueConfig,
+    DeadLetterCause, Envelope, QueueConfig, Settlement, backend::Continuation, clock,
     worker::settle::judge::Verdict,
 };
 
@@ -42,7 +38,7 @@ pub(crate) fn continue_chain(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::envelope::{ChainStep, trace_context::TraceContext};
+    use crate::{TraceContext, envelope::ChainStep};
 
     #[test]
     fn the_next_job_gets_its_due_time_the_trace_and_the_current_queue_name() {

@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    backend::{Delivery, SettleError, Settlement},
-    monitoring::observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
+    Delivery, SettleError, Settlement,
+    observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     worker::{
         handlers::registry::RegisteredHandler, queue_state::QueueState, settings::ConsumedQueue,
         shared::WorkerShared,

@@ -3,13 +3,8 @@
 use std::time::Duration;
 
 use crate::{
-    backend::Settlement,
-    dead_letter::DeadLetterCause,
-    duration::format_short,
-    envelope::Envelope,
-    handler::{context::RunOutput, job_error::JobErrorKind},
-    monitoring::observe::Failure,
-    retry::{RetryDecision, RetryPolicy},
+    DeadLetterCause, Envelope, JobErrorKind, RetryDecision, RetryPolicy, Settlement, duration::format_short,
+    handler::context::RunOutput, observe::Failure,
 };
 
 /// Result of an attempt.

@@ -6,14 +6,11 @@ use futures_util::FutureExt;
 use tracing::{error, info};
 
 use crate::{
-    BoxFuture,
-    backend::{Delivery, SettleError, Settlement},
+    BoxFuture, DeadLetter, DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement,
     clock,
-    dead_letter::{DeadLetter, DeadLetterCause, Malformed},
-    envelope::Envelope,
-    error::{Error, format_error_chain, truncate_for_log},
+    error::{format_error_chain, truncate_for_log},
     handler::context::RunOutput,
-    monitoring::observe::{JobOutcome, Observation, Operation, Subject},
+    observe::{JobOutcome, Observation, Operation, Subject},
     worker::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         delivery::Execution,

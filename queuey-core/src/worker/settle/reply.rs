@@ -4,11 +4,12 @@ use serde_json::value::RawValue;
 use tracing::info;
 
 use crate::{
-    backend::{Reply, Settlement},
+    Envelope, Error, Result, Settlement,
+    backend::Reply,
     clock,
-    envelope::{Asker, Envelope},
-    error::{Error, Result, format_error_chain, truncate_for_log},
-    monitoring::observe::{Observation, QuestionOutcome},
+    envelope::Asker,
+    error::{format_error_chain, truncate_for_log},
+    observe::{Observation, QuestionOutcome},
     worker::{log::log, settle::context::DeliveryContext},
 };
 

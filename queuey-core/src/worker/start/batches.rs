@@ -8,7 +8,7 @@ use tokio::{
 };
 
 use crate::{
-    backend::Delivery,
+    Delivery,
     worker::{
         backlog::{
             batching::{BatchRole, Batching},

@@ -9,9 +9,8 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 use uuid::Uuid;
 
 use crate::{
-    backend::Backend,
-    fleet::permits::message::{KeyLimit, LEASE, Message, Reply, Request},
-    queue::rate::Rate,
+    Backend, Rate,
+    permits::message::{KeyLimit, LEASE, Message, Reply, Request},
     worker::{
         backlog::{queues::Entry, scheduler::Slot},
         delivery::Pending,

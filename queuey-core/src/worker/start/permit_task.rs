@@ -11,14 +11,13 @@ use tracing::debug;
 use uuid::Uuid;
 
 use crate::{
-    clock,
-    fleet::permits::{
+    QueueConfig, clock,
+    permits::{
         Incoming, Outgoing, PermitTransport, Subscription,
         leader::Leader,
         ledger::Now,
         message::{Message, Reply, encode},
     },
-    queue::QueueConfig,
     worker::subscription::Resubscribe,
 };
 

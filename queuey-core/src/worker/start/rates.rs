@@ -5,10 +5,10 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use crate::{
-    backend::Backend,
+    Backend,
     clock::deadline_after,
-    fleet::permits::message::{Decision, KeyLimit, Message, Reply},
-    monitoring::observe::Observation,
+    observe::Observation,
+    permits::message::{Decision, KeyLimit, Message, Reply},
     queue::rate::RateLimiter,
     worker::{
         backlog::{

@@ -1,10 +1,9 @@
 //! Settles the deliveries whose jobs are skipped.
 
 use crate::{
-    backend::{Delivery, SettleError, Settlement},
-    dead_letter::DeadLetterCause,
+    DeadLetterCause, Delivery, SettleError, Settlement,
     error::format_error_chain,
-    monitoring::observe::{JobOutcome, Operation, QuestionOutcome},
+    observe::{JobOutcome, Operation, QuestionOutcome},
     worker::{
         backlog::redelivery::redelivery_count,
         log::log,

@@ -9,10 +9,10 @@ use futures_util::future::OptionFuture;
 use tokio::time::Instant;
 
 use crate::{
-    backend::{Backend, Delivery},
+    Backend, Delivery,
+    cancel::log::transport::LEASE,
     clock,
-    fleet::cancel::log::transport::LEASE,
-    monitoring::observe::StallReason,
+    observe::StallReason,
     worker::{
         answer_times::{AnswerTimes, Question},
         backlog::{

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    backend::{Delivery, Settlement},
-    clock,
-    dead_letter::DeadLetterCause,
+    DeadLetterCause, Delivery, Settlement, clock,
     duration::format_short,
     worker::{
         log::log,

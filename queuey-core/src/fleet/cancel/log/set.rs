@@ -8,7 +8,7 @@ use super::{
     record::{Record, TAG_PREFIX, tag_key},
     transport::CANCEL_RETENTION,
 };
-use crate::{clock, envelope::Envelope};
+use crate::{Envelope, clock};
 
 /// Minimum time between two passes that remove expired cancellations.
 const PRUNE_INTERVAL_MS: u64 = 86_400_000;

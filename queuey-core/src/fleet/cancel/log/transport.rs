@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{BoxFuture, error::Result};
+use crate::{BoxFuture, Result};
 
 /// Time for which a cancellation is remembered: 400 days, which exceeds the longest delay on a broker.
 pub const CANCEL_RETENTION: Duration = Duration::from_secs(400 * 86_400);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::state::ControlState;
-use crate::queue::pause::Pause;
+use crate::Pause;
 
 /// One message of a control log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

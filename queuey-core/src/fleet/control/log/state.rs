@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::queue::pause::Pause;
+use crate::Pause;
 
 /// Last segment of a control log's name.
 const LOG_SUFFIX: &str = "control";

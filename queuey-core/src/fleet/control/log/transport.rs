@@ -5,7 +5,7 @@ use std::pin::Pin;
 use futures_util::Stream;
 
 use super::message::Message;
-use crate::{BoxFuture, error::Result};
+use crate::{BoxFuture, Result};
 
 /// A message read from a control log, with its reply address.
 #[derive(Debug, Clone, PartialEq)]

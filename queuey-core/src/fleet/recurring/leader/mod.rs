@@ -27,7 +27,7 @@ use super::{
     listing::Listing,
     subscription::Received,
 };
-use crate::envelope::Envelope;
+use crate::Envelope;
 
 mod schedule_state;
 

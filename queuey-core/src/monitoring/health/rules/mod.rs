@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use self::Severity::{Degraded, NotLive, NotReady};
 use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
-use crate::{duration::format_short, monitoring::observe::StallReason};
+use crate::{duration::format_short, observe::StallReason};
 
 /// Heartbeat age at which liveness fails. Even an idle main loop updates its heartbeat every few seconds.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
