@@ -5,11 +5,12 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{StreamExt, TryStreamExt};
 use lapin::{
     BasicProperties, Confirmation,
-    options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions, QueueDeclareOptions},
-    types::{AMQPValue, FieldTable, ShortString},
+    message::Delivery,
+    options::BasicAckOptions,
+    types::{AMQPValue, ShortString},
 };
 use queuey_core::{
     BoxFuture, Error, Result,
@@ -20,7 +21,7 @@ use tracing::debug;
 
 use crate::{
     amqp::{
-        channels::Channel,
+        channels::{Channel, DIRECT_REPLY_TO},
         connection::{ConnectionHandle, LiveConnection},
         message::{Message as Outgoing, short_name},
     },
@@ -37,12 +38,6 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for publishing a reply. The worker handles no other control messages in that time.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Consumer argument for the start position in a stream.
-const ARG_OFFSET: &str = "x-stream-offset";
-
-/// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
-const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// Publisher to a control log: the stream of control messages that every worker reads. It uses another
 /// connection than the reader, because a broker alarm blocks a connection that publishes, including its acks.
@@ -94,39 +89,16 @@ pub(crate) async fn join_control(
     prepare_control(&live, context, log).await?;
     let publisher =
         ControlPublisher { connection: connection.clone(), cached: Mutex::default(), log: short_name(log)? };
-    let channel = live.channel().await.map_err(|error| control_log_error(log, &error))?;
-    let consumer =
-        consume(&channel, publisher.log.clone()).await.map_err(|error| control_log_error(log, &error))?;
-    let ends = async move {
-        tokio::select! {
-            () = live.lost.cancelled() => {}
-            () = live.replaced.cancelled() => {}
-        }
-    };
+    let failed = |error| control_log_error(log, &error);
+    let channel = live.channel().await.map_err(failed)?;
+    let from = AMQPValue::LongString("first".into());
+    let consumer = channel.consume_stream(&publisher.log, PREFETCH, from).await.map_err(failed)?;
     let log = log.to_owned();
-    let entries = consumer
-        .then(move |received| {
-            let (channel, log) = (channel.clone(), log.clone());
-            async move {
-                let entry = async {
-                    let received = received?;
-                    // The ack only frees prefetch. The message stays in the stream.
-                    channel.basic_ack(received.delivery_tag, BasicAckOptions::default()).await?;
-                    let reply_to = received.properties.reply_to().as_ref().map(ToString::to_string);
-                    Ok::<_, lapin::Error>(Entry::new(Message::from_bytes(&received.data), reply_to))
-                };
-                entry
-                    .await
-                    .inspect_err(|error| {
-                        debug!(log, error = describe(error), "lost the subscription to the control log");
-                    })
-                    .ok()
-            }
-        })
-        .take_while(|entry| std::future::ready(entry.is_some()))
-        .filter_map(std::future::ready)
-        .take_until(ends.boxed());
-    Ok((Box::new(publisher), Box::pin(entries)))
+    let entries =
+        consumer.and_then(move |received| read_entry(channel.clone(), received)).inspect_err(move |error| {
+            debug!(log, error = describe(error), "lost the subscription to the control log");
+        });
+    Ok((Box::new(publisher), live.until_ended(entries)))
 }
 
 /// Returns `true` if the pause marker of `queue` exists.
@@ -138,9 +110,8 @@ pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Res
     let failed =
         |error| failure(format!("cannot check the pause marker of queue `{queue}`: {}", describe(&error)));
     let channel = connection.live().await?.channel().await.map_err(failed)?;
-    let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let marker = short_name(&pause_marker_name(queue))?;
-    match channel.queue_declare(marker, passive, FieldTable::default()).await {
+    match channel.declare_passive(marker).await {
         Ok(_) => {
             channel.close().await;
             Ok(true)
@@ -157,12 +128,11 @@ fn control_log_error(log: &str, error: &lapin::Error) -> Error {
     failure(format!("cannot access the control log `{log}`: {}", describe(error)))
 }
 
-/// Sets the prefetch and consumes the stream named `log` from its first message.
-async fn consume(channel: &Channel, log: ShortString) -> lapin::Result<lapin::Consumer> {
-    channel.basic_qos(PREFETCH, BasicQosOptions::default()).await?;
-    let mut from = FieldTable::default();
-    from.insert(ARG_OFFSET.into(), AMQPValue::LongString("first".into()));
-    channel.basic_consume(log, "".into(), BasicConsumeOptions::default(), from).await
+/// Acks and decodes a control message. The ack only frees prefetch; the message stays in the stream.
+async fn read_entry(channel: Channel, received: Delivery) -> lapin::Result<Entry> {
+    channel.basic_ack(received.delivery_tag, BasicAckOptions::default()).await?;
+    let reply_to = received.properties.reply_to().as_ref().map(ToString::to_string);
+    Ok(Entry::new(Message::from_bytes(&received.data), reply_to))
 }
 
 impl ControlPublisher {
@@ -227,18 +197,10 @@ impl Line for ControlPublisher {
         Box::pin(async move {
             // Each request needs its own channel, because a channel can have only one reply consumer.
             let publish_channel = self.open().await?;
-            let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
-            let answers = publish_channel
-                .channel
-                .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
-                .await
-                .map_err(|error| control_log_error(self.log.as_str(), &error))?;
-            self.publish(
-                &publish_channel,
-                message,
-                BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into()),
-            )
-            .await?;
+            let answers = publish_channel.channel.consume_replies().await;
+            let answers = answers.map_err(|error| control_log_error(self.log.as_str(), &error))?;
+            let properties = BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into());
+            self.publish(&publish_channel, message, properties).await?;
             let answers = answers.filter_map(move |answer| {
                 // Keep the channel open until the reply stream is dropped.
                 let _ = &publish_channel;

@@ -30,6 +30,11 @@ pub(crate) fn describe(error: &lapin::Error) -> String {
     }
 }
 
+/// Returns `true` if the broker closed the channel or the connection with this reply code.
+pub(crate) fn has_code(error: &lapin::Error, code: u16) -> bool {
+    Refusal::of(error).is_some_and(|refusal| refusal.code == code)
+}
+
 /// Reply code and text with which the broker closed a channel or a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {

@@ -9,7 +9,7 @@ use std::{future::ready, sync::Arc};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use lapin::{
     BasicProperties,
-    options::{BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions},
+    options::{BasicAckOptions, BasicPublishOptions},
     types::{FieldTable, ShortString},
 };
 use queuey_core::{
@@ -20,7 +20,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::{
     amqp::{
-        channels::Channel,
+        channels::{Channel, DIRECT_REPLY_TO},
         connection::{Dialler, LiveConnection},
         message::short_name,
     },
@@ -30,9 +30,6 @@ use crate::{
 
 /// Heartbeat interval. RabbitMQ closes a silent connection after three intervals.
 const HEARTBEAT_SECONDS: u16 = 2;
-
-/// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
-const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// Delivery mode of a persistent message.
 const PERSISTENT: u8 = 2;
@@ -79,15 +76,11 @@ async fn connect(dialler: &Dialler, closed: CancellationToken) -> Result<Arc<Liv
 impl Subscriber {
     /// Consumes the replies and the permit queue. The stream ends with the consumer of the permit queue.
     async fn consume(&self) -> lapin::Result<BoxStream<'static, Incoming>> {
-        let consume = |queue, no_ack| {
-            let options = BasicConsumeOptions { no_ack, ..BasicConsumeOptions::default() };
-            self.channel.basic_consume(queue, "".into(), options, FieldTable::default())
-        };
-        let replies = consume(DIRECT_REPLY_TO.into(), true).await?;
+        let replies = self.channel.consume_replies().await?;
         let replies = replies.map(|reply| Some(Incoming::Reply(reply.ok()?.data)));
         // Without an explicit prefetch, quorum queues apply their own limit.
-        self.channel.basic_qos(u16::MAX, BasicQosOptions::default()).await?;
-        let deliveries = consume(self.queue.clone(), false).await?.map(|delivery| {
+        let consumer = self.channel.consume(self.queue.as_str(), "", u16::MAX, FieldTable::default()).await?;
+        let deliveries = consumer.map(|delivery| {
             let delivery = delivery.ok()?;
             let reply_to =
                 delivery.properties.reply_to().as_ref().map(ToString::to_string).unwrap_or_default();
@@ -109,11 +102,8 @@ impl PermitLink for Subscriber {
                 Outgoing::Record(body) => (self.queue.clone(), plain.with_delivery_mode(PERSISTENT), body),
                 Outgoing::Reply(to, body) => (short_name(&to)?, plain, body),
                 Outgoing::Ack(tag) => {
-                    return self
-                        .channel
-                        .basic_ack(tag, BasicAckOptions::default())
-                        .await
-                        .map_err(|error| lost(&error));
+                    let acked = self.channel.basic_ack(tag, BasicAckOptions::default()).await;
+                    return acked.map_err(|error| lost(&error));
                 }
             };
             let options = BasicPublishOptions::default();

@@ -11,27 +11,20 @@ use std::{
 };
 
 use futures_util::StreamExt;
-use lapin::{
-    BasicProperties, Consumer,
-    options::{BasicConsumeOptions, QueueDeclareOptions},
-    types::{FieldTable, ShortString},
-};
+use lapin::{BasicProperties, Consumer, types::ShortString};
 use queuey_core::{Error, Result, backend::Inbox};
 use tokio::{runtime::Handle, sync::Mutex, time::timeout};
 use uuid::Uuid;
 
 use crate::{
     amqp::{
-        channels::Channel,
+        channels::{Channel, DIRECT_REPLY_TO},
         connection::{ConnectionHandle, LiveConnection},
         message::{Message, job_id},
         publisher::Publisher,
     },
-    error::{NOT_FOUND, Refusal, failure},
+    error::{NOT_FOUND, Refusal, failure, has_code},
 };
-
-/// RabbitMQ's pseudo-queue for replies. Each reply address begins with this name.
-const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// Pause before the next try after opening an inbox has failed with its connection.
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
@@ -111,8 +104,7 @@ impl Replies {
         if !address.starts_with(DIRECT_REPLY_TO) {
             return Err(failure(format!("the reply address does not begin with `{DIRECT_REPLY_TO}`")));
         }
-        let properties = BasicProperties::default().with_message_id(job_id.to_string().into());
-        let message = Message::raw(address, properties, body)?;
+        let message = Message::with_id(address, job_id, body)?;
         let is_gone = timeout(PRESENCE_CHECK_TIMEOUT, self.is_gone(&message.key)).await == Ok(true);
         // The reply is published in any case, because the check also fails during a network partition.
         match self.publisher.publish(message).await {
@@ -133,25 +125,16 @@ impl Replies {
             _ => {}
         }
         presence.checked.insert(address.clone(), Some(Instant::now()));
-        let Some(channel) = self.usable_channel(presence.channel.take()).await else { return false };
-        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-        let declared = channel.queue_declare(address.clone(), passive, FieldTable::default()).await;
+        let last = presence.channel.take();
+        let Ok(live) = self.connection.ready().await else { return false };
+        let Ok(channel) = live.reuse_channel(last).await else { return false };
+        let declared = channel.declare_passive(address.clone()).await;
         presence.channel = Some(channel);
-        let is_gone =
-            declared.is_err_and(|error| Refusal::of(&error).is_some_and(|why| why.code == NOT_FOUND));
+        let is_gone = declared.is_err_and(|error| has_code(&error, NOT_FOUND));
         if is_gone {
             presence.checked.insert(address.clone(), None);
         }
         is_gone
-    }
-
-    /// Returns `last` if it is open, otherwise a new channel. `None` if the connection is broken.
-    async fn usable_channel(&self, last: Option<Channel>) -> Option<Channel> {
-        let live = self.connection.ready().await.ok()?;
-        match last.filter(|channel| channel.status().connected()) {
-            Some(channel) => Some(channel),
-            None => live.channel().await.ok(),
-        }
     }
 }
 
@@ -222,9 +205,7 @@ async fn subscribe(
     probe: &Message,
 ) -> lapin::Result<(Channel, Consumer, Option<ShortString>)> {
     let channel = live.confirm_channel().await?;
-    let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
-    let consumer =
-        channel.basic_consume(DIRECT_REPLY_TO.into(), "".into(), options, FieldTable::default()).await?;
+    let consumer = channel.consume_replies().await?;
     let returned = channel.publish(probe, true).await?.take_message();
     let address = returned.and_then(|message| message.properties.reply_to().clone());
     Ok((channel, consumer, address.filter(|address| address.as_str() != DIRECT_REPLY_TO)))

@@ -18,14 +18,22 @@ use std::{
 
 use futures_util::future::join_all;
 use lapin::{
-    BasicProperties, Confirmation, Connection, ErrorKind,
-    options::{BasicPublishOptions, BasicQosOptions},
+    BasicProperties, Confirmation, Connection, Consumer, ErrorKind, Queue,
+    options::{BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, QueueDeclareOptions},
+    types::{AMQPValue, FieldTable, ShortString},
 };
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::OnceCell};
 use tokio_util::sync::CancellationToken;
 
 use super::message::Message;
+
+/// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request, and each
+/// reply address begins with this name.
+pub(crate) const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
+
+/// Consumer argument for the start position in a stream, and header with the position of a message.
+pub(crate) const STREAM_OFFSET: &str = "x-stream-offset";
 
 /// Minimum number of channels reserved for use while a connection is being replaced. The reserve never
 /// exceeds half of the broker's limit.
@@ -172,6 +180,43 @@ impl Channel {
         if let Ok(reply) = Message::raw(reply_to, BasicProperties::default(), body) {
             let _ = self.publish(&reply, false).await;
         }
+    }
+
+    /// Sets the prefetch and starts a consumer whose deliveries need an ack. The broker chooses the tag if
+    /// `tag` is empty.
+    pub(crate) async fn consume(
+        &self,
+        queue: &str,
+        tag: &str,
+        prefetch: u16,
+        arguments: FieldTable,
+    ) -> lapin::Result<Consumer> {
+        self.basic_qos(prefetch, BasicQosOptions::default()).await?;
+        self.basic_consume(queue.into(), tag.into(), BasicConsumeOptions::default(), arguments).await
+    }
+
+    /// Sets the prefetch and consumes a stream from `offset`.
+    pub(crate) async fn consume_stream(
+        &self,
+        stream: &ShortString,
+        prefetch: u16,
+        offset: AMQPValue,
+    ) -> lapin::Result<Consumer> {
+        let mut arguments = FieldTable::default();
+        arguments.insert(STREAM_OFFSET.into(), offset);
+        self.consume(stream.as_str(), "", prefetch, arguments).await
+    }
+
+    /// Consumes the replies to this channel's requests. A channel can have only one such consumer.
+    pub(crate) async fn consume_replies(&self) -> lapin::Result<Consumer> {
+        let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
+        self.basic_consume(DIRECT_REPLY_TO.into(), "".into(), options, FieldTable::default()).await
+    }
+
+    /// Returns the counts of a queue without creating the queue. A refusal closes the channel.
+    pub(crate) async fn declare_passive(&self, queue: ShortString) -> lapin::Result<Queue> {
+        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
+        self.queue_declare(queue, passive, FieldTable::default()).await
     }
 
     /// Closes the channel for all clones.

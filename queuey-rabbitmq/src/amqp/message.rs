@@ -44,6 +44,12 @@ impl Message {
         })
     }
 
+    /// Creates a message whose only property is `id`, by which the publisher matches a returned message.
+    /// Fails as [`Self::raw`] does.
+    pub(crate) fn with_id(queue: &str, id: Uuid, body: Vec<u8>) -> Result<Self> {
+        Self::raw(queue, BasicProperties::default().with_message_id(id.to_string().into()), body)
+    }
+
     pub(crate) fn properties(&self) -> BasicProperties {
         (self.build_properties)()
     }

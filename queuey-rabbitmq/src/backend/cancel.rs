@@ -8,10 +8,10 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::Peekable};
 use lapin::{
-    BasicProperties, Consumer,
+    Consumer,
     message::Delivery,
-    options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions},
-    types::{AMQPValue, FieldTable},
+    options::{BasicAckOptions, BasicQosOptions},
+    types::AMQPValue,
 };
 use queuey_core::{
     BoxFuture, Error, Result,
@@ -23,7 +23,7 @@ use uuid::Uuid;
 use super::RabbitMqBackend;
 use crate::{
     amqp::{
-        channels::Channel,
+        channels::{Channel, STREAM_OFFSET},
         connection::{LiveConnection, not_connected},
         message::{Message, short_name},
     },
@@ -36,9 +36,6 @@ const PREFETCH: u16 = 128;
 
 /// Time limit of one read, after which the subscription counts as lost.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Consumer argument for the start position, and header with the position of a message.
-const STREAM_OFFSET: &str = "x-stream-offset";
 
 /// Access to the streams. Only appends use the publish connection, which an alarm blocks.
 struct Streams(RabbitMqBackend);
@@ -78,8 +75,7 @@ impl CancelStreams for Streams {
     fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.0.0.ensure_open()?;
-            let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
-            let message = Message::raw(stream, properties, body)?;
+            let message = Message::with_id(stream, Uuid::now_v7(), body)?;
             self.0.0.services.publisher.publish(message).await.map_err(|error| match error {
                 Error::Unroutable { queue, .. } => Error::NoQueue(queue),
                 Error::Unconfirmed { .. } => Error::backend(format!(
@@ -94,12 +90,9 @@ impl CancelStreams for Streams {
         Box::pin(self.0.with_timeout(async move {
             let (live, failed) = (self.live().await?, |error| stream_error(stream, &error));
             let channel = live.channel().await.map_err(failed)?;
-            channel.basic_qos(PREFETCH, BasicQosOptions::default()).await.map_err(failed)?;
-            let mut from = FieldTable::default();
-            from.insert(STREAM_OFFSET.into(), AMQPValue::LongLongInt(offset.try_into().unwrap_or(0)));
-            let consuming =
-                channel.basic_consume(short_name(stream)?, "".into(), BasicConsumeOptions::default(), from);
-            let consumer = consuming.await.map_err(failed)?.peekable();
+            let from = AMQPValue::LongLongInt(offset.try_into().unwrap_or(0));
+            let consuming = channel.consume_stream(&short_name(stream)?, PREFETCH, from).await;
+            let consumer = consuming.map_err(failed)?.peekable();
             Ok(Box::new(Reader { stream: stream.to_owned(), consumer, channel, live })
                 as Box<dyn StreamReader>)
         }))
@@ -112,7 +105,7 @@ impl StreamReader for Reader {
             let consumer = Pin::new(&mut self.consumer);
             tokio::select! {
                 _ = consumer.peek() => {}
-                () = ended(&self.live) => {}
+                () = self.live.ended() => {}
             }
         })
     }
@@ -122,7 +115,7 @@ impl StreamReader for Reader {
             let live = self.live.clone();
             let read = tokio::select! {
                 biased;
-                () = ended(&live) => None,
+                () = live.ended() => None,
                 read = timeout(READ_TIMEOUT, self.round_trip(messages)) => read.ok(),
             };
             read.ok_or(Error::NotConnected)?.map_err(|error| stream_error(&self.stream, &error))
@@ -144,13 +137,6 @@ impl Reader {
             self.channel.basic_ack(tag, BasicAckOptions { multiple: true }).await?;
         }
         Ok(messages.len() - before < usize::from(PREFETCH))
-    }
-}
-
-async fn ended(live: &LiveConnection) {
-    tokio::select! {
-        () = live.lost.cancelled() => {}
-        () = live.replaced.cancelled() => {}
     }
 }
 

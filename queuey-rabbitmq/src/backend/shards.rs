@@ -1,6 +1,5 @@
 //! Implementation of [`ShardTransport`], for ordered queues.
 
-use lapin::BasicProperties;
 use queuey_core::{
     BoxFuture, QueueConfig, Result,
     backend::{ShardConsumer, ShardTransport, shard_state_name},
@@ -30,8 +29,7 @@ impl ShardTransport for RabbitMqBackend {
 
     fn save_shard_state<'a>(&'a self, shard: &'a str, state: Vec<u8>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
-            let message = Message::raw(&shard_state_name(shard), properties, state)?;
+            let message = Message::with_id(&shard_state_name(shard), Uuid::now_v7(), state)?;
             self.0.services.publisher.publish_until(message, self.0.services.republish_timeout()).await
         })
     }

@@ -40,7 +40,7 @@ use crate::{
         connection::{Dialler, LiveConnection},
         message::short_name,
     },
-    error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure},
+    error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure, has_code},
     message::ReceivedHeaders,
     topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
@@ -133,9 +133,7 @@ impl QueueBrowser {
             Ok((channel, window))
         };
         let mut opened = open(&arguments).await;
-        if let Err(error) = &opened
-            && Refusal::of(error).is_some_and(|refusal| refusal.code == PRECONDITION_FAILED)
-        {
+        if opened.as_ref().is_err_and(|error| has_code(error, PRECONDITION_FAILED)) {
             // Classic queues of RabbitMQ 4.3 refuse the consumer timeout argument.
             arguments = FieldTable::default();
             opened = open(&arguments).await;

@@ -5,10 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use lapin::{
-    options::QueueDeclareOptions,
-    types::{FieldTable, ShortString},
-};
+use lapin::types::ShortString;
 use queuey_core::{Error, Result, operate::Level};
 
 use crate::{
@@ -25,7 +22,6 @@ const MAX_POLLS: u32 = 100;
 
 /// Counts the ready messages and the consumers of `queue`. Asks again if a count of zero arrives late.
 pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<Level> {
-    let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     let poll = async {
         let begun = Instant::now();
         let channel = live.channel().await?;
@@ -33,7 +29,7 @@ pub(crate) async fn level(live: &Arc<LiveConnection>, queue: &ShortString) -> Re
         let mut polls = 0;
         let found = loop {
             let asked = Instant::now();
-            let found = channel.queue_declare(queue.clone(), passive, FieldTable::default()).await?;
+            let found = channel.declare_passive(queue.clone()).await?;
             polls += 1;
             if found.message_count() > 0 || asked.elapsed() < trusted_latency || polls == MAX_POLLS {
                 break found;

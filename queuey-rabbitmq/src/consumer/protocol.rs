@@ -4,7 +4,7 @@ use std::io;
 
 use futures_util::StreamExt;
 use lapin::{
-    options::{BasicCancelOptions, BasicConsumeOptions, BasicQosOptions},
+    options::BasicCancelOptions,
     types::{FieldTable, ShortString},
 };
 use tokio_util::sync::CancellationToken;
@@ -14,11 +14,10 @@ use crate::{
     amqp::{
         acks::{AckSender, ChannelSignals},
         channels::Channel,
-        connection::LiveConnection,
     },
     amqp1::{LinkReceiver, OpenError, attach},
     delivery::{Acks, ConsumeTarget, SettleServices},
-    error::{PRECONDITION_FAILED, Refusal, describe},
+    error::{PRECONDITION_FAILED, describe, has_code},
     message::Received,
     topology::{DeclareError, job_consumer_arguments},
 };
@@ -111,32 +110,20 @@ async fn start_on_channel(
 ) -> lapin::Result<Started> {
     let arguments = job_consumer_arguments(&target.config);
     let is_plain = arguments.inner().is_empty();
-    let (channel, consumer) = match subscribe(&signals.live, target, tag, arguments).await {
+    let subscribe = async |arguments| {
+        let channel = signals.live.channel().await?;
+        let consumer =
+            channel.consume(target.queue(), tag.as_str(), target.config.prefetch, arguments).await?;
+        Ok((channel, consumer))
+    };
+    let (channel, consumer) = match subscribe(arguments).await {
         // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ 4.3
         // refuses the timeout on classic queues.
-        Err(error) if !is_plain && has_failed_precondition(&error) => {
-            subscribe(&signals.live, target, tag, FieldTable::default()).await
+        Err(error) if !is_plain && has_code(&error, PRECONDITION_FAILED) => {
+            subscribe(FieldTable::default()).await
         }
         subscribed => subscribed,
     }?;
     let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
     Ok((Consumer::Channel(channel, consumer), Acks::Channel(acks), ended))
-}
-
-/// Starts to consume the queue on a new channel.
-async fn subscribe(
-    live: &LiveConnection,
-    target: &ConsumeTarget,
-    tag: &ShortString,
-    arguments: FieldTable,
-) -> lapin::Result<(Channel, lapin::Consumer)> {
-    let channel = live.channel().await?;
-    channel.basic_qos(target.config.prefetch, BasicQosOptions::default()).await?;
-    let (queue, options) = (ShortString::from(target.queue()), BasicConsumeOptions::default());
-    let consumer = channel.basic_consume(queue, tag.clone(), options, arguments).await?;
-    Ok((channel, consumer))
-}
-
-fn has_failed_precondition(error: &lapin::Error) -> bool {
-    Refusal::of(error).is_some_and(|refusal| refusal.code == PRECONDITION_FAILED)
 }

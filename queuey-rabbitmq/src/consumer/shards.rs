@@ -18,8 +18,8 @@ use futures_util::{
     stream::{self, BoxStream, SelectAll},
 };
 use lapin::{
-    options::{BasicConsumeOptions, BasicGetOptions, BasicNackOptions, BasicQosOptions, QueueDeclareOptions},
-    types::{FieldTable, ShortString},
+    options::{BasicGetOptions, BasicNackOptions},
+    types::ShortString,
 };
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
@@ -103,11 +103,9 @@ impl ShardSubscription {
         let (channel, lost) = (self.live.channel().await?, self.live.lost.child_token());
         let acks = Acks::Shard(channel.clone(), self.live.clone());
         let source = DeliverySource::new(self.services.clone(), &self.target, acks, &self.live, lost.clone());
-        channel.basic_qos(self.target.config.prefetch, BasicQosOptions::default()).await?;
-        let arguments = job_consumer_arguments(&self.target.config);
-        let mut consumer = channel
-            .basic_consume(name.clone(), name.clone(), BasicConsumeOptions::default(), arguments)
-            .await?;
+        let (prefetch, arguments) =
+            (self.target.config.prefetch, job_consumer_arguments(&self.target.config));
+        let mut consumer = channel.consume(name.as_str(), name.as_str(), prefetch, arguments).await?;
         // This stream outlives the channel, because lapin cancels a consumer that is dropped.
         let events = stream::poll_fn(move |cx| {
             Poll::Ready(Some(match ready!(consumer.poll_next_unpin(cx)) {
@@ -124,17 +122,9 @@ impl ShardSubscription {
         self.events.push(stream::once(event).boxed());
     }
 
-    /// Takes the idle query channel, or opens one. The caller returns the channel after a successful query.
-    async fn take_query_channel(&mut self) -> lapin::Result<Channel> {
-        match self.query_channel.take().filter(|channel| channel.status().connected()) {
-            Some(channel) => Ok(channel),
-            None => self.live.channel().await,
-        }
-    }
-
     /// Reads the only message of a state queue, and leaves the message there.
     async fn read_state(&mut self, queue: &str) -> lapin::Result<Vec<u8>> {
-        let channel = self.take_query_channel().await?;
+        let channel = self.live.reuse_channel(self.query_channel.take()).await?;
         let message = channel.basic_get(queue.into(), BasicGetOptions::default()).await?;
         if let Some(message) = &message {
             channel
@@ -146,9 +136,8 @@ impl ShardSubscription {
     }
 
     async fn count_consumers(&mut self) -> lapin::Result<usize> {
-        let (name, channel) = (ShortString::from(self.target.queue()), self.take_query_channel().await?);
-        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-        let queue = channel.queue_declare(name, passive, FieldTable::default()).await?;
+        let channel = self.live.reuse_channel(self.query_channel.take()).await?;
+        let queue = channel.declare_passive(self.target.queue().into()).await?;
         self.query_channel = Some(channel);
         Ok(queue.consumer_count() as usize)
     }

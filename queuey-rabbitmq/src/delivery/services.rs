@@ -7,7 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use lapin::BasicProperties;
 use parking_lot::Mutex;
 use queuey_core::{Error, QueueConfig, Result};
 use tracing::warn;
@@ -123,9 +122,7 @@ impl SettleServices {
         if last_alarm_probe.is_some_and(|at| at.elapsed() < MIN_PROBE_INTERVAL) {
             return;
         }
-        // The publisher needs an id to match the returned message.
-        let properties = BasicProperties::default().with_message_id(Uuid::now_v7().to_string().into());
-        if let Ok(probe) = Message::raw(NONEXISTENT_QUEUE, properties, Vec::new()) {
+        if let Ok(probe) = Message::with_id(NONEXISTENT_QUEUE, Uuid::now_v7(), Vec::new()) {
             // Without an alarm, the broker returns the probe as unroutable.
             let _ = self.publisher.publish_until(probe, self.republish_timeout()).await;
         }

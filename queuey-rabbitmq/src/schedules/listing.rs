@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use lapin::{
-    options::{BasicConsumeOptions, QueueDeclareOptions},
+    options::BasicConsumeOptions,
     types::{FieldTable, ShortString},
 };
 use queuey_core::{
@@ -14,7 +14,11 @@ use queuey_core::{
 
 use super::notice;
 use crate::{
-    amqp::{channels::Channel, connection::ConnectionHandle, message::short_name},
+    amqp::{
+        channels::{Channel, DIRECT_REPLY_TO},
+        connection::ConnectionHandle,
+        message::short_name,
+    },
     error::{Refusal, describe, failure},
     topology::schedule_queue_name,
 };
@@ -24,9 +28,6 @@ const LEADER_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time without a message after which the schedule queue counts as fully read.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request.
-const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// Lists the schedules of a queue. The listing is empty if the schedule queue doesn't exist.
 ///
@@ -39,8 +40,7 @@ pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Res
     let failed =
         |error| failure(format!("cannot list the schedules of queue `{queue}`: {}", describe(&error)));
     let channel = live.channel().await.map_err(failed)?;
-    let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-    match channel.queue_declare(schedules.clone(), passive, FieldTable::default()).await {
+    match channel.declare_passive(schedules.clone()).await {
         Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_missing()) => {
             return Ok(Listing::default());
         }
@@ -56,10 +56,7 @@ pub(crate) async fn schedules(connection: &ConnectionHandle, queue: &str) -> Res
 
 /// Requests the listing from the leader. `None` if no valid reply arrives in time.
 async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result<Option<Listing>> {
-    let unacknowledged = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
-    let mut answers = channel
-        .basic_consume(DIRECT_REPLY_TO.into(), "".into(), unacknowledged, FieldTable::default())
-        .await?;
+    let mut answers = channel.consume_replies().await?;
     let question = Notice::Question { reply_to: DIRECT_REPLY_TO.to_owned() };
     let Ok(question) = notice::message(&question, schedules.as_str()) else { return Ok(None) };
     // Expire the request, because a later reply would be useless.

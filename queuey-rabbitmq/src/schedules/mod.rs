@@ -12,12 +12,8 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, StreamExt};
-use lapin::{
-    Confirmation,
-    options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions, QueueDeclareOptions},
-    types::{FieldTable, ShortString},
-};
+use futures_util::TryStreamExt;
+use lapin::{Confirmation, options::BasicAckOptions, types::ShortString};
 use queuey_core::{
     BoxFuture, Envelope, Error, QueueConfig, Result,
     recurring::{Firing, Listing, Notice, Seat, Seated, Told},
@@ -90,37 +86,26 @@ pub(crate) async fn take_seat(
     };
     let consumer = subscription.consume(config).await.map_err(failed)?;
     let (live, queue) = (subscription.live.clone(), config.name.clone());
-    let ends = async move {
-        tokio::select! {
-            () = live.lost.cancelled() => {}
-            () = live.replaced.cancelled() => {}
-        }
-    };
     let notices = consumer
-        .map(move |received| match received {
-            Ok(received) => Some((received.delivery_tag, notice::read(&received.properties, &received.data))),
-            Err(error) => {
-                debug!(queue, error = describe(&error), "lost the subscription to the schedule queue");
-                None
-            }
-        })
-        .take_while(|received| std::future::ready(received.is_some()))
-        .filter_map(std::future::ready)
-        .take_until(ends.boxed());
-    Ok((Box::new(subscription), Box::pin(notices)))
+        .map_ok(|received| (received.delivery_tag, notice::read(&received.properties, &received.data)))
+        .inspect_err(move |error| {
+            debug!(queue, error = describe(error), "lost the subscription to the schedule queue");
+        });
+    Ok((Box::new(subscription), live.until_ended(notices)))
 }
 
 impl ScheduleSubscription {
     /// Sets the maximum prefetch and subscribes to the schedule queue.
     async fn consume(&self, config: &QueueConfig) -> lapin::Result<lapin::Consumer> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
+        let tag = format!("queuey.schedules.{}", NEXT.fetch_add(1, Relaxed));
         // Without an explicit prefetch, quorum queues apply their own limit.
-        self.channel.basic_qos(u16::MAX, BasicQosOptions::default()).await?;
-        let queue = ShortString::from(self.schedules.as_str());
-        let tag = ShortString::from(format!("queuey.schedules.{}", NEXT.fetch_add(1, Relaxed)));
-        self.channel
-            .basic_consume(queue, tag, BasicConsumeOptions::default(), schedule_consumer_arguments(config))
-            .await
+        self.channel.consume(&self.schedules, &tag, u16::MAX, schedule_consumer_arguments(config)).await
+    }
+
+    /// Publishes the message of a scheduled job, unless the work queue is missing.
+    async fn publish_job(&self, job: &Envelope, message: Result<Message>) -> Told {
+        self.publish(self.check_queue_exists(job).await.and(message)).await
     }
 
     /// Publishes a message and waits for the confirm. There is no timeout, because a blocked broker still
@@ -144,13 +129,8 @@ impl ScheduleSubscription {
     async fn check_queue_exists(&self, job: &Envelope) -> Result<()> {
         let mut check_channel = self.check_channel.lock().await;
         let lost = |error| failure(describe(&error));
-        let channel = match check_channel.take().filter(|channel| channel.status().connected()) {
-            Some(channel) => channel,
-            None => self.live.channel().await.map_err(lost)?,
-        };
-        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-        let found = channel.queue_declare(self.queue.clone(), passive, FieldTable::default()).await;
-        match found {
+        let channel = self.live.reuse_channel(check_channel.take()).await.map_err(lost)?;
+        match channel.declare_passive(self.queue.clone()).await {
             Ok(_) => {
                 *check_channel = Some(channel);
                 Ok(())
@@ -172,12 +152,7 @@ impl Seat for ScheduleSubscription {
     }
 
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told> {
-        Box::pin(async move {
-            match self.check_queue_exists(job).await {
-                Ok(()) => self.publish(notice::fired(job, firing, &self.schedules)).await,
-                Err(error) => Told::Refused(error),
-            }
-        })
+        Box::pin(self.publish_job(job, notice::fired(job, firing, &self.schedules)))
     }
 
     fn tell<'a>(&'a self, notice: &'a Notice) -> BoxFuture<'a, Told> {
@@ -185,12 +160,7 @@ impl Seat for ScheduleSubscription {
     }
 
     fn repeat<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, Told> {
-        Box::pin(async move {
-            match self.check_queue_exists(job).await {
-                Ok(()) => self.publish(Message::job(job, &job.queue, true)).await,
-                Err(error) => Told::Refused(error),
-            }
-        })
+        Box::pin(self.publish_job(job, Message::job(job, &job.queue, true)))
     }
 
     fn answer<'a>(&'a self, reply_to: &'a str, listing: &'a Listing) -> BoxFuture<'a, ()> {

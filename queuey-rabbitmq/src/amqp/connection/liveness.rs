@@ -72,12 +72,7 @@ impl ConnectionHandle {
 /// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or
 /// its channel is then closed.
 async fn probe(live: &LiveConnection, channel: &mut Option<Channel>) {
-    let usable = channel.take().filter(|channel| channel.status().connected());
-    let opened = match usable {
-        Some(usable) => Ok(usable),
-        None => live.channel().await,
-    };
-    if let Ok(opened) = opened
+    if let Ok(opened) = live.reuse_channel(channel.take()).await
         && opened.basic_qos(0, BasicQosOptions::default()).await.is_ok()
     {
         *channel = Some(opened);

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
+use futures_util::{Stream, StreamExt, stream::BoxStream};
 use lapin::options::ConfirmSelectOptions;
 use queuey_core::{BoxFuture, Error, Reconnecting, Result, observe::ConnectionState};
 use tokio::sync::watch;
@@ -142,11 +143,36 @@ impl LiveConnection {
         }
     }
 
+    /// Returns `last` if that channel is still open. Otherwise opens a channel.
+    pub(crate) async fn reuse_channel(&self, last: Option<Channel>) -> lapin::Result<Channel> {
+        match last.filter(|channel| channel.status().connected()) {
+            Some(channel) => Ok(channel),
+            None => self.channel().await,
+        }
+    }
+
     /// Opens a channel with publisher confirms.
     pub(crate) async fn confirm_channel(&self) -> lapin::Result<Channel> {
         let channel = self.channel().await?;
         channel.confirm_select(ConfirmSelectOptions::default()).await?;
         Ok(channel)
+    }
+
+    /// Waits until the connection is lost or replaced.
+    pub(crate) async fn ended(&self) {
+        tokio::select! {
+            () = self.lost.cancelled() => {}
+            () = self.replaced.cancelled() => {}
+        }
+    }
+
+    /// Yields `items` until their first error, or until the connection is lost or replaced.
+    pub(crate) fn until_ended<T: Send + 'static>(
+        self: Arc<Self>,
+        items: impl Stream<Item = lapin::Result<T>> + Send + 'static,
+    ) -> BoxStream<'static, T> {
+        let items = items.scan((), |(), item| std::future::ready(item.ok()));
+        items.take_until(async move { self.ended().await }).boxed()
     }
 
     pub(crate) fn is_connected(&self) -> bool {
