@@ -27,7 +27,7 @@ use crate::{
     },
     context::BackendContext,
     error::{Refusal, describe, failure},
-    topology::{DeclareError, pause_marker_name},
+    topology::{control_log_spec, pause_marker_name},
 };
 
 /// Maximum number of unacked control messages per reader.
@@ -64,13 +64,9 @@ pub(crate) async fn prepare_control(
     context: &BackendContext,
     log: &str,
 ) -> Result<()> {
-    match context.topology.declare_control(&live.channels, log).await {
-        Ok(()) => Ok(()),
-        Err(DeclareError::Refused { error, .. }) => Err(error),
-        Err(DeclareError::Lost(error)) => {
-            Err(Error::Unavailable { queue: log.to_owned(), why: describe(&error) })
-        }
-    }
+    let lost = |error| Error::Unavailable { queue: log.to_owned(), why: describe(&error) };
+    let declared = context.topology.declare_stream(&live.channels, &control_log_spec(log)?).await;
+    declared.map_err(|error| error.into_error(lost))
 }
 
 /// Subscribes to a control log, and returns its publisher and its entries. The publisher uses `connection`.

@@ -28,7 +28,7 @@ use crate::{
         message::{Message, short_name},
     },
     error::{Refusal, describe},
-    topology::DeclareError,
+    topology::cancel_stream_spec,
 };
 
 /// Maximum number of unacked messages per reader. A message has up to 100 kB.
@@ -64,11 +64,9 @@ impl CancelStreams for Streams {
     fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.0.with_timeout(async move {
             let live = self.live().await?;
-            let declared = self.0.0.context.topology.declare_cancel_stream(&live.channels, stream).await;
-            declared.map_err(|error| match error {
-                DeclareError::Refused { error, .. } => error,
-                DeclareError::Lost(error) => stream_error(stream, &error),
-            })
+            let spec = cancel_stream_spec(stream)?;
+            let declared = self.0.0.context.topology.declare_stream(&live.channels, &spec).await;
+            declared.map_err(|error| error.into_error(|lost| stream_error(stream, &lost)))
         }))
     }
 

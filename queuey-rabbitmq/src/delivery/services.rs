@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::recently_settled::RecentlySettled;
 use crate::{
     amqp::{
-        connection::{ConnectionHandle, Dialler, LiveConnection},
+        connection::{ConnectionHandle, Dialler},
         message::Message,
         publisher::Publisher,
     },
@@ -170,16 +170,12 @@ impl SettleServices {
     pub(super) async fn recreate_dead_queue(&self, queue: &str) {
         let making = async {
             let Ok(live) = self.connection.ready().await else { return };
-            self.declare_dead(&live, queue).await;
+            if let Err(error) = self.context.topology.declare_dead(&live.channels, queue).await {
+                warn!(queue, error = error.why(), "the dead-letter queue is missing, and can't be declared");
+            }
         };
         if tokio::time::timeout(self.context.options.publish_timeout, making).await.is_err() {
             warn!(queue, "the dead-letter queue is missing, and the broker does not answer its declare");
-        }
-    }
-
-    async fn declare_dead(&self, live: &LiveConnection, queue: &str) {
-        if let Err(error) = self.context.topology.declare_dead(&live.channels, queue).await {
-            warn!(queue, error = error.why(), "the dead-letter queue is missing, and can't be declared");
         }
     }
 }

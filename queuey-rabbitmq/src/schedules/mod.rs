@@ -34,7 +34,7 @@ use crate::{
     },
     context::BackendContext,
     error::{Refusal, describe, failure},
-    topology::{DeclareError, schedule_consumer_arguments, schedule_queue_name},
+    topology::{schedule_consumer_arguments, schedule_queue_name},
 };
 
 /// Timeout for closing the channel.
@@ -71,11 +71,8 @@ pub(crate) async fn take_seat(
         failure(format!("cannot subscribe to the schedules of queue `{}`: {}", config.name, describe(&error)))
     };
     // The schedule queue may have been deleted since startup.
-    match context.topology.declare_schedules(&live.channels, config).await {
-        Err(DeclareError::Refused { error, .. }) => return Err(error),
-        Err(DeclareError::Lost(error)) => return Err(failed(error)),
-        Ok(()) => {}
-    }
+    let declared = context.topology.declare_schedules(&live.channels, config).await;
+    declared.map_err(|error| error.into_error(failed))?;
     let subscription = ScheduleSubscription {
         channel: live.confirm_channel().await.map_err(failed)?,
         check_channel: Mutex::default(),

@@ -7,7 +7,7 @@ use lapin::{
     types::{AMQPValue, FieldTable, ShortString},
 };
 use queuey_core::{
-    QueueConfig, QueueKind, Result, backend::shard_state_name, operate::Difference,
+    QueueConfig, QueueKind, Result, backend::shard_state_name, cancel::CANCEL_RETENTION, operate::Difference,
     permits::PERMIT_QUEUE_SUFFIX,
 };
 
@@ -85,11 +85,14 @@ const DEAD_LETTERS_ON_ONE_NODE: &str =
 
 impl QueueSpec {
     fn new(name: &str, durable: bool, kind: QueueKind) -> Result<Self> {
+        Self::of_type(name, durable, if kind == QueueKind::Quorum { "quorum" } else { "classic" })
+    }
+
+    fn of_type(name: &str, durable: bool, queue_type: &str) -> Result<Self> {
         let name = short_name(name)?;
-        let kind = if kind == QueueKind::Quorum { "quorum" } else { "classic" };
         let (fallback, drawback, dead_queue) = (None, None, None);
         Ok(QueueSpec { name, durable, arguments: FieldTable::default(), fallback, drawback, dead_queue }
-            .with(ARG_QUEUE_TYPE, text(kind)))
+            .with(ARG_QUEUE_TYPE, text(queue_type)))
     }
 
     /// Returns a copy with an argument, or `durable`, set to `value` in the notation of the broker's errors.
@@ -268,18 +271,19 @@ const MAX_CONTROL_LOG_BYTES: i64 = 1_000_000;
 
 /// Returns the spec of a control log, a stream that discards its oldest segment when it is full.
 pub(crate) fn control_log_spec(log: &str) -> Result<QueueSpec> {
-    let spec = QueueSpec {
-        name: short_name(log)?,
-        durable: true,
-        arguments: FieldTable::default(),
-        fallback: None,
-        drawback: None,
-        dead_queue: None,
-    };
-    Ok(spec
-        .with(ARG_QUEUE_TYPE, text("stream"))
+    Ok(QueueSpec::of_type(log, true, "stream")?
         .with(ARG_MAX_LENGTH_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES))
         .with(ARG_SEGMENT_BYTES, AMQPValue::LongLongInt(MAX_CONTROL_LOG_BYTES / 4)))
+}
+
+/// Size of the files of a cancel log's stream. The broker removes expired messages only in whole files.
+const CANCEL_SEGMENT_BYTES: i64 = 5_000_000;
+
+/// Returns the spec of a stream of a cancel log.
+pub(crate) fn cancel_stream_spec(stream: &str) -> Result<QueueSpec> {
+    Ok(QueueSpec::of_type(stream, true, "stream")?
+        .with("x-max-age", text(&format!("{}D", CANCEL_RETENTION.as_secs() / 86_400)))
+        .with(ARG_SEGMENT_BYTES, AMQPValue::LongLongInt(CANCEL_SEGMENT_BYTES)))
 }
 
 /// Returns the spec of a delay level's queue. It keeps a job until the next queue confirms it, and rejects

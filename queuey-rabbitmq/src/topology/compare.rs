@@ -8,7 +8,7 @@ use queuey_core::{
 use super::{
     arguments::{QueueSpec, dead_queue_spec, shard_specs, work_queue_spec},
     differences::DifferenceSearch,
-    queue_declare::{DeclareError, declare_queue, ensure_channel},
+    queue_declare::{DeclareError, declare_queue},
     registry::Topology,
 };
 use crate::amqp::channels::Channels;
@@ -76,9 +76,8 @@ async fn find_differences(
 ) -> Result<(), DeclareError> {
     let mut more = true;
     while more {
-        let mut channel = None;
-        let opened = ensure_channel(&mut channel, channels).await?;
-        more = match declare_queue(opened, &differences.next_probe()).await {
+        let channel = channels.open().await.map_err(DeclareError::Lost)?;
+        more = match declare_queue(&channel, &differences.next_probe()).await {
             Ok(()) => differences.record_reply(Ok(())),
             Err(DeclareError::Refused { error, .. }) if !matches!(error, Error::AccessRefused { .. }) => {
                 differences.record_reply(Err(&error))

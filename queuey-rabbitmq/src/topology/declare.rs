@@ -5,9 +5,7 @@ use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::{
-        QueueSpec, control_log_spec, dead_queue_spec, schedule_queue_spec, shard_specs, work_queue_spec,
-    },
+    arguments::{QueueSpec, dead_queue_spec, schedule_queue_spec, shard_specs, work_queue_spec},
     levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
     names::dead_queue_name,
     queue_declare::{DeclareError, declare_passive, declare_queue, ensure_channel, local_refusal},
@@ -37,15 +35,7 @@ impl Topology {
         for spec in self.specs(config).map_err(local_refusal)? {
             match self.declare_one(&mut channel, channels, &spec).await {
                 Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
-                // The queue exists, and will be usable when its node is back.
-                Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(
-                        queue = config.name,
-                        error = format_error_chain(&error),
-                        "queue is unavailable; continuing without it"
-                    );
-                }
-                other => other?,
+                other => skip_unavailable(config, other)?,
             }
         }
         let is_asked = self.options.topology != TopologyMode::Assume && missing.is_empty();
@@ -139,11 +129,9 @@ impl Topology {
         if self.options.topology == TopologyMode::Verify {
             return verify(opened, spec).await;
         }
-        let refused = match (declare_queue(opened, spec).await, &spec.fallback) {
-            (Err(refused @ DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }), Some(_)) => {
-                refused
-            }
-            (made, _) => return made,
+        let refused = match declare_queue(opened, spec).await {
+            Err(refused @ DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => refused,
+            made => return made,
         };
         let Some(other) = &spec.fallback else { return Err(refused) };
         match declare_queue(ensure_channel(channel, channels).await?, other).await {
@@ -170,11 +158,8 @@ impl Topology {
             return Ok(());
         }
         let kind = self.declared_config(queue).map_or(QueueKind::Classic, |config| config.kind);
-        self.declare_on_spare_channel(
-            channels,
-            &dead_queue_spec(queue, kind, &self.options).map_err(local_refusal)?,
-        )
-        .await
+        let spec = dead_queue_spec(queue, kind, &self.options).map_err(local_refusal)?;
+        self.declare_on_spare_channel(channels, &spec).await
     }
 
     /// Declares or verifies one queue, depending on the topology mode. Reuses an idle channel if possible.
@@ -201,14 +186,16 @@ impl Topology {
         self.declare_on_spare_channel(channels, &schedule_queue_spec(config).map_err(local_refusal)?).await
     }
 
-    /// Declares a control log in `TopologyMode::Declare`. Checks that it exists in the other modes.
-    pub(crate) async fn declare_control(&self, channels: &Channels, log: &str) -> Result<(), DeclareError> {
-        let spec = control_log_spec(log).map_err(local_refusal)?;
-        let mut channel = None;
-        let opened = ensure_channel(&mut channel, channels).await?;
+    /// Declares a stream in `TopologyMode::Declare`. Checks that it exists in the other modes.
+    pub(crate) async fn declare_stream(
+        &self,
+        channels: &Channels,
+        spec: &QueueSpec,
+    ) -> Result<(), DeclareError> {
+        let channel = channels.open().await.map_err(DeclareError::Lost)?;
         match self.options.topology {
-            TopologyMode::Declare => declare_queue(opened, &spec).await,
-            _ => declare_passive(opened, &spec).await,
+            TopologyMode::Declare => declare_queue(&channel, spec).await,
+            _ => declare_passive(&channel, spec).await,
         }
     }
 
@@ -245,6 +232,22 @@ impl Topology {
 impl Redeclare for Topology {
     fn redeclare<'a>(&'a self, channels: &'a Channels) -> BoxFuture<'a, lapin::Result<()>> {
         Box::pin(self.redeclare_all(channels))
+    }
+}
+
+/// Logs that the node of a queue is down, and returns `T::default()`. Returns other results unchanged.
+pub(super) fn skip_unavailable<T: Default>(
+    config: &QueueConfig,
+    declared: Result<T, DeclareError>,
+) -> Result<T, DeclareError> {
+    match declared {
+        // The queue exists, and will be usable when its node is back.
+        Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
+            let error = format_error_chain(&error);
+            warn!(queue = config.name, error, "queue is unavailable; continuing without it");
+            Ok(T::default())
+        }
+        declared => declared,
     }
 }
 

@@ -25,7 +25,6 @@ mod queue_declare;
 mod levels;
 mod registry;
 mod declare;
-mod cancel;
 mod compare;
 mod delay_permissions;
 mod startup;
@@ -47,8 +46,8 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    DEFAULT_ACK_TIMEOUT, QueueSpec, consumer_timeout, hold_queue_spec, job_consumer_arguments,
-    permit_queue_spec, schedule_consumer_arguments,
+    DEFAULT_ACK_TIMEOUT, QueueSpec, cancel_stream_spec, consumer_timeout, control_log_spec, hold_queue_spec,
+    job_consumer_arguments, permit_queue_spec, schedule_consumer_arguments,
 };
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,

@@ -35,6 +35,14 @@ impl DeclareError {
         }
     }
 
+    /// Returns the error of a refusal, or converts a lost connection with `lost`.
+    pub(crate) fn into_error(self, lost: impl FnOnce(lapin::Error) -> Error) -> Error {
+        match self {
+            DeclareError::Lost(error) => lost(error),
+            DeclareError::Refused { error, .. } => error,
+        }
+    }
+
     /// Returns the error message, including its sources.
     pub(crate) fn why(&self) -> String {
         match self {

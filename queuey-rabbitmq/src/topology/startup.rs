@@ -10,13 +10,13 @@ use tracing::{error, warn};
 
 use super::{
     arguments::permit_queue_spec,
-    declare::{MAX_CONCURRENT_DECLARES, ensure_none_missing},
+    declare::{MAX_CONCURRENT_DECLARES, ensure_none_missing, skip_unavailable},
     queue_declare::{DeclareError, declare_queue, local_refusal},
     registry::Topology,
 };
 use crate::{
     amqp::connection::{ConnectionHandle, LiveConnection},
-    error::{describe, failure, format_error_chain},
+    error::{describe, failure},
 };
 
 /// Startup waits for each queue for `publish_timeout` divided by this number. Since RabbitMQ 4.3, a declare
@@ -45,15 +45,12 @@ impl StartupDeclare<'_> {
             let declared = self.declare_each(&live, |topology, live, config| async move {
                 topology.declare(&live.channels, &config).await
             });
-            Ok(match declared.await.and_then(|missing| ensure_none_missing(&missing.concat())) {
+            match declared.await.and_then(|missing| ensure_none_missing(&missing.concat())) {
                 Err(DeclareError::Refused { error, .. }) => {
-                    return Err(self
-                        .topology
-                        .with_all_differences(&live.channels, self.configs, error)
-                        .await);
+                    Err(self.topology.with_all_differences(&live.channels, self.configs, error).await)
                 }
-                declared => declared,
-            })
+                declared => Ok(declared),
+            }
         })
         .await
     }
@@ -64,12 +61,8 @@ impl StartupDeclare<'_> {
     ///
     /// A missing permission, a lost connection or a timeout.
     pub(crate) async fn check_delay_permissions(&self) -> Result<()> {
-        self.with_timeout(async {
-            let live = self.connection.ready().await?;
-            let tried = self.declare_each(&live, |topology, live, config| async move {
-                topology.check_delay_permissions(&live.channels, &config).await
-            });
-            Ok(tried.await.map(drop))
+        self.declare_when_ready(|topology, live, config| async move {
+            topology.check_delay_permissions(&live.channels, &config).await
         })
         .await
     }
@@ -80,12 +73,8 @@ impl StartupDeclare<'_> {
     ///
     /// The first refusal, a lost connection or a timeout.
     pub(crate) async fn declare_schedules(&self) -> Result<()> {
-        self.with_timeout(async {
-            let live = self.connection.ready().await?;
-            let declared = self.declare_each(&live, |topology, live, config| async move {
-                topology.declare_schedules(&live.channels, &config).await
-            });
-            Ok(declared.await.map(drop))
+        self.declare_when_ready(|topology, live, config| async move {
+            topology.declare_schedules(&live.channels, &config).await
         })
         .await
     }
@@ -96,14 +85,22 @@ impl StartupDeclare<'_> {
     ///
     /// The first refusal, a lost connection or a timeout.
     pub(crate) async fn declare_permits(&self) -> Result<()> {
+        self.declare_when_ready(|_, live, config| async move {
+            let spec = permit_queue_spec(&config).map_err(local_refusal)?;
+            let channel = live.channel().await.map_err(DeclareError::Lost)?;
+            declare_queue(&channel, &spec).await
+        })
+        .await
+    }
+
+    /// Waits until the connection accepts publishes, then runs `declare` for all queues, with a timeout.
+    async fn declare_when_ready<F: Future<Output = Result<(), DeclareError>> + Send + 'static>(
+        &self,
+        declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
+    ) -> Result<()> {
         self.with_timeout(async {
             let live = self.connection.ready().await?;
-            let declared = self.declare_each(&live, |_, live, config| async move {
-                let spec = permit_queue_spec(&config).map_err(local_refusal)?;
-                let channel = live.channel().await.map_err(DeclareError::Lost)?;
-                declare_queue(&channel, &spec).await
-            });
-            Ok(declared.await.map(drop))
+            Ok(self.declare_each(&live, declare).await.map(drop))
         })
         .await
     }
@@ -151,18 +148,8 @@ impl StartupDeclare<'_> {
         if let Ok(declared) =
             timeout(self.connection.timeouts().0 / QUEUE_TIMEOUT_DIVISOR, &mut declaring).await
         {
-            return match declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic())) {
-                // The queue exists, and will be usable when its node is back.
-                Err(DeclareError::Refused { error: error @ Error::Unavailable { .. }, .. }) => {
-                    warn!(
-                        queue = config.name,
-                        error = format_error_chain(&error),
-                        "queue is unavailable; continuing without it"
-                    );
-                    Ok(T::default())
-                }
-                declared => declared,
-            };
+            let declared = declared.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()));
+            return skip_unavailable(config, declared);
         }
         // Opening a channel distinguishes one unavailable queue from an unresponsive broker.
         live.channel().await.map_err(DeclareError::Lost)?;
