@@ -64,7 +64,7 @@ pub(crate) async fn join_permits(
 /// Opens a connection that renews its password, and spawns the task that closes it.
 async fn connect(dialler: &Dialler, closed: CancellationToken) -> Result<Arc<LiveConnection>> {
     let dialler = Dialler { heartbeat: HEARTBEAT_SECONDS, ..dialler.named("rates") };
-    let live = dialler.dial_unsupervised("rates").await?;
+    let live = dialler.dial_with_renewal("rates").await?;
     let open = live.clone();
     tokio::spawn(async move {
         closed.cancelled().await;

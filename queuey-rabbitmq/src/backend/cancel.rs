@@ -38,13 +38,7 @@ const PREFETCH: u16 = 128;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Access to the streams. Only appends use the publish connection, which an alarm blocks.
-struct Streams(RabbitMqBackend);
-
-impl RabbitMqBackend {
-    pub(super) fn streams(&self) -> Arc<dyn CancelStreams> {
-        Arc::new(Streams(self.clone()))
-    }
-}
+pub(super) struct Streams(pub(super) RabbitMqBackend);
 
 struct Reader {
     stream: String,
@@ -53,17 +47,10 @@ struct Reader {
     live: Arc<LiveConnection>,
 }
 
-impl Streams {
-    async fn live(&self) -> Result<Arc<LiveConnection>> {
-        self.0.0.ensure_open()?;
-        self.0.0.consume_connection().await?.live().await
-    }
-}
-
 impl CancelStreams for Streams {
     fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.0.with_timeout(async move {
-            let live = self.live().await?;
+            let live = self.0.0.consume_connection().await?.live().await?;
             let spec = cancel_stream_spec(stream)?;
             let declared = self.0.0.context.topology.declare_stream(&live.channels, &spec).await;
             declared.map_err(|error| error.into_error(|lost| stream_error(stream, &lost)))
@@ -86,7 +73,8 @@ impl CancelStreams for Streams {
 
     fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>> {
         Box::pin(self.0.with_timeout(async move {
-            let (live, failed) = (self.live().await?, |error| stream_error(stream, &error));
+            let live = self.0.0.consume_connection().await?.live().await?;
+            let failed = |error| stream_error(stream, &error);
             let channel = live.channel().await.map_err(failed)?;
             let from = AMQPValue::LongLongInt(offset.try_into().unwrap_or(0));
             let consuming = channel.consume_stream(&short_name(stream)?, PREFETCH, from).await;

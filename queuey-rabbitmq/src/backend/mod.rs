@@ -140,8 +140,9 @@ impl RabbitMqBackend {
         })))
     }
 
-    /// Runs `request` with the same timeout as a publish.
+    /// Runs `request` with the same timeout as a publish. Fails at once if the backend is closed.
     async fn with_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        self.0.ensure_open()?;
         tokio::select! {
             answered = request => answered,
             late = self.0.services.connection.caller_timeout() => Err(late),
@@ -187,8 +188,7 @@ impl Shared {
     fn encode(&self, envelope: &Envelope) -> Result<Message> {
         self.ensure_open()?;
         envelope.check()?;
-        let durable =
-            self.context.topology.declared_config(&envelope.queue).is_none_or(|config| config.durable);
+        let durable = self.context.topology.is_durable(&envelope.queue);
         Message::job(envelope, &envelope.queue, durable)?.routed_to_shard(envelope)
     }
 
@@ -308,41 +308,28 @@ impl Backend for RabbitMqBackend {
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        Box::pin(self.with_timeout(async move {
-            self.0.ensure_open()?;
-            schedules(&self.0.services.connection, queue).await
-        }))
+        Box::pin(self.with_timeout(schedules(&self.0.services.connection, queue)))
     }
 
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.with_timeout(async move {
-            self.0.ensure_open()?;
             prepare_control(&*self.0.services.connection.ready().await?, &self.0.context, log).await
         }))
     }
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         Box::pin(self.with_timeout(async move {
-            self.0.ensure_open()?;
-            join_control(
-                self.0.consume_connection().await?,
-                &self.0.services.connection,
-                &self.0.context,
-                log,
-            )
-            .await
+            let consuming = self.0.consume_connection().await?;
+            join_control(consuming, &self.0.services.connection, &self.0.context, log).await
         }))
     }
 
     fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
-        Some(self.streams())
+        Some(Arc::new(cancel::Streams(self.clone())))
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.with_timeout(async move {
-            self.0.ensure_open()?;
-            is_marked(&self.0.services.connection, queue).await
-        }))
+        Box::pin(self.with_timeout(is_marked(&self.0.services.connection, queue)))
     }
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {

@@ -105,7 +105,7 @@ impl QueueBrowser {
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or a permission or connection error.
     pub(crate) async fn open(dialler: &Dialler, queue: &str) -> Result<Self> {
-        let (queue, live) = (short_name(queue)?, LiveConnection::new(dialler.dial().await?));
+        let (queue, live) = (short_name(queue)?, dialler.dial().await?);
         let until = Instant::now() + LOCK_TIMEOUT;
         let browser = loop {
             match Self::open_on(live.clone(), queue.clone()).await {

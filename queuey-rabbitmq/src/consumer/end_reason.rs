@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::channel::ConsumerChannel;
-use crate::{amqp::connection::LiveConnection, error::RefusalDuration};
+use crate::amqp::connection::LiveConnection;
 
 /// Time to wait, after a failed ack, for the consumer to report the channel's error.
 const CONSUMER_ERROR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -64,14 +64,4 @@ pub(super) enum ResubscribeError {
     Lost(String),
     /// The connection is permanently closed.
     ConnectionEnded,
-}
-
-impl ResubscribeError {
-    pub(super) fn of(why: String, lasts: RefusalDuration, live: Arc<LiveConnection>) -> Self {
-        match lasts {
-            RefusalDuration::ForNow => ResubscribeError::Transient(why),
-            RefusalDuration::WhileConnected => ResubscribeError::WhileConnected(why, live),
-            RefusalDuration::ForEver => ResubscribeError::Permanent(why),
-        }
-    }
 }

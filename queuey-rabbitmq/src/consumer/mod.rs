@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use queuey_core::{BoxFuture, DeliveryStream, Result};
 
 mod protocol;
@@ -34,7 +34,7 @@ impl Consumers {
         stop: BoxFuture<'static, ()>,
     ) -> Result<DeliveryStream> {
         let deliveries = Subscription::open(services, connection, target, stop).await?;
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.retain(|subscription| !subscription.is_finished());
         all.push(deliveries.subscription.clone());
         Ok(Box::pin(deliveries))
@@ -43,22 +43,22 @@ impl Consumers {
     /// Waits until all settlements of a queue have reached the broker, or their channel is lost.
     pub(crate) async fn flush(&self, queue: &str) {
         let of_queue: Vec<_> =
-            self.lock().iter().filter(|s| s.target.config.name == queue).cloned().collect();
+            self.0.lock().iter().filter(|s| s.target.config.name == queue).cloned().collect();
         for subscription in of_queue {
             subscription.flush().await;
         }
-        self.lock().retain(|subscription| !subscription.is_finished());
+        self.0.lock().retain(|subscription| !subscription.is_finished());
     }
 
     /// Flushes the settlements of all queues.
     pub(crate) async fn flush_all(&self) {
-        let all = self.lock().clone();
+        let all = self.0.lock().clone();
         join_all(all.iter().map(|subscription| subscription.flush())).await;
     }
 
     /// Returns the queues that have an active consumer, sorted and deduplicated.
     pub(crate) fn consuming(&self) -> Vec<String> {
-        let all = self.lock();
+        let all = self.0.lock();
         let active = all.iter().filter(|subscription| subscription.is_consuming());
         let mut queues: Vec<String> =
             active.map(|subscription| subscription.target.queue().to_owned()).collect();
@@ -69,11 +69,7 @@ impl Consumers {
 
     /// Returns the queue name and the reason of each suspended subscription.
     pub(crate) fn suspended(&self) -> Vec<(String, String)> {
-        let all = self.lock();
+        let all = self.0.lock();
         all.iter().filter_map(|s| Some((s.target.queue().to_owned(), s.suspended()?))).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Subscription>>> {
-        self.0.lock()
     }
 }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use lapin::types::ShortString;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use queuey_core::{
     Error, Result,
     backend::now_ms,
@@ -221,16 +221,21 @@ impl HoldQueues {
     }
 
     fn fresh_lease(&self, queue: &ShortString) -> Option<Lease> {
-        self.lock().by_queue.get(queue).filter(|lease| lease.is_fresh()).cloned()
+        self.leases.lock().by_queue.get(queue).filter(|lease| lease.is_fresh()).cloned()
     }
 
     /// Returns the stored lease of any age, or `None` if the queue has no lease on this connection.
     fn previous_lease(&self, queue: &ShortString, live: &Arc<LiveConnection>) -> Option<Lease> {
-        self.lock().by_queue.get(queue).filter(|lease| lease.live.as_ptr() == Arc::as_ptr(live)).cloned()
+        self.leases
+            .lock()
+            .by_queue
+            .get(queue)
+            .filter(|lease| lease.live.as_ptr() == Arc::as_ptr(live))
+            .cloned()
     }
 
     fn store_lease(&self, queue: &ShortString, lease: Lease) {
-        let mut leases = self.lock();
+        let mut leases = self.leases.lock();
         leases.by_queue.insert(queue.clone(), lease);
         if leases.by_queue.len() > leases.prune_above {
             leases.by_queue.retain(|_, lease| has_lived(lease.age(), lease.ttl_ms));
@@ -241,13 +246,9 @@ impl HoldQueues {
 
     /// Removes the lease of a hold queue that has disappeared, unless the lease is newer than `gone`.
     fn remove_lease(&self, queue: &ShortString, gone: &Lease) {
-        let mut leases = self.lock();
+        let mut leases = self.leases.lock();
         if leases.by_queue.get(queue).is_some_and(|lease| lease.sent <= gone.sent) {
             leases.by_queue.remove(queue);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Leases> {
-        self.leases.lock()
     }
 }

@@ -10,7 +10,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use queuey_core::Envelope;
 
 use crate::message::{ReceivedHeaders, Return};
@@ -44,7 +44,7 @@ pub(crate) struct RecentlySettled {
 impl RecentlySettled {
     /// Remembers a message that is done, or whose replacement the broker has confirmed.
     pub(super) fn remember(&self, key: MessageKey) {
-        let mut keys = self.lock();
+        let mut keys = self.acked.lock();
         if keys.len() == MAX_REMEMBERED {
             keys.pop_front();
         }
@@ -58,7 +58,7 @@ impl RecentlySettled {
         let covers = |recently_settled: &MessageKey| {
             recently_settled.nonce == key.nonce && recently_settled.redeliveries >= key.redeliveries
         };
-        may_be_left_over && self.lock().iter().any(covers)
+        may_be_left_over && self.acked.lock().iter().any(covers)
     }
 
     /// Remembers the state with which a message was returned to its queue.
@@ -74,10 +74,6 @@ impl RecentlySettled {
     /// reaches the broker changes the key.
     pub(super) fn lost_return(&self, key: MessageKey) -> Option<Return> {
         self.returned.lock().iter().find_map(|half| half.get(&key).copied())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<MessageKey>> {
-        self.acked.lock()
     }
 }
 
@@ -111,7 +107,7 @@ mod tests {
     fn the_oldest_messages_are_forgotten() {
         let recently_settled = RecentlySettled::default();
         (0..=MAX_REMEMBERED as i64).for_each(|nonce| recently_settled.remember(key(nonce, 0)));
-        assert_eq!(recently_settled.lock().len(), MAX_REMEMBERED);
+        assert_eq!(recently_settled.acked.lock().len(), MAX_REMEMBERED);
         assert!(!recently_settled.contains(key(0, 0), true) && recently_settled.contains(key(1, 0), true));
     }
 }

@@ -74,6 +74,11 @@ impl Topology {
         self.known.lock().get(queue).map(|known| known.config.clone())
     }
 
+    /// Returns `true` unless this backend declared the queue as non-durable.
+    pub(crate) fn is_durable(&self, queue: &str) -> bool {
+        self.declared_config(queue).is_none_or(|config| config.durable)
+    }
+
     /// Returns the suspension of a queue, or `None` if the queue is usable or unknown.
     pub(crate) fn suspension(&self, queue: &str) -> Option<Suspension> {
         self.known.lock().get(queue).and_then(|known| known.suspension.clone())

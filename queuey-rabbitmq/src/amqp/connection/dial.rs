@@ -16,13 +16,13 @@ use lapin::{
     tcp::{AsyncTcpStream, TLSConfig},
     uri::AMQPScheme,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use queuey_core::{Error, Result};
 use socket2::{SockRef, Socket as RawSocket};
 use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 
-use super::peer::Peer;
+use super::{LiveConnection, peer::Peer};
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
@@ -53,7 +53,7 @@ pub(crate) struct FailedAddresses(Arc<Mutex<Vec<SocketAddr>>>);
 impl FailedAddresses {
     /// Moves the addresses that failed behind the others, so that each attempt begins with another address.
     fn sort(&self, addresses: &mut [SocketAddr]) {
-        let failed = self.lock();
+        let failed = self.0.lock();
         addresses
             .sort_by_key(|address| failed.iter().position(|failed| failed == address).map(|index| index + 1));
     }
@@ -62,7 +62,7 @@ impl FailedAddresses {
     pub(super) fn record(&self, address: SocketAddr, has_failed: bool) {
         /// Maximum number of remembered addresses. Names in a cloud get new addresses over time.
         const MAX_FAILED_ADDRESSES: usize = 64;
-        let mut failed = self.lock();
+        let mut failed = self.0.lock();
         failed.retain(|other| *other != address);
         if has_failed {
             failed.push(address);
@@ -70,26 +70,11 @@ impl FailedAddresses {
             failed.drain(..extra);
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<SocketAddr>> {
-        self.0.lock()
-    }
 }
 
 /// Index of the address that connected last. `None` before the first connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
-
-/// A newly opened connection and its socket.
-pub(crate) struct DialledConnection {
-    pub(crate) connection: Connection,
-    pub(crate) socket: Socket,
-    pub(crate) peer: Peer,
-    /// Socket address of the connected node. `None` if the host name resolves to only one node.
-    pub(crate) node_address: Option<SocketAddr>,
-    /// Time for which the password is valid. `None` if the password does not expire.
-    pub(crate) valid_for: Option<Duration>,
-}
 
 impl Dialler {
     /// Tries each address until one connects. The first call starts at a random address, to spread programs
@@ -98,7 +83,7 @@ impl Dialler {
     /// # Errors
     ///
     /// Fails if the credentials can't be fetched, or with the combined errors of all addresses.
-    pub(crate) async fn dial(&self) -> Result<DialledConnection> {
+    pub(crate) async fn dial(&self) -> Result<Arc<LiveConnection>> {
         let credentials = self.current_credentials().await?;
         let mut errors = Vec::new();
         let last = || self.last.0.lock();
@@ -109,7 +94,7 @@ impl Dialler {
                 Ok(dialled) => {
                     *last() = Some(index);
                     let valid_for = credentials.and_then(|credentials| credentials.valid_for);
-                    return Ok(DialledConnection { valid_for, ..dialled });
+                    return Ok(Arc::new(LiveConnection { valid_for, ..dialled }));
                 }
                 Err(error) => errors.push(error),
             }
@@ -136,7 +121,7 @@ impl Dialler {
     }
 
     /// Resolves one configured address and connects to it.
-    async fn dial_one(&self, address: &Address) -> Result<DialledConnection> {
+    async fn dial_one(&self, address: &Address) -> Result<LiveConnection> {
         let until = Instant::now() + self.timeout;
         self.dial_all(address, self.resolve(address).await?, until).await
     }
@@ -147,7 +132,7 @@ impl Dialler {
         address: &Address,
         mut all: Vec<SocketAddr>,
         until: Instant,
-    ) -> Result<DialledConnection> {
+    ) -> Result<LiveConnection> {
         self.failed.sort(&mut all);
         let mut errors: Vec<Error> = Vec::new();
         for (index, socket) in all.iter().enumerate() {
@@ -160,7 +145,7 @@ impl Dialler {
                 Err(error) => errors.push(error),
                 Ok(dialled) => {
                     let node_address = Some(*socket).filter(|socket| has_other_nodes(*socket, &all));
-                    return Ok(DialledConnection { node_address, ..dialled });
+                    return Ok(LiveConnection { node_address, ..dialled });
                 }
             }
         }
@@ -191,7 +176,7 @@ impl Dialler {
         address: &Address,
         socket_address: SocketAddr,
         timeout: Duration,
-    ) -> Result<DialledConnection> {
+    ) -> Result<LiveConnection> {
         let runtime = lapin::runtime::default_runtime()
             .map_err(|error| failure(format!("there is no runtime to connect on: {}", describe(&error))))?;
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
@@ -223,9 +208,8 @@ impl Dialler {
         );
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
-                let (socket, node_address, valid_for) = (guard.disarm(), None, None);
                 let peer = Peer { address: address.clone(), socket_address };
-                Ok(DialledConnection { connection, socket, peer, node_address, valid_for })
+                Ok(LiveConnection::new(connection, guard.disarm(), peer))
             }
             Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),
             Err(_) => Err(failure(format!(

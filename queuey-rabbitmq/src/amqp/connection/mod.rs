@@ -34,7 +34,7 @@ use crate::{
     options::RabbitMqOptions,
     reconnect::GivenUp,
 };
-use dial::{DialledConnection, Socket};
+use dial::Socket;
 
 /// Time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -119,9 +119,8 @@ pub(crate) struct LiveConnection {
 }
 
 impl LiveConnection {
-    pub(crate) fn new(dialled: DialledConnection) -> Arc<Self> {
-        let DialledConnection { connection, socket, peer, node_address, valid_for } = dialled;
-        Arc::new(LiveConnection {
+    fn new(connection: lapin::Connection, socket: Socket, peer: peer::Peer) -> Self {
+        LiveConnection {
             channels: Channels::new(connection),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
@@ -130,17 +129,14 @@ impl LiveConnection {
             peer,
             socket,
             since: Instant::now(),
-            node_address,
-            valid_for,
-        })
+            node_address: None,
+            valid_for: None,
+        }
     }
 
     /// Opens a channel. Fails as soon as the connection is lost.
     pub(crate) async fn channel(&self) -> lapin::Result<Channel> {
-        tokio::select! {
-            channel = self.channels.open() => channel,
-            () = self.lost.cancelled() => Err(not_connected()),
-        }
+        self.lost.run_until_cancelled(self.channels.open()).await.ok_or_else(not_connected)?
     }
 
     /// Returns `last` if that channel is still open. Otherwise opens a channel.
@@ -221,7 +217,7 @@ impl ConnectionHandle {
         dialler: Dialler,
     ) -> Result<Self> {
         let first = tokio::select! {
-            dialled = dialler.dial() => LiveConnection::new(dialled?),
+            dialled = dialler.dial_with_renewal(label) => dialled?,
             () = context.closed.cancelled() => return Err(Error::ShutDown),
         };
         let (state, _) =
@@ -229,7 +225,6 @@ impl ConnectionHandle {
         let connection =
             ConnectionHandle { label, context: Arc::new(context), dialler: Arc::new(dialler), state };
         connection.observe(ConnectionState::Up { again: false });
-        connection.spawn_password_renewal(&first);
         tokio::spawn(connection.clone().supervise(first));
         Ok(connection)
     }

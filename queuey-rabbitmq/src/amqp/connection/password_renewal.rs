@@ -2,10 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
+use queuey_core::Result;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::{ConnectionHandle, Dialler, LiveConnection};
+use super::{Dialler, LiveConnection};
 use crate::error::{describe, format_error_chain};
 
 /// Pause after a renewal that failed.
@@ -19,28 +20,14 @@ fn renewal_delay(valid_for: Duration) -> Duration {
     (valid_for / 4 * 3).max(MIN_RENEWAL_INTERVAL)
 }
 
-impl ConnectionHandle {
-    /// Spawns a task that renews an expiring password with `connection.update-secret` until the connection
-    /// ends. Renewal continues on a replaced connection, which may still have jobs in flight.
-    pub(super) fn spawn_password_renewal(&self, live: &Arc<LiveConnection>) {
-        self.dialler.renew_password_of(self.label, live);
-    }
-}
-
 impl Dialler {
-    /// Opens a connection that renews its password and never reconnects. The caller must abort or close it.
-    pub(crate) async fn dial_unsupervised(
-        &self,
-        label: &'static str,
-    ) -> queuey_core::Result<Arc<LiveConnection>> {
-        let live = LiveConnection::new(self.dial().await?);
-        self.renew_password_of(label, &live);
-        Ok(live)
-    }
-
-    fn renew_password_of(&self, label: &'static str, live: &Arc<LiveConnection>) {
+    /// Opens a connection, and renews its password with `connection.update-secret` until the connection ends.
+    /// Renewal continues on a replaced connection, which may still have jobs in flight. The caller must
+    /// supervise, abort or close the connection.
+    pub(crate) async fn dial_with_renewal(&self, label: &'static str) -> Result<Arc<LiveConnection>> {
+        let live = self.dial().await?;
         // A weak reference: a connection that was replaced is closed when its last user drops it.
-        let weak = Arc::downgrade(live);
+        let weak = Arc::downgrade(&live);
         self.spawn_password_renewal(label, live.valid_for, live.lost.clone(), move |password| {
             let live = weak.upgrade();
             async move {
@@ -49,6 +36,7 @@ impl Dialler {
                 updating.await.map_err(|error| describe(&error))
             }
         });
+        Ok(live)
     }
 
     /// Spawns a task that passes each new password to `update` until `lost` fires. Does nothing if

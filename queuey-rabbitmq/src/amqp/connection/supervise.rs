@@ -11,7 +11,7 @@ use lapin::{ErrorKind, Event};
 use queuey_core::{Reconnecting, observe::ConnectionState};
 use tracing::{debug, error, warn};
 
-use super::{ConnectionHandle, ConnectionStatus, LiveConnection, not_connected, sleep_or_pend};
+use super::{ConnectionHandle, ConnectionStatus, LiveConnection, not_connected};
 use crate::{
     error::{describe, format_error_chain},
     event::ConnectionEvent,
@@ -197,11 +197,7 @@ impl ConnectionHandle {
     /// Opens a new connection and makes it the current one. `None` if that fails or the backend is closed.
     async fn replace_connection(&self) -> Option<Arc<LiveConnection>> {
         debug!(who = self.label, "replacing a connection with few channels left");
-        let dialled = tokio::select! {
-            dialled = self.dial_and_redeclare() => dialled,
-            () = self.context.closed.cancelled() => return None,
-        };
-        match dialled {
+        match self.context.closed.run_until_cancelled(self.dial_and_redeclare()).await? {
             Ok(next) => {
                 self.state.send_modify(|state| state.live = Some(next.clone()));
                 Some(next)
@@ -255,18 +251,11 @@ impl ConnectionHandle {
                 let what = format!("the connection to the broker at {}", self.dialler.display_host());
                 return Err(Some(GivenUp::new(what, attempts, &reason)));
             };
-            tokio::select! {
-                () = sleep_or_pend(Some(wait)) => {}
-                () = self.context.closed.cancelled() => return Err(None),
-            }
+            self.context.closed.run_until_cancelled(tokio::time::sleep(wait)).await.ok_or(None)?;
             attempt = attempt.saturating_add(1);
             *failures = failures.saturating_add(1);
             self.report(ConnectionEvent::Reconnecting { attempt }, &reason);
-            let dialled = tokio::select! {
-                dialled = self.dial_and_redeclare() => dialled,
-                () = self.context.closed.cancelled() => return Err(None),
-            };
-            match dialled {
+            match self.context.closed.run_until_cancelled(self.dial_and_redeclare()).await.ok_or(None)? {
                 Ok(live) => {
                     self.state.send_replace(ConnectionStatus {
                         live: Some(live.clone()),
@@ -291,16 +280,14 @@ impl ConnectionHandle {
     }
 
     async fn dial_and_redeclare(&self) -> Result<Arc<LiveConnection>, String> {
-        let live =
-            LiveConnection::new(self.dialler.dial().await.map_err(|error| format_error_chain(&error))?);
-        self.spawn_password_renewal(&live);
+        let dialled = self.dialler.dial_with_renewal(self.label).await;
+        let live = dialled.map_err(|error| format_error_chain(&error))?;
         let (context, on) = (self.context.clone(), live.clone());
         let mut redeclaring = tokio::spawn(async move {
-            tokio::select! {
-                redeclared = context.topology.redeclare(&on.channels) => redeclared,
-                // A closed backend doesn't need its queues.
-                () = context.closed.cancelled() => Ok(()),
-            }
+            let redeclared =
+                context.closed.run_until_cancelled(context.topology.redeclare(&on.channels)).await;
+            // A closed backend doesn't need its queues.
+            redeclared.unwrap_or(Ok(()))
         });
         match tokio::time::timeout(REDECLARE_TIMEOUT, &mut redeclaring).await {
             Ok(Ok(Err(error))) => {

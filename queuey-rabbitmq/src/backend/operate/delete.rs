@@ -25,7 +25,7 @@ use crate::{
 pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> {
     let mut options = QueueDeleteOptions { if_empty: true, if_unused: true, nowait: false };
     loop {
-        let live = LiveConnection::new(dialler.dial().await?);
+        let live = dialler.dial().await?;
         let is_free = match level(&live, &queue).await {
             Ok(level) => Ok(level.ready == 0 && level.consumers == 0),
             Err(Error::NoQueue(_)) => Ok(true),

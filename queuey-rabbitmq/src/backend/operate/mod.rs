@@ -11,68 +11,25 @@ use queuey_core::{
 mod republish;
 mod delete;
 
-use super::RabbitMqBackend;
+use super::{RabbitMqBackend, Shared};
 use crate::{
-    amqp::{
-        connection::{ConnectionHandle, Dialler},
-        message::short_name,
-        publisher::Publisher,
-    },
+    amqp::message::short_name,
     browse::{level, message, operator_error},
-    delay::{DelayQueues, DelayRequest},
+    delay::DelayRequest,
     error::failure,
-    options::RabbitMqOptions,
-    topology::{DeclareError, LEVEL_COUNT, Topology, dead_queue_name, delay_level_name, schedule_queue_name},
+    topology::{DeclareError, LEVEL_COUNT, dead_queue_name, delay_level_name, schedule_queue_name},
 };
 use delete::delete;
 
-impl RabbitMqBackend {
-    /// Returns a dialler for a dedicated connection, with `purpose` appended to the connection name.
-    fn dialler(&self, purpose: &str) -> Dialler {
-        self.0.dialler.named(purpose)
-    }
-
-    /// Returns the publish connection.
-    fn connection(&self) -> &ConnectionHandle {
-        &self.0.services.connection
-    }
-
-    /// Returns the consume connection, which answers queries even while the broker blocks publishers.
-    async fn query_connection(&self) -> Result<&ConnectionHandle> {
-        self.0.consume_connection().await
-    }
-
-    fn publisher(&self) -> &Publisher {
-        &self.0.services.publisher
-    }
-
-    fn options(&self) -> &RabbitMqOptions {
-        &self.0.context.options
-    }
-
-    fn topology(&self) -> &Topology {
-        &self.0.context.topology
-    }
-
-    fn delay_queues(&self) -> &DelayQueues {
-        &self.0.services.delay_queues
-    }
-
-    /// Returns `true` unless this backend declared the queue as non-durable.
-    fn is_durable(&self, queue: &str) -> bool {
-        self.0.context.topology.declared_config(queue).is_none_or(|config| config.durable)
-    }
-}
-
 impl Operate for RabbitMqBackend {
     fn dead_letter_queue(&self, queue: &str) -> String {
-        dead_queue_name(queue, &self.options().dead_suffix)
+        dead_queue_name(queue, &self.0.context.options.dead_suffix)
     }
 
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
         // During a broker alarm the publish connection is blocked for queries too.
         Box::pin(self.with_timeout(async move {
-            level(&self.query_connection().await?.live().await?, &short_name(queue)?).await
+            level(&self.0.consume_connection().await?.live().await?, &short_name(queue)?).await
         }))
     }
 
@@ -81,14 +38,16 @@ impl Operate for RabbitMqBackend {
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
-        let encode = |job: &Replayed| message::replayed(job, self.is_durable(&job.envelope.queue));
+        let Shared { context, services, .. } = &*self.0;
+        let encode =
+            |job: &Replayed| message::replayed(job, context.topology.is_durable(&job.envelope.queue));
         Box::pin(async move {
             let to_shard = |job: &Replayed| encode(job)?.routed_to_shard(&job.envelope);
-            let mut results = self.publisher().publish_many(jobs, to_shard).await;
+            let mut results = services.publisher.publish_many(jobs, to_shard).await;
             for (job, result) in jobs.iter().zip(&mut results) {
                 // The queue has other shards or none by now. Its workers know where the job belongs.
                 if matches!(result, Err(Error::Unroutable { .. })) && job.envelope.shard().is_some() {
-                    *result = async { self.publisher().publish(encode(job)?).await }.await;
+                    *result = async { services.publisher.publish(encode(job)?).await }.await;
                 }
             }
             results
@@ -96,12 +55,13 @@ impl Operate for RabbitMqBackend {
     }
 
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {
-        Box::pin(self.publisher().publish_many(messages, move |message| message::put(queue, message)))
+        let encode = move |message: &Message| message::put(queue, message);
+        Box::pin(self.0.services.publisher.publish_many(messages, encode))
     }
 
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
         Box::pin(self.with_timeout(async move {
-            let (live, queue) = (self.connection().live().await?, short_name(queue)?);
+            let (live, queue) = (self.0.services.connection.live().await?, short_name(queue)?);
             let purge = async {
                 let channel = live.channel().await?;
                 let purged = channel.queue_purge(queue.clone(), QueuePurgeOptions::default()).await?;
@@ -114,16 +74,17 @@ impl Operate for RabbitMqBackend {
 
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>> {
         Box::pin(self.with_timeout(async move {
-            self.topology().check(std::slice::from_ref(queue))?;
-            let live = self.connection().live().await?;
+            let topology = &self.0.context.topology;
+            topology.check(std::slice::from_ref(queue))?;
+            let live = self.0.services.connection.live().await?;
             let mut inspected = Vec::new();
-            for spec in self.topology().work_and_dead_specs(queue)? {
+            for spec in topology.work_and_dead_specs(queue)? {
                 let level = match level(&live, &spec.name).await {
                     Ok(level) => Some(level),
                     Err(Error::NoQueue(_)) => None,
                     Err(error) => return Err(error),
                 };
-                let asked = self.topology().differences(&live.channels, &spec);
+                let asked = topology.differences(&live.channels, &spec);
                 let compared = if level.is_some() { asked.await } else { Ok((spec.wanted(), None)) };
                 let (differences, drawback) = compared.map_err(|error| match error {
                     DeclareError::Refused { error: error @ Error::AccessRefused { .. }, .. } => error,
@@ -142,7 +103,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { delete(&self.dialler("delete"), short_name(queue)?).await })
+        Box::pin(async move { delete(&self.0.dialler.named("delete"), short_name(queue)?).await })
     }
 
     fn put_after<'a>(
@@ -152,12 +113,11 @@ impl Operate for RabbitMqBackend {
         delay: Duration,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let granularity = self.options().retry_granularity;
+            let granularity = self.0.context.options.retry_granularity;
             let wait =
                 DelayRequest { config: Arc::new(queue.clone()), delay, granularity, may_be_longer: true };
-            self.delay_queues()
-                .publish(&message::put(&queue.name, message)?, &wait, self.connection().caller_timeout())
-                .await
+            let (services, message) = (&self.0.services, message::put(&queue.name, message)?);
+            services.delay_queues.publish(&message, &wait, services.connection.caller_timeout()).await
         })
     }
 }

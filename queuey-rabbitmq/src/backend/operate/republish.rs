@@ -33,10 +33,10 @@ const REPUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 impl RabbitMqBackend {
     /// Opens a browser on a queue. Republishes dead letters first if the oldest has a high delivery count.
     pub(super) async fn open_browser(&self, queue: &str) -> Result<QueueBrowser> {
-        let dialler = self.dialler("scan");
+        let dialler = self.0.dialler.named("scan");
         let mut browser = QueueBrowser::open(&dialler, queue).await?;
         let returns = browser.first_delivery_count().await?;
-        if returns < REPUBLISH_AT_DELIVERY_COUNT || !queue.ends_with(&self.options().dead_suffix) {
+        if returns < REPUBLISH_AT_DELIVERY_COUNT || !queue.ends_with(&self.0.context.options.dead_suffix) {
             return Ok(browser);
         }
         let renewed = self.republish_all(&mut browser, queue).await;
@@ -83,7 +83,7 @@ impl RabbitMqBackend {
             if batch.is_empty() {
                 return Ok(count);
             }
-            let putting = self.publisher().publish_many(&batch, |read| put(queue, &read.message));
+            let putting = self.0.services.publisher.publish_many(&batch, |read| put(queue, &read.message));
             let late =
                 |_| failure(format!("the broker did not confirm the messages within {REPUBLISH_TIMEOUT:?}"));
             let results = timeout(REPUBLISH_TIMEOUT, putting).await.map_err(late)?;

@@ -12,7 +12,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, Stream};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use queuey_core::{BoxFuture, Delivery, Error, Result};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -174,7 +174,7 @@ impl Subscription {
     async fn needs_extra_channel(&self, source: &DeliverySource) {
         loop {
             source.slow_settlements.congested().await;
-            let channels = self.lock_sources().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
+            let channels = self.sources.lock().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
             if channels < MAX_CHANNELS {
                 return;
             }
@@ -242,14 +242,9 @@ impl Subscription {
 
     /// Adds a channel to the list that [`Self::flush`] waits for, and removes the channels that have ended.
     fn track_channel(&self, active: &ConsumerChannel) {
-        let mut sources = self.lock_sources();
+        let mut sources = self.sources.lock();
         sources.retain(|(_, ended)| !ended.is_cancelled());
         sources.push((Arc::downgrade(&active.source), active.ended.clone()));
-    }
-
-    /// Records the reason that the queue can't be consumed. `None` clears the reason.
-    fn set_suspended(&self, why: Option<String>) {
-        *self.lock_suspended() = why;
     }
 
     fn report(&self, event: ConnectionEvent, reason: &str) {
@@ -262,12 +257,12 @@ impl Subscription {
 
     /// Returns the reason that the queue can't be consumed. Returns `None` if no reason is recorded.
     pub(super) fn suspended(&self) -> Option<String> {
-        self.lock_suspended().clone()
+        self.suspended.lock().clone()
     }
 
     /// Returns `true` if the task and all channels of the subscription have ended.
     pub(super) fn is_finished(&self) -> bool {
-        self.ended.is_cancelled() && self.lock_sources().iter().all(|(_, ended)| ended.is_cancelled())
+        self.ended.is_cancelled() && self.sources.lock().iter().all(|(_, ended)| ended.is_cancelled())
     }
 
     /// Waits until all settlements have reached the broker, or their channel is lost.
@@ -275,7 +270,7 @@ impl Subscription {
         if self.dropped.is_cancelled() {
             self.ended.cancelled().await;
         }
-        let sources = self.lock_sources().clone();
+        let sources = self.sources.lock().clone();
         for (source, ended) in sources {
             match source.upgrade() {
                 Some(source) => source.flush().await,
@@ -283,14 +278,6 @@ impl Subscription {
             }
         }
         debug!(queue = self.target.queue(), "flushed all acknowledgements");
-    }
-
-    fn lock_suspended(&self) -> MutexGuard<'_, Option<String>> {
-        self.suspended.lock()
-    }
-
-    fn lock_sources(&self) -> MutexGuard<'_, Vec<(Weak<DeliverySource>, CancellationToken)>> {
-        self.sources.lock()
     }
 }
 

@@ -131,7 +131,7 @@ impl Subscription {
             () = self.stopped() => return Err(None),
             () = stop => return Err(None),
         };
-        self.set_suspended(None);
+        *self.suspended.lock() = None;
         self.services.context.topology.resume(queue);
         self.active.store(true, SeqCst);
         self.services.context.options.observers.tell(&Observation::ConsumerRestarted { queue });
@@ -158,17 +158,17 @@ impl Subscription {
             match tried {
                 Ok(active) => return Ok(active),
                 Err(ResubscribeError::Permanent(error)) => {
-                    self.set_suspended(Some(error));
+                    *self.suspended.lock() = Some(error);
                     // The stream stays open, but yields no more deliveries.
                     std::future::pending::<()>().await;
                 }
                 Err(ResubscribeError::WhileConnected(error, live)) => {
-                    self.set_suspended(Some(error.clone()));
+                    *self.suspended.lock() = Some(error.clone());
                     live.lost.cancelled().await;
                     why = error;
                 }
                 Err(ResubscribeError::Transient(error)) => {
-                    self.set_suspended(Some(error.clone()));
+                    *self.suspended.lock() = Some(error.clone());
                     why = error;
                 }
                 Err(ResubscribeError::ConnectionEnded) => {
@@ -285,9 +285,13 @@ impl Subscription {
     fn on_refusal(&self, refused: &DeclareError, live: Arc<LiveConnection>) -> ResubscribeError {
         let DeclareError::Refused { lasts, .. } = refused else { return ResubscribeError::ConnectionEnded };
         let why = refused.why();
-        if self.lock_suspended().as_ref() != Some(&why) {
+        if self.suspended.lock().as_ref() != Some(&why) {
             self.services.context.topology.record_refusal(&self.target.config.name, refused);
         }
-        ResubscribeError::of(why, *lasts, live)
+        match lasts {
+            RefusalDuration::ForNow => ResubscribeError::Transient(why),
+            RefusalDuration::WhileConnected => ResubscribeError::WhileConnected(why, live),
+            RefusalDuration::ForEver => ResubscribeError::Permanent(why),
+        }
     }
 }
