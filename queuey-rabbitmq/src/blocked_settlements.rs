@@ -14,6 +14,7 @@ pub(crate) struct BlockedSettlements {
 }
 
 /// Latest reason and number of blocked deliveries of one queue.
+#[derive(Default)]
 struct BlockedQueue {
     why: String,
     deliveries: usize,
@@ -34,9 +35,7 @@ impl BlockedSettlements {
     pub(crate) fn enter(&self, queue: &str, why: &str) -> BlockedGuard {
         let is_first = {
             let mut queues = self.queues.lock();
-            let blocked = queues
-                .entry(queue.to_owned())
-                .or_insert_with(|| BlockedQueue { why: String::new(), deliveries: 0 });
+            let blocked = queues.entry(queue.to_owned()).or_default();
             why.clone_into(&mut blocked.why);
             blocked.deliveries += 1;
             blocked.deliveries == 1
@@ -56,18 +55,13 @@ impl BlockedSettlements {
 
 impl Drop for BlockedGuard {
     fn drop(&mut self) {
-        let is_last = {
-            let mut queues = self.blocked_settlements.queues.lock();
-            let left = queues.get_mut(&self.queue).map(|blocked| {
-                blocked.deliveries -= 1;
-                blocked.deliveries
-            });
-            if left == Some(0) {
-                queues.remove(&self.queue);
-            }
-            left == Some(0)
-        };
-        if is_last {
+        let mut queues = self.blocked_settlements.queues.lock();
+        let Some(blocked) = queues.get_mut(&self.queue) else { return };
+        blocked.deliveries -= 1;
+        if blocked.deliveries == 0 {
+            queues.remove(&self.queue);
+            // The report calls the application's callback, which must run without the lock.
+            drop(queues);
             let event = ConnectionEvent::SettlingResumed { queue: self.queue.clone() };
             self.blocked_settlements.reporter.report("settling", event, "");
         }

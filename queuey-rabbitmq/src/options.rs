@@ -13,7 +13,7 @@ use crate::{
     credentials::{Credentials, CredentialsSource},
     error::failure,
     event::ConnectionEvent,
-    reconnect::{BackoffPolicy, ReconnectPolicy},
+    reconnect::{Attempt, BackoffPolicy, ReconnectPolicy},
 };
 
 /// Mode that decides if the backend creates its queues or expects them to exist.
@@ -289,6 +289,13 @@ impl RabbitMqOptions {
     /// Returns `true` if the jobs of a queue are retried in place. A TTL would expire them during the delay.
     pub(crate) fn retries_in_place(&self, config: &QueueConfig) -> bool {
         self.retry_in_place && config.kind == QueueKind::Quorum && config.message_ttl.is_none()
+    }
+
+    /// Returns the delay before the next attempt, which is zero before the first failure. `None` if the
+    /// policy gives up or reconnecting is off.
+    pub(crate) fn reconnect_delay(&self, last: Attempt<'_>) -> Option<Duration> {
+        let policy = self.reconnect.as_ref()?;
+        if last.failures == 0 { Some(Duration::ZERO) } else { policy.next_delay(last) }
     }
 
     /// Returns the suffixes of dead-letter and hold queues.

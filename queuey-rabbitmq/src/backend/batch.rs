@@ -3,7 +3,7 @@
 use queuey_core::{Envelope, Error, Result};
 
 use super::Shared;
-use crate::error::clone_reason;
+use crate::{delivery::Transience, error::clone_reason};
 
 /// Maximum number of in-flight messages of one call.
 const MAX_BATCH_SIZE: usize = 1_000;
@@ -30,14 +30,5 @@ impl Shared {
 /// Returns the error for the remaining batches if the broker left this publish unanswered. `None` means that
 /// publishing can continue.
 fn abort_reason(result: &Result<()>) -> Option<Error> {
-    match result {
-        Err(
-            reason @ (Error::NotConnected
-            | Error::GaveUp { .. }
-            | Error::Blocked { .. }
-            | Error::ShutDown
-            | Error::Unconfirmed { .. }),
-        ) => Some(clone_reason(reason)),
-        _ => None,
-    }
+    result.as_ref().err().filter(|error| Transience::of(error) == Transience::Transient).map(clone_reason)
 }

@@ -41,7 +41,7 @@ use crate::{
         message::short_name,
     },
     error::{ACCESS_REFUSED, PRECONDITION_FAILED, RESOURCE_LOCKED, Refusal, failure, has_code},
-    message::ReceivedHeaders,
+    message::{ReceivedHeaders, truncate},
     topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
 
@@ -270,9 +270,8 @@ async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<(
 
 /// Returns `{queue}.scan`, with the queue name truncated so that the result fits in 255 bytes.
 fn lock_queue_name(queue: &ShortString) -> ShortString {
-    let (name, suffix) = (queue.as_str(), ".scan");
-    let end = (0..=name.len().min(255 - suffix.len())).rev().find(|end| name.is_char_boundary(*end));
-    ShortString::from(format!("{}{suffix}", &name[..end.unwrap_or(0)]))
+    let suffix = ".scan";
+    ShortString::from(format!("{}{suffix}", truncate(queue.as_str(), 255 - suffix.len())))
 }
 
 impl Window {

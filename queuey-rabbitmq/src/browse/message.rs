@@ -1,9 +1,6 @@
 //! Converts between AMQP messages and the backend-independent [`Message`] of the operator API.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use lapin::{
     BasicProperties,
@@ -114,15 +111,11 @@ pub(crate) fn put(queue: &str, message: &Message) -> Result<Outgoing> {
         }
         .with_imported_death(death));
     }
-    let mut headers = table(&message.headers);
-    if headers.inner().keys().any(|name| ROUTING_HEADERS.contains(&name.as_str())) {
-        let others = headers.inner().iter().filter(|(name, _)| !ROUTING_HEADERS.contains(&name.as_str()));
-        headers =
-            others.map(|(name, value)| (name.clone(), value.clone())).collect::<BTreeMap<_, _>>().into();
-    }
+    let mut headers = message.headers.clone();
+    headers.retain(|name, _| !ROUTING_HEADERS.contains(&name.as_str()));
     let mut properties = properties_from_json(&message.properties);
     if !message.headers.is_empty() {
-        properties = properties.with_headers(headers);
+        properties = properties.with_headers(table(&headers));
     }
     Outgoing::raw(queue, properties, message.body.clone())
 }

@@ -15,7 +15,7 @@ use super::protocol::Consumer;
 use crate::{
     amqp::{acks::ChannelSignals, connection::LiveConnection},
     delivery::{AckHandle, ConsumeTarget, DeliverySource, SettleServices},
-    message::Received,
+    message::{Received, truncate},
     topology::DeclareError,
 };
 
@@ -117,10 +117,8 @@ impl ConsumerChannel {
 fn unique_tag(program: &str, queue: &str) -> ShortString {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = format!(".{}", NEXT.fetch_add(1, Relaxed));
-    let mut tag = format!("{program}.{queue}");
-    let end = (0..=MAX_TAG_BYTES - number.len()).rev().find(|end| tag.is_char_boundary(*end)).unwrap_or(0);
-    tag.truncate(end);
-    ShortString::from(tag + &number)
+    let name = format!("{program}.{queue}");
+    ShortString::from(format!("{}{number}", truncate(&name, MAX_TAG_BYTES - number.len())))
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 
 use std::{
     collections::HashMap,
-    future::Future,
     pin::pin,
     sync::{Arc, Weak},
     time::Duration,

@@ -3,7 +3,6 @@
 
 use std::{
     collections::HashMap,
-    future::Future,
     pin::Pin,
     sync::{Arc, Weak},
     time::Duration,
@@ -24,7 +23,11 @@ use super::{
     request::DelayRequest,
 };
 use crate::{
-    amqp::{connection::LiveConnection, message::Message, publisher::Publisher},
+    amqp::{
+        connection::{LiveConnection, is_up},
+        message::Message,
+        publisher::Publisher,
+    },
     error::describe,
     message::warn_about_message,
     options::RabbitMqOptions,
@@ -76,7 +79,7 @@ impl Lease {
 
     /// Returns `true` if the lease is young enough for a publish and its connection is still up.
     fn is_fresh(&self) -> bool {
-        is_fresh(self.age(), self.ttl_ms) && self.live.upgrade().is_some_and(|live| !live.lost.is_cancelled())
+        is_fresh(self.age(), self.ttl_ms) && is_up(&self.live)
     }
 
     /// Returns the lease after another successful declare, which was sent at `sent`.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    future::Future,
     pin::Pin,
     sync::{Arc, Weak},
 };
@@ -19,7 +18,7 @@ use super::{
 };
 use crate::{
     amqp::{
-        connection::LiveConnection,
+        connection::{LiveConnection, is_up},
         message::{Message, short_name},
         publisher::Publisher,
     },
@@ -102,10 +101,8 @@ impl DelayLevels {
 
     /// Returns the levels of `queue` that were declared on a connection that is still up.
     fn known_levels(&self, queue: &ShortString) -> Levels {
-        let lives =
-            |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
         let known =
-            self.declared.lock().get(queue).filter(|(_, live)| lives(live)).map(|(levels, _)| *levels);
+            self.declared.lock().get(queue).filter(|(_, live)| is_up(live)).map(|(levels, _)| *levels);
         known.unwrap_or_default()
     }
 }
@@ -118,9 +115,7 @@ pub(super) struct ForbiddenLevels(Mutex<HashMap<String, Weak<LiveConnection>>>);
 impl ForbiddenLevels {
     /// Returns `true` if the levels of the queue were refused on the current connection.
     pub(super) fn contains(&self, queue: &str) -> bool {
-        let lives =
-            |live: &Weak<LiveConnection>| live.upgrade().is_some_and(|live| !live.lost.is_cancelled());
-        self.0.lock().get(queue).is_some_and(lives)
+        self.0.lock().get(queue).is_some_and(is_up)
     }
 
     /// Remembers a refusal, and logs a warning if it is the first one of the queue.

@@ -7,7 +7,7 @@
 //! With `Holds::AsQueue`, a quorum queue falls back to hold queues if the user may not use its levels.
 
 use std::{
-    future::{Future, poll_fn},
+    future::poll_fn,
     pin::pin,
     sync::Arc,
     task::{Poll, ready},

@@ -72,8 +72,7 @@ impl RabbitMqDelivery {
         // The copy keeps the due time, because a delay queue may be unable to wait that long.
         let copy = self.encode(&self.envelope).ok()?.not_before(due);
         let granularity = source.services.context.options.retry_granularity;
-        let request = self.delay_request(remaining.min(MAX_DELAY), granularity);
-        let _ = self.ack_handle.publish_then_ack(Successor::Delayed(copy, request)).await;
+        let _ = self.publish_delayed(copy, remaining.min(MAX_DELAY), granularity).await;
         None
     }
 

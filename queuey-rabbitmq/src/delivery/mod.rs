@@ -46,6 +46,7 @@ pub(crate) use malformed::dead_letter_malformed;
 pub(crate) use recently_settled::MessageKey;
 pub(crate) use services::{SettleServices, Successor};
 pub(crate) use source::{Acks, ConsumeTarget, DeliverySource};
+pub(crate) use transience::Transience;
 
 use crate::{
     amqp::{acks::AckMethod, message::Message},
@@ -87,35 +88,29 @@ impl RabbitMqDelivery {
 
     /// Carries out a settlement on the broker.
     async fn apply(&self, settlement: Settlement) -> Result<(), SettleFailure> {
+        let options = &self.ack_handle.source().services.context.options;
         match settlement {
             Settlement::Ack | Settlement::Discard => self.ack_handle.ack(),
             Settlement::Requeue => self.ack_handle.settle(AckMethod::NackRequeue).await,
-            Settlement::Retry { next, delay } if delay.is_zero() => {
-                let successor = Successor::Immediate(self.encode(&next)?);
-                self.ack_handle.publish_then_ack(successor).await
+            Settlement::Retry { next, delay: Duration::ZERO } | Settlement::Rejoin { next } => {
+                self.ack_handle.publish_then_ack(Successor::Immediate(self.encode(&next)?)).await
             }
             Settlement::Retry { next, delay } => {
-                let granularity = self.ack_handle.source().services.context.options.retry_granularity;
-                self.publish_delayed(&next, self.delay_request(delay, granularity)).await
+                self.publish_delayed(self.encode(&next)?, delay, options.retry_granularity).await
             }
             Settlement::Defer { next, delay } => {
-                let granularity = self.ack_handle.source().services.context.options.deferred_granularity;
-                self.publish_delayed(&next, self.delay_request(delay, granularity)).await
+                self.publish_delayed(self.encode(&next)?, delay, options.deferred_granularity).await
             }
             Settlement::Redeliver { next } => {
                 let top = self.ack_handle.source().config.deferral_priority();
                 let successor = Successor::Immediate(self.redelivery_copy(&next)?.with_priority(top));
                 self.ack_handle.try_publish_then_ack(successor).await
             }
-            Settlement::Rejoin { next } => {
-                self.ack_handle.publish_then_ack(Successor::Immediate(self.encode(&next)?)).await
-            }
             Settlement::DeadLetter { cause, reason } => {
                 self.publish_dead_letter(cause.as_str(), &reason).await
             }
             Settlement::Continue(continuation) => {
-                let next =
-                    chain::next_in_chain(*continuation, &self.ack_handle.source().services.context.options);
+                let next = chain::next_in_chain(*continuation, options);
                 self.ack_handle.publish_then_ack(next.map_err(SettleFailure::Permanent)?).await
             }
             other => Err(SettleFailure::Permanent(failure(format!(
@@ -124,23 +119,17 @@ impl RabbitMqDelivery {
         }
     }
 
-    fn delay_request(&self, delay: Duration, granularity: Duration) -> DelayRequest {
-        // A slightly longer delay is better than a blocked settlement.
-        DelayRequest {
-            config: self.ack_handle.source().config.clone(),
-            delay,
-            granularity,
-            may_be_longer: true,
-        }
-    }
-
+    /// Replaces the delivery with a message that reaches the same queue after `delay`.
     async fn publish_delayed(
         &self,
-        next: &Envelope,
-        delay_request: DelayRequest,
+        message: Message,
+        delay: Duration,
+        granularity: Duration,
     ) -> Result<(), SettleFailure> {
-        let successor = Successor::Delayed(self.encode(next)?, delay_request);
-        self.ack_handle.publish_then_ack(successor).await
+        let config = self.ack_handle.source().config.clone();
+        // A slightly longer delay is better than a blocked settlement.
+        let request = DelayRequest { config, delay, granularity, may_be_longer: true };
+        self.ack_handle.publish_then_ack(Successor::Delayed(message, request)).await
     }
 
     /// Moves the job to its dead-letter queue, or rejects it with `DeadLetters::Reject`.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    future::Future,
     sync::Arc,
     time::{Duration, Instant},
 };

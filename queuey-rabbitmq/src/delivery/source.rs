@@ -121,8 +121,7 @@ impl Acks {
     pub(super) async fn send(&self, tag: u64, method: AckMethod) -> bool {
         match self {
             Acks::Channel(channel) => channel.send(tag, method).await,
-            Acks::Shard(channel, live) => settle_on_shard(channel, live, tag, method),
-            Acks::Link(link) => link.send_now(tag, method),
+            Acks::Shard(..) | Acks::Link(_) => self.send_now(tag, method),
         }
     }
 

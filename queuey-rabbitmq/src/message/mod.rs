@@ -254,11 +254,8 @@ fn truncate_short(value: &str) -> ShortString {
 }
 
 /// Truncates `value` to at most `max` bytes, at a character boundary.
-fn truncate(value: &str, max: usize) -> &str {
-    if value.len() <= max {
-        return value;
-    }
-    let end = (0..=max).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
+pub(crate) fn truncate(value: &str, max: usize) -> &str {
+    let end = (0..=max.min(value.len())).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
     &value[..end]
 }
 

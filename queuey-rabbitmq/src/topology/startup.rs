@@ -1,6 +1,6 @@
 //! Declares a program's queues concurrently at startup. A queue whose node is down doesn't block the start.
 
-use std::{future::Future, sync::Arc};
+use std::sync::Arc;
 
 use futures_util::{FutureExt, StreamExt, stream};
 use lapin::ErrorKind;

@@ -147,7 +147,7 @@ impl AckWriter {
             channel,
             prefetch,
             signals,
-            outstanding: Outstanding::new(),
+            outstanding: Outstanding::default(),
             dropped_deliveries: VecDeque::new(),
             _finished: finished.clone().drop_guard(),
         }
@@ -313,7 +313,7 @@ fn take(commands: &mut mpsc::Receiver<Command>, batch: &mut Vec<Command>, max: u
 }
 
 /// Sleeps until `time`, or forever if `time` is `None`.
-async fn sleep_until(time: Option<Instant>) {
+pub(crate) async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time).await,
         None => std::future::pending().await,

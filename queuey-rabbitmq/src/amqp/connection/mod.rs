@@ -4,9 +4,8 @@
 //! [`LiveConnection`] is one AMQP connection behind that handle.
 
 use std::{
-    future::Future,
     net::SocketAddr,
-    sync::{Arc, atomic::AtomicUsize},
+    sync::{Arc, Weak, atomic::AtomicUsize},
     time::{Duration, Instant, SystemTime},
 };
 
@@ -198,6 +197,11 @@ impl LiveConnection {
         self.lost.cancel();
         self.socket.shutdown();
     }
+}
+
+/// Returns `true` if the connection still exists and was neither lost nor closed.
+pub(crate) fn is_up(live: &Weak<LiveConnection>) -> bool {
+    live.upgrade().is_some_and(|live| !live.lost.is_cancelled())
 }
 
 /// Returns lapin's error for an operation on a closed connection.

@@ -2,7 +2,6 @@
 //! or blocked, so that duration counters grow during the outage.
 
 use std::{
-    future::Future,
     pin::pin,
     time::{Duration, Instant},
 };

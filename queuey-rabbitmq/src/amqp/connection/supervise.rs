@@ -246,7 +246,8 @@ impl ConnectionHandle {
         loop {
             let reconnecting = Some(Reconnecting::new(since, attempt, reason.clone()));
             self.state.send_replace(ConnectionStatus { reconnecting, ..ConnectionStatus::default() });
-            let Some(wait) = self.reconnect_delay(*failures, &reason) else {
+            let last = Attempt::new(*failures, &reason, Rebuilding::Connection);
+            let Some(wait) = self.context.options.reconnect_delay(last) else {
                 let attempts = self.context.options.reconnect.is_some().then_some(attempt);
                 let what = format!("the connection to the broker at {}", self.dialler.display_host());
                 return Err(Some(GivenUp::new(what, attempts, &reason)));
@@ -267,15 +268,6 @@ impl ConnectionHandle {
                 }
                 Err(error) => reason = error,
             }
-        }
-    }
-
-    /// Returns the delay before the next attempt, which is zero for the first attempt. `None` means give up.
-    fn reconnect_delay(&self, failures: u32, reason: &str) -> Option<Duration> {
-        let policy = self.context.options.reconnect.as_ref()?;
-        match failures {
-            0 => Some(Duration::ZERO),
-            failures => policy.next_delay(Attempt::new(failures, reason, Rebuilding::Connection)),
         }
     }
 

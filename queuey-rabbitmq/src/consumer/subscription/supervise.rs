@@ -190,14 +190,10 @@ impl Subscription {
     /// Sleeps for the reconnect policy's delay, which is zero before the first failure. Fails if the policy
     /// gives up or reconnecting is off.
     async fn backoff(&self, failures: u32, why: &str) -> Result<(), GivenUp> {
-        let policy = self.services.context.options.reconnect.as_ref();
-        let wait = match (failures, policy) {
-            (0, Some(_)) => Some(Duration::ZERO),
-            (failures, Some(policy)) => policy.next_delay(Attempt::new(failures, why, Rebuilding::Consumer)),
-            (_, None) => None,
-        };
-        let Some(wait) = wait else {
-            let given_up = GivenUp::new(self.description(), policy.map(|_| failures), why);
+        let options = &self.services.context.options;
+        let Some(wait) = options.reconnect_delay(Attempt::new(failures, why, Rebuilding::Consumer)) else {
+            let given_up =
+                GivenUp::new(self.description(), options.reconnect.is_some().then_some(failures), why);
             error!(queue = self.target.config.name, why = given_up.why, "consumer given up");
             return Err(given_up);
         };

@@ -20,7 +20,7 @@ use super::{
     source::{Acks, DeliverySource},
 };
 use crate::{
-    amqp::acks::AckMethod,
+    amqp::acks::{AckMethod, sleep_until},
     amqp1::{dead_letter_outcome, return_outcome},
     error::failure,
     message::{Death, Return},
@@ -72,7 +72,7 @@ impl AckHandle {
         Box::pin(async move {
             let timed_out = async {
                 cancelled.cancelled().await;
-                sleep_until(ack_deadline).await;
+                sleep_until(ack_deadline.map(Into::into)).await;
             };
             tokio::select! {
                 () = lost.cancelled() => {}
@@ -95,10 +95,7 @@ impl AckHandle {
     /// If the channel closes before the write, the broker redelivers the message. This process then
     /// recognizes and acks it. Another process runs the job again.
     pub(crate) fn ack(&self) -> Result<(), SettleFailure> {
-        self.0.settled.store(true, SeqCst);
-        if self.0.is_lost() || !self.0.source.acks.send_now(self.0.tag, AckMethod::Ack) {
-            return Err(self.0.lost_error());
-        }
+        self.0.settle_with(|tag| self.0.source.acks.send_now(tag, AckMethod::Ack))?;
         self.0.remember();
         Ok(())
     }
@@ -107,10 +104,7 @@ impl AckHandle {
     /// delivery is lost or came over AMQP 0-9-1.
     pub(crate) fn return_to_queue(&self, state: Return) -> Result<(), SettleFailure> {
         let Acks::Link(link) = &self.0.source.acks else { return Err(self.0.lost_error()) };
-        self.0.settled.store(true, SeqCst);
-        if self.0.is_lost() || !link.send_outcome(self.0.tag, return_outcome(&state)) {
-            return Err(self.0.lost_error());
-        }
+        self.0.settle_with(|tag| link.send_outcome(tag, return_outcome(&state)))?;
         if let Some(key) = self.0.key {
             self.0.source.recently_settled.remember_return(key, state);
         }
@@ -121,11 +115,7 @@ impl AckHandle {
     /// `death` and `attempts`. Fails if the delivery is lost.
     pub(crate) async fn reject(&self, death: &Death<'_>, attempts: Option<u32>) -> Result<(), SettleFailure> {
         let Acks::Link(link) = &self.0.source.acks else { return self.settle(AckMethod::Reject).await };
-        self.0.settled.store(true, SeqCst);
-        if self.0.is_lost() || !link.send_outcome(self.0.tag, dead_letter_outcome(death, attempts)) {
-            return Err(self.0.lost_error());
-        }
-        Ok(())
+        self.0.settle_with(|tag| link.send_outcome(tag, dead_letter_outcome(death, attempts)))
     }
 
     /// Returns `true` if the delivery can no longer be settled, so that the broker redelivers it.
@@ -140,15 +130,14 @@ impl AckHandle {
     }
 }
 
-/// Sleeps until `time`, or forever if it is `None`.
-async fn sleep_until(time: Option<Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time.into()).await,
-        None => std::future::pending().await,
-    }
-}
-
 impl AckState {
+    /// Marks the delivery as settled and passes its tag to `send`, unless the delivery is lost. Fails if the
+    /// delivery is lost or `send` returns false.
+    fn settle_with(&self, send: impl FnOnce(u64) -> bool) -> Result<(), SettleFailure> {
+        self.settled.store(true, SeqCst);
+        if !self.is_lost() && send(self.tag) { Ok(()) } else { Err(self.lost_error()) }
+    }
+
     /// Records the message as settled, to detect its redelivery. Returns false if the message has no key.
     fn remember(&self) -> bool {
         self.key.inspect(|key| self.source.recently_settled.remember(*key)).is_some()

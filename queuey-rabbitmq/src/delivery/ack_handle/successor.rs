@@ -1,7 +1,6 @@
 //! Settlements that replace a delivery: publish the successor, wait for its confirm, then ack the original.
 
 use std::{
-    future::Future,
     pin::pin,
     time::{Duration, Instant},
 };
@@ -10,9 +9,9 @@ use queuey_core::{Error, Result, backend::RetryPause};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, debug, info};
 
-use super::{AckHandle, SettleFailure, sleep_until};
+use super::{AckHandle, SettleFailure};
 use crate::{
-    amqp::acks::AckMethod,
+    amqp::acks::{AckMethod, sleep_until},
     delivery::{services::Successor, source::DeliverySource, transience::Transience},
     error::format_error_chain,
     message::warn_about_message,
@@ -40,25 +39,19 @@ impl AckHandle {
     /// delivery. Retries the publish until the error is permanent or the delivery is lost. After about half
     /// of the ack timeout, requeues the delivery instead.
     pub(crate) async fn publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
-        let ack_handle = self.clone();
-        self.spawn_settlement(
-            |abandoned| async move { ack_handle.run_with_retry(&successor, abandoned).await },
-        )
-        .await
+        self.spawn_settlement(|abandoned| self.clone().run_with_retry(successor, abandoned)).await
     }
 
     /// Publishes `successor` once, then acks the original. Fails fast, because the caller can run the
     /// original instead.
     pub(crate) async fn try_publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
-        let ack_handle = self.clone();
-        self.spawn_settlement(|abandoned| async move { ack_handle.run_once(&successor, abandoned).await })
-            .await
+        self.spawn_settlement(|abandoned| self.clone().run_once(successor, abandoned)).await
     }
 
     /// Runs `publish_then_ack` inside its task.
     async fn run_with_retry(
         self,
-        successor: &Successor,
+        successor: Successor,
         abandoned: CancellationToken,
     ) -> Result<(), SettleFailure> {
         if self.is_lost() {
@@ -70,23 +63,19 @@ impl AckHandle {
             .0
             .received
             .checked_add(half)
-            .map(|half_time| half_time.max(Instant::now() + MIN_RETRY_PERIOD.min(half)));
+            .map(|half_time| half_time.max(Instant::now() + MIN_RETRY_PERIOD.min(half)).into());
         let published = tokio::select! {
             biased;
-            published = publish_tracking_slow(&self.0.source, successor) => published,
+            published = publish_tracking_slow(&self.0.source, &successor) => published,
             () = self.lost_after_grace() => return Err(self.0.lost_error()),
-            () = sleep_until(deadline) => return Err(self.requeue_after_timeout(successor).await),
+            () = sleep_until(deadline) => return Err(self.requeue_after_timeout(&successor).await),
             () = abandoned_after_grace(abandoned) => return Err(self.0.lost_error()),
         };
         self.after_publish(published).await
     }
 
     /// Runs `try_publish_then_ack` inside its task.
-    async fn run_once(
-        self,
-        successor: &Successor,
-        abandoned: CancellationToken,
-    ) -> Result<(), SettleFailure> {
+    async fn run_once(self, successor: Successor, abandoned: CancellationToken) -> Result<(), SettleFailure> {
         let services = &self.0.source.services;
         let publishing = async {
             services.probe_for_alarm().await;
@@ -94,7 +83,7 @@ impl AckHandle {
                 // The broker redelivers the message, so a copy would be a duplicate.
                 return Err(Error::NotConnected);
             }
-            services.publish(successor, services.republish_timeout()).await
+            services.publish(&successor, services.republish_timeout()).await
         };
         let published = tokio::select! {
             biased;

@@ -44,7 +44,7 @@ impl Frame {
 ///
 /// Tags are consecutive, so a tag implies that all lower tags were delivered. If lapin never passes a
 /// delivery on, its tag stays outstanding forever.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Outstanding {
     /// Inclusive ranges of tags, first to last. There is at most one range per outstanding delivery.
     ranges: BTreeMap<u64, u64>,
@@ -55,10 +55,6 @@ pub(super) struct Outstanding {
 }
 
 impl Outstanding {
-    pub(super) fn new() -> Self {
-        Outstanding { ranges: BTreeMap::new(), highest: 0, postponed: Vec::new() }
-    }
-
     /// Returns the frames that settle `ended`, which may be unsorted. Acks of the lowest outstanding tags
     /// share one cumulative ack. Write all frames, in any order, before the next call.
     ///

@@ -74,7 +74,7 @@ fn consecutive_acks_share_a_frame_and_other_settlements_do_not() {
         ("the last tag there can be", &[(&[(u64::MAX, Ack)], &[one(u64::MAX)])]),
     ];
     for (what, flushes) in table {
-        let mut outstanding = Outstanding::new();
+        let mut outstanding = Outstanding::default();
         for (ended, frames) in *flushes {
             assert_eq!(outstanding.frames_for(ended.iter().copied(), false), *frames, "{what}");
         }
@@ -138,7 +138,7 @@ proptest! {
     ) {
         let mut broker = Broker { out: endings.iter().map(|(tag, _)| *tag).collect(), ..Broker::default() };
         let ended: Vec<_> = endings.iter().filter_map(|&(tag, method)| Some((tag, method?))).collect();
-        let (mut outstanding, mut rest, mut asked) = (Outstanding::new(), &ended[..], BTreeMap::new());
+        let (mut outstanding, mut rest, mut asked) = (Outstanding::default(), &ended[..], BTreeMap::new());
         for size in flushes.into_iter().cycle() {
             let flush;
             (flush, rest) = rest.split_at(size.min(rest.len()));
@@ -166,7 +166,7 @@ proptest! {
 
     #[test]
     fn ordered_acks_need_one_frame_per_flush(sizes in prop::collection::vec(1..50_u64, 1..50)) {
-        let (mut outstanding, mut next) = (Outstanding::new(), 1);
+        let (mut outstanding, mut next) = (Outstanding::default(), 1);
         for size in sizes {
             let frames = outstanding.frames_for((next..next + size).map(|tag| (tag, Ack)), true);
             next += size;
