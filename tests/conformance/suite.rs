@@ -11,6 +11,7 @@ macro_rules! suite {
                 a_queue_without_priorities_ignores_them,
                 no_more_than_the_prefetch_is_unsettled,
                 two_consumers_share_a_queue,
+                a_shard_puts_returned_jobs_behind_those_returned_earlier,
             }
             backend::delays {
                 a_delayed_job_is_never_early_and_joins_the_back,

@@ -34,6 +34,7 @@ pub(super) struct MemoryQueue {
     /// Number that is unique in this process.
     pub(super) id: usize,
     config: QueueConfig,
+    is_shard: bool,
     /// Number of unsettled deliveries over all consumers.
     pub(super) unsettled: AtomicUsize,
     /// The schedule queue, which stores the last run of each schedule.
@@ -43,7 +44,8 @@ pub(super) struct MemoryQueue {
 
 #[derive(Default)]
 struct State {
-    /// Ready messages by priority, the highest first. Each level is sorted by sequence number.
+    /// Ready messages by priority, the highest first. Each level is sorted by sequence number. In a
+    /// shard, each delivery assigns a new number, and returned messages come first.
     ready: BTreeMap<Reverse<u8>, VecDeque<Message>>,
     delayed: DelayQueue<Message>,
     dead: DeadLetterQueue,
@@ -100,7 +102,8 @@ impl Message {
 impl MemoryQueue {
     pub(super) fn new(config: QueueConfig) -> Self {
         let (id, unsettled) = (NEXT_QUEUE_ID.fetch_add(1, SeqCst), AtomicUsize::new(0));
-        MemoryQueue { id, config, unsettled, schedules: Mutex::default(), state: Mutex::default() }
+        let is_shard = queuey_syntax::queue::shard_owner(&config.name).is_some();
+        MemoryQueue { id, config, is_shard, unsettled, schedules: Mutex::default(), state: Mutex::default() }
     }
 
     pub(super) fn config(&self) -> &QueueConfig {
@@ -157,7 +160,8 @@ impl MemoryQueue {
 
     /// Requeues a message at its original position, or dead-letters it if it exceeds the delivery limit.
     ///
-    /// As on RabbitMQ 4.3, an explicit requeue on a quorum queue sets `redelivered` but isn't counted.
+    /// As on RabbitMQ 4.3, an explicit requeue on a quorum queue sets `redelivered` but isn't counted. In a shard,
+    /// the message goes behind the messages that were returned before its delivery.
     pub(super) fn requeue(&self, mut message: Message, is_explicit: bool) {
         message.meta.redelivered = true;
         if !(is_explicit && self.config.kind == QueueKind::Quorum) {
@@ -170,7 +174,9 @@ impl MemoryQueue {
             return;
         }
         let level = state.ready_at(message.meta.priority);
-        let index = level.partition_point(|other| other.meta.sequence < message.meta.sequence);
+        let index = level.partition_point(|other| {
+            other.meta.sequence < message.meta.sequence && (other.meta.redelivered || !self.is_shard)
+        });
         level.insert(index, message);
         state.wake();
     }
@@ -185,8 +191,12 @@ impl MemoryQueue {
     /// returns `Err` with the due time of the next delayed message, if any.
     pub(super) fn pop_or_register(&self, waker: &Arc<AtomicWaker>) -> Result<Message, Option<Instant>> {
         let mut state = self.current_state();
-        let next = state.ready.values_mut().find_map(VecDeque::pop_front);
-        if next.is_some() {
+        let mut next = state.ready.values_mut().find_map(VecDeque::pop_front);
+        if let Some(message) = &mut next {
+            if self.is_shard {
+                message.meta.sequence = state.next_sequence;
+                state.next_sequence += 1;
+            }
             self.unsettled.fetch_add(1, SeqCst);
             state.activity += 1;
         }

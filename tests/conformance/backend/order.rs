@@ -66,3 +66,29 @@ pub(crate) async fn two_consumers_share_a_queue(world: World) {
     let (first, second) = (next(&mut one).await, next(&mut other).await);
     assert_ne!(label(&*first), label(&*second));
 }
+
+pub(crate) async fn a_shard_puts_returned_jobs_behind_those_returned_earlier(world: World) {
+    let config = queue("returned").kind(queuey::QueueKind::Quorum).shards(1);
+    declared(&world, &config).await;
+    for label in ["a", "b", "c", "d", "e"] {
+        let mut fields: serde_json::Value = serde_json::from_slice(&job(&config, label).to_bytes()).unwrap();
+        fields["order_key"] = serde_json::json!({ "key": "k", "shards": 1 });
+        publish(&world, &Envelope::from_bytes(fields.to_string().as_bytes()).unwrap()).await;
+    }
+    let (transport, shard) = (world.backend.shard_transport().unwrap(), &config.shard_names()[0]);
+    let mut received = Vec::new();
+    for prefetch in [4, 2, 5] {
+        let mut consumer = transport.subscribe_shards(&config.clone().prefetch(prefetch)).await.unwrap();
+        let mut deliveries = Vec::new();
+        for _ in 0..prefetch {
+            deliveries.push(std::future::poll_fn(|cx| consumer.poll_message(cx)).await.unwrap().1.unwrap());
+        }
+        received.push(deliveries.iter().map(|delivery| label(&**delivery)).collect::<String>());
+        drop((deliveries, consumer));
+        queuey_tests::eventually("all are back", async || {
+            transport.shard_level(shard).await.unwrap() == (5, 0)
+        })
+        .await;
+    }
+    assert_eq!(received, ["abcd", "ab", "cdabe"]);
+}
