@@ -50,6 +50,7 @@ impl ControlLogs {
         let log = self.0.lock().entry(name.to_owned()).or_default().clone();
         let entries = stream::unfold((log.clone(), 0, closed.clone()), |(log, next, closed)| async move {
             let (entry, next) = tokio::select! {
+                biased;
                 entry = log.read_from(next) => entry,
                 () = closed.cancelled() => return None,
             };

@@ -112,6 +112,7 @@ impl Member {
             (self.publisher.tell(&barrier), false, false);
         loop {
             let entry = tokio::select! {
+                biased;
                 published = &mut publishing, if !is_confirmed => match published {
                     Ok(()) => {
                         is_confirmed = true;

@@ -53,6 +53,7 @@ pub(crate) async fn spawn_follower(
     let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&known.control_log)[0]);
     task.spawn(follow(backend.clone(), known.clone(), observers.clone(), tries));
     tokio::select! {
+        biased;
         () = known.wait_for_lease() => {}
         () = shutdown.cancelled() => {}
         // The backend is closed, which the worker finds out when it subscribes to its queues.

@@ -73,9 +73,9 @@ impl<'a> Subscription<'a> {
             if self.unpacked.full_packs() > 0 {
                 pack_at.get_or_insert_with(|| Instant::now() + MAX_PACK_DELAY.mul_f64(fastrand::f64()));
             }
+            // The rare events come first. A new pack renews the lease too.
             tokio::select! {
-                () = self.known.renewal_wanted.notified() => self.read_to_end().await?,
-                () = self.log.readable() => self.read_to_end().await?,
+                biased;
                 () = self.packs.readable() => self.skip_packed().await?,
                 Some(()) = OptionFuture::from(pack_at.map(sleep_until)) => {
                     self.skip_packed().await?;
@@ -83,6 +83,8 @@ impl<'a> Subscription<'a> {
                         pack_at = None;
                     }
                 }
+                () = self.known.renewal_wanted.notified() => self.read_to_end().await?,
+                () = self.log.readable() => self.read_to_end().await?,
             }
         }
     }

@@ -53,6 +53,7 @@ pub(crate) async fn spawn_listener(
         None => tokio::spawn(poll_markers(backend.clone(), control.clone(), ready)),
     });
     tokio::select! {
+        biased;
         _ = is_ready => {}
         () = control.shutdown.cancelled() => {}
         () = tokio::time::sleep(INITIAL_STATE_TIMEOUT) => warn!("timed out reading which queues are paused; starting anyway"),
@@ -132,14 +133,15 @@ impl ControlListener<'_> {
         loop {
             self.publish_rate_limit().await;
             tokio::select! {
-                event = self.member.next() => match event {
-                    Some(event) => self.on_event(event).await,
-                    None => return self.member.into_state(),
-                },
+                biased;
                 () = self.control.pauses.rate_limited() => {
                     let limits = self.control.pauses.take_rate_limits().into_iter().zip(&self.control.settings.queues);
                     self.pending_rate_limits.extend(limits.filter_map(|(pause, queue)| Some((queue.name, pause?))));
                 }
+                event = self.member.next() => match event {
+                    Some(event) => self.on_event(event).await,
+                    None => return self.member.into_state(),
+                },
             }
         }
     }

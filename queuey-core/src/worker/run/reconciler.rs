@@ -59,6 +59,7 @@ impl PauseReconciler {
             }
         };
         tokio::select! {
+            biased;
             () = self.shared.pauses.changed() => {}
             () = next_expiry => {}
         }

@@ -114,6 +114,7 @@ async fn dead_letter_undeliverable(
         "the dead letter can't be published either: the job is requeued after a delay"
     );
     tokio::select! {
+        biased;
         () = tokio::time::sleep(UNDELIVERABLE_REQUEUE_DELAY) => {}
         () = context.shared.shutdown.cancelled() => {}
     }

@@ -53,6 +53,11 @@ impl PermitTask {
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
         loop {
             let operations = tokio::select! {
+                biased;
+                () = &mut sweep => {
+                    sweep.set(sleep(clock::scale_for_paused_clock(SWEEP_INTERVAL)));
+                    leader.sweep(now())
+                }
                 Some(message) = self.messages.recv() => vec![Outgoing::Request(encode(&message))],
                 received = incoming.next() => match received {
                     Some(Incoming::Delivery { tag, reply_to, body }) => {
@@ -67,10 +72,6 @@ impl PermitTask {
                     }
                     None => return,
                 },
-                () = &mut sweep => {
-                    sweep.set(sleep(clock::scale_for_paused_clock(SWEEP_INTERVAL)));
-                    leader.sweep(now())
-                }
             };
             for operation in operations {
                 if link.write(operation).await.is_err() {
