@@ -1,0 +1,113 @@
+//! Every confirmed job ends for a reason that the scenario contains, and every repetition has a cause.
+
+use super::{
+    Report, Rule,
+    timeline::{JobLine, NEVER, Timeline},
+};
+use crate::{
+    history::{Ending, Event},
+    scenario::Shape,
+};
+
+pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
+    let is_drained = timeline.events.iter().any(|(_, event)| *event == Event::Finished { left: 0 });
+    for job in timeline.jobs.iter().filter(|job| job.due.is_some()) {
+        if let Some(problem) = find_wrong_ending(timeline, job, is_drained) {
+            report(Rule::Ending, timeline.end, &[job.id], format!("job {} {problem}", job.id));
+        }
+        check_duplicates(timeline, job, report);
+    }
+    for (job, run) in
+        timeline.runs().filter(|(_, run)| run.redeliveries > returns_until(timeline, run.start.ms))
+    {
+        let text = format!("job {} has {} redeliveries without as many faults", job.id, run.redeliveries);
+        report(Rule::Redeliveries, run.start.ms, &[job.id], text);
+    }
+    check_schedule(timeline, report);
+}
+
+fn find_wrong_ending(timeline: &Timeline<'_>, job: &JobLine, is_drained: bool) -> Option<String> {
+    let ended = |ending| job.runs.iter().any(|run| run.ending == ending);
+    let is_cancelled = |job: &JobLine| job.cancelling != NEVER;
+    let has_cause = |outcome: &str| match outcome {
+        "succeeded" => ended(Ending::Succeeded),
+        "discarded" => ended(Ending::Discarded),
+        "cancelled" => is_cancelled(job),
+        _ => true,
+    };
+    if let Some((.., outcome)) = job.settlements.iter().find(|(.., outcome)| !has_cause(outcome)) {
+        return Some(format!("is settled as {outcome} without a cause"));
+    }
+    let has_cause = |reason: &str| match reason {
+        "fatal" | "max attempts" => ended(Ending::GaveUp),
+        "delivered" => returns_until(timeline, timeline.end) > timeline.scenario.queue.redelivery_limit,
+        "no handler" => job.plan.shape == Shape::NewType && !had_handler(timeline, job),
+        "expired" => timeline.scenario.queue.ttl_ms.is_some(),
+        _ => false,
+    };
+    if let Some(reason) = job.dead_reasons.iter().find(|reason| !has_cause(reason)) {
+        return Some(format!("is a dead letter without a cause: {reason}"));
+    }
+    // A job that is still on the broker breaks the rule of recovery instead. If the predecessor in a chain
+    // has run again, it may have ended otherwise.
+    let is_cut_off = job.plan.after.is_some_and(|before| {
+        is_cancelled(&timeline.jobs[before]) || !timeline.jobs[before].dead_reasons.is_empty()
+    });
+    let is_over = ended(Ending::Succeeded) || ended(Ending::Discarded) || !job.dead_reasons.is_empty();
+    (is_drained && !(is_over || is_cancelled(job) || job.is_question() || is_cut_off))
+        .then(|| "is lost".to_owned())
+}
+
+/// Returns `true` if a worker with the handler should have got the job before it became a dead letter. On a
+/// queue without shards, chance decides which worker gets a job.
+fn had_handler(timeline: &Timeline<'_>, job: &JobLine) -> bool {
+    let mut settlements = job.settlements.iter();
+    let Some((died, ..)) = settlements.find(|(.., outcome)| *outcome == "no-handler") else { return false };
+    let mut able =
+        timeline.workers.iter().filter(|worker| !worker.release.lacks_handler && worker.faults.is_empty());
+    timeline.scenario.is_ordered()
+        && able.any(|worker| worker.joined + 6_000 < died.ms && died.ms < worker.leaving)
+}
+
+/// Returns the number of events until `ms` that may count as a redelivery. An orderly handover of shards must not.
+fn returns_until(timeline: &Timeline<'_>, ms: u64) -> u32 {
+    let counts = |event: &Event| match event {
+        Event::Fault { .. } => true,
+        Event::Stopping { .. } => !timeline.scenario.is_ordered(),
+        Event::Settled { outcome, .. } => *outcome == "aborted",
+        _ => false,
+    };
+    timeline.events.iter().filter(|(at, event)| *at <= ms && counts(event)).count() as u32
+}
+
+fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) {
+    // A worker moves a delayed job to its shard with a publish and an ack.
+    let is_moved = timeline.scenario.is_ordered() && matches!(job.plan.shape, Shape::Delayed { .. });
+    let faults = timeline.workers.iter().flat_map(|worker| &worker.faults);
+    let faults_during_move = faults.filter(|(time, _)| is_moved && job.due <= Some(time.end)).count();
+    for (index, run) in job.runs.iter().enumerate() {
+        let twins: Vec<_> = job.runs[..=index].iter().filter(|other| other.turn == run.turn).collect();
+        // A run whose result is lost can repeat all later turns too.
+        let causes = job.runs[..=index].iter().filter(|other| timeline.is_result_lost(job, other)).count();
+        if twins.len() > causes + 1 + faults_during_move {
+            let text =
+                format!("job {} runs again on worker {} without a cause: {:?}", job.id, run.worker, run.turn);
+            report(Rule::Duplicate, run.start.ms, &[job.id], text);
+        }
+    }
+}
+
+fn check_schedule(timeline: &Timeline<'_>, report: Report<'_>) {
+    let (mut seen, period_ms) = (Vec::new(), timeline.scenario.queue.schedule_ms.unwrap_or(0));
+    for (at, event) in timeline.events {
+        let Event::Scheduled { period, .. } = *event else { continue };
+        // The wall clock differs from the clock of the history by less than a millisecond.
+        if at + 1 < period * period_ms {
+            report(Rule::Early, *at, &[], format!("scheduled run {period} starts early"));
+        }
+        if seen.contains(&period) && timeline.workers.iter().all(|worker| worker.faults.is_empty()) {
+            report(Rule::Duplicate, *at, &[], format!("scheduled run {period} runs again without a fault"));
+        }
+        seen.push(period);
+    }
+}

@@ -1,0 +1,60 @@
+//! Reads a history, and finds the broken promises. It shares no code with the product.
+
+use crate::{
+    history::{History, JobId},
+    scenario::Scenario,
+};
+
+mod timeline;
+mod endings;
+mod starts;
+mod stalls;
+mod totals;
+
+/// A promise of the product.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rule {
+    /// Every confirmed job ends for a reason that the scenario contains.
+    Ending,
+    Early,
+    Cancelled,
+    Rate,
+    Order,
+    /// Every duplicate has a documented cause.
+    Duplicate,
+    /// Only a fault or a shutdown counts as a redelivery.
+    Redeliveries,
+    /// A job that could run starts soon, or health names the reason.
+    SilentStall,
+    /// After the last fault, all jobs finish and health recovers.
+    Recovery,
+    /// Statistics and observers agree with the history.
+    Totals,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Violation {
+    pub(crate) rule: Rule,
+    pub(crate) at: u64,
+    /// The jobs whose events explain the violation.
+    pub(crate) jobs: Vec<JobId>,
+    pub(crate) text: String,
+}
+
+/// Returns the earliest violation of each rule.
+pub(crate) fn check(scenario: &Scenario, history: &History) -> Vec<Violation> {
+    let timeline = timeline::Timeline::new(scenario, history);
+    let mut all = Vec::new();
+    let report =
+        &mut |rule, at, jobs: &[JobId], text| all.push(Violation { rule, at, jobs: jobs.to_vec(), text });
+    endings::check(&timeline, report);
+    starts::check(&timeline, report);
+    stalls::check(&timeline, report);
+    totals::check(&timeline, report);
+    all.sort_by_key(|violation| (violation.rule, violation.at));
+    all.dedup_by_key(|violation| violation.rule);
+    all
+}
+
+/// Function that takes the rule, the time, the jobs and the description of a violation.
+type Report<'a> = &'a mut dyn FnMut(Rule, u64, &[JobId], String);

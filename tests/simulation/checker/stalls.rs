@@ -1,0 +1,122 @@
+//! A job that could run starts soon, or health names the reason. After the last fault, everything recovers.
+
+use std::ops::Range;
+
+use super::{
+    Report, Rule,
+    timeline::{JobLine, Run, Timeline, WorkerLine},
+};
+use crate::{history::Event, scenario::Shape};
+
+/// Time without a start and without a reason from which a wait is a silent stall.
+const MAX_SILENCE_MS: u64 = 10_000;
+
+/// Time after a fault within which workers reconnect and elect their leaders.
+const RECOVERY_MS: u64 = 2_000;
+
+const STEP_MS: u64 = 500;
+
+pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
+    check_recovery(timeline, report);
+    let queue = &timeline.scenario.queue;
+    // The history doesn't show when a job expires, or for how long the rate of its key defers it.
+    if queue.ttl_ms.is_some() || queue.key_rate.is_some() {
+        return;
+    }
+    let mut starts = Vec::from_iter(timeline.runs().map(|(_, run)| run.start.ms).chain([0, timeline.end]));
+    starts.sort_unstable();
+    for gap in starts.windows(2).filter(|gap| gap[1] - gap[0] > MAX_SILENCE_MS) {
+        let mut silent_since = gap[0];
+        for now in (gap[0]..gap[1]).step_by(STEP_MS as usize) {
+            match timeline.jobs.iter().find(|job| could_start(timeline, job, now)) {
+                Some(job) if !is_explained(timeline, now) && now - silent_since >= MAX_SILENCE_MS => {
+                    let text = format!(
+                        "job {} could run since {silent_since} ms, and health names no reason",
+                        job.id
+                    );
+                    return report(Rule::SilentStall, now, &[job.id], text);
+                }
+                Some(_) if !is_explained(timeline, now) => {}
+                _ => silent_since = now,
+            }
+        }
+    }
+}
+
+fn check_recovery(timeline: &Timeline<'_>, report: Report<'_>) {
+    for (at, event) in timeline.events {
+        match event {
+            Event::Finished { left: left @ 1.. } => {
+                let unfinished =
+                    timeline.jobs.iter().filter(|job| job.due.is_some() && job.finished().ms > *at);
+                let jobs = Vec::from_iter(unfinished.take(3).map(|job| job.id));
+                report(Rule::Recovery, *at, &jobs, format!("{left} jobs are left"));
+            }
+            Event::Failed { worker, error } => {
+                report(Rule::Recovery, *at, &[], format!("worker {worker} fails: {error}"));
+            }
+            _ => {}
+        }
+    }
+    for (id, worker) in
+        timeline.workers.iter().enumerate().filter(|(_, worker)| worker.leaving >= timeline.end)
+    {
+        // A schedule keeps the worker busy.
+        let is_lasting =
+            |detail: &&String| !detail.starts_with("all ") && !detail.ends_with("rate is used up");
+        if let Some(detail) = details(worker, timeline.end - 1).iter().find(is_lasting) {
+            report(Rule::Recovery, timeline.end, &[], format!("worker {id} still reports: {detail}"));
+        }
+    }
+}
+
+/// Returns `true` if the job is due and unfinished, and if its key is free.
+fn could_start(timeline: &Timeline<'_>, job: &JobLine, now: u64) -> bool {
+    let is_open = |job: &JobLine| job.due.is_some_and(|due| due <= now) && now < job.finished().ms;
+    let lacks_handler =
+        |job: &JobLine| job.plan.shape == Shape::NewType && timeline.scenario.release.lacks_handler;
+    let is_busy = |job: &JobLine| {
+        // A delay counts from its settlement, which an alarm may hold up.
+        let settled = |run: &Run| {
+            job.settlements.iter().find(|(at, ..)| *at > run.end).map_or(run.end.ms, |(at, ..)| at.ms)
+        };
+        let until = |run: &Run| run.delay(timeline.scenario).map_or(run.end.ms, |delay| settled(run) + delay);
+        (lacks_handler(job) && (is_open(job) || job.is_replayed))
+            || job.runs.iter().any(|run| (run.start.ms..until(run)).contains(&now))
+    };
+    let shares_key = |other: &&JobLine| timeline.scenario.is_ordered() && other.plan.key == job.plan.key;
+    is_open(job)
+        && !job.is_question()
+        && !is_busy(job)
+        && !timeline.jobs.iter().filter(shares_key).any(is_busy)
+}
+
+/// Returns `true` if a fault lasts, if no worker has room for a job, or if a worker's health has a reason.
+fn is_explained(timeline: &Timeline<'_>, now: u64) -> bool {
+    let is_during = |time: &Range<u64>| (time.start..time.end + RECOVERY_MS).contains(&now);
+    let present = || {
+        timeline.workers.iter().enumerate().filter(|(_, worker)| (worker.joined..worker.left).contains(&now))
+    };
+    let is_pause = |detail: &String| detail.starts_with("paused");
+    let has_room = |(id, worker): (usize, &WorkerLine)| {
+        let running =
+            timeline.runs().filter(|(_, run)| run.worker == id && (run.start.ms..run.end.ms).contains(&now));
+        let room = match timeline.scenario.queue.batch {
+            Some(_) => 1,
+            None => usize::from(worker.release.prefetch * worker.release.shards.unwrap_or(1)),
+        };
+        running.count() < room && now < worker.leaving && !details(worker, now).iter().any(is_pause)
+    };
+    // A paused worker may keep the jobs of a plain queue, but must hand its shards over.
+    let is_reason = |detail: &String| !(is_pause(detail) && timeline.scenario.is_ordered());
+    let holds_batches = timeline.scenario.queue.batch.is_some() && !present().all(has_room);
+    timeline.workers.iter().flat_map(|worker| &worker.faults).any(|(time, _)| is_during(time))
+        || timeline.alarms.iter().any(is_during)
+        || !present().any(has_room)
+        || holds_batches
+        || present().any(|(_, worker)| details(worker, now).iter().any(is_reason))
+}
+
+fn details(worker: &WorkerLine, now: u64) -> &[String] {
+    worker.health.iter().rev().find(|(at, _)| *at <= now).map_or(&[], |(_, details)| details)
+}

@@ -1,0 +1,128 @@
+//! No job starts early, after its cancellation, above its rate or out of its key's order.
+
+use super::{
+    Report, Rule,
+    timeline::{JobLine, NEVER, Run, Timeline},
+};
+use crate::scenario::Shape;
+
+/// Round trip from which a job may start shortly after its cancellation.
+const SLOW_LINK_MS: u64 = 250;
+
+/// Time within which a due job must have joined its key.
+const JOIN_MS: u64 = 1_000;
+
+pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
+    for (job, run) in timeline.runs() {
+        let (at, id) = (run.start.ms, job.id);
+        if earliest_start(timeline, job, run).is_none_or(|earliest| at < earliest) {
+            report(Rule::Early, at, &[id], format!("job {id} starts early: {:?}", run.turn));
+        }
+        if run.start > job.cancelled
+            && run.turn.replays == 0
+            && timeline.workers[run.worker].round_trip < SLOW_LINK_MS
+        {
+            report(Rule::Cancelled, at, &[id], format!("job {id} starts after its cancellation"));
+        }
+    }
+    check_rates(timeline, report);
+    if timeline.scenario.is_ordered() {
+        let pairs =
+            timeline.jobs.iter().flat_map(|first| timeline.jobs.iter().map(move |second| (first, second)));
+        for (first, second) in
+            pairs.filter(|(one, other)| one.id != other.id && one.plan.key == other.plan.key)
+        {
+            if let Some((at, text)) = find_disorder(timeline, first, second) {
+                report(
+                    Rule::Order,
+                    at,
+                    &[first.id, second.id],
+                    format!("job {} {text} job {}", second.id, first.id),
+                );
+            }
+        }
+    }
+}
+
+/// Returns the end of the delay before a run, or `None` if nothing has led to the run.
+fn earliest_start(timeline: &Timeline<'_>, job: &JobLine, run: &Run) -> Option<u64> {
+    let steps = |run: &Run| run.turn.attempt + run.turn.deferrals;
+    if steps(run) == 1 {
+        return job.due;
+    }
+    let previous = job
+        .runs
+        .iter()
+        .filter(|other| other.turn.replays == run.turn.replays && steps(other) + 1 == steps(run));
+    previous.filter_map(|other| Some(other.end.ms + other.delay(timeline.scenario)?)).min()
+}
+
+fn check_rates(timeline: &Timeline<'_>, report: Report<'_>) {
+    let queue = &timeline.scenario.queue;
+    let mut check = |what: String, limit: usize, selects: &dyn Fn(&JobLine, &Run) -> bool| {
+        let mut starts = Vec::from_iter(
+            timeline.runs().filter(|(job, run)| selects(job, run)).map(|(job, run)| (run.start.ms, job.id)),
+        );
+        starts.sort_unstable();
+        if let Some(window) = starts.windows(limit + 1).find(|window| window[limit].0 - window[0].0 < 1_000) {
+            let text = format!("{what} starts more than {limit} jobs in a second");
+            report(Rule::Rate, window[limit].0, &Vec::from_iter(window.iter().map(|(_, job)| *job)), text);
+        }
+    };
+    if let Some(rate) =
+        timeline.scenario.releases().filter_map(|release| release.rate).max().filter(|_| queue.shares_rate)
+    {
+        check("the fleet".to_owned(), rate as usize, &|_, _| true);
+    }
+    for (id, worker) in timeline.workers.iter().enumerate().filter(|_| !queue.shares_rate) {
+        // The quota of 100 ms, or a whole batch, may start at once.
+        let Some(rate) = worker.release.rate.map(|rate| rate as usize) else { continue };
+        check(format!("worker {id}"), rate + (rate / 10).max(1) + queue.batch.unwrap_or(0), &|_, run| {
+            run.worker == id
+        });
+    }
+    let keys = timeline.jobs.iter().map(|job| job.plan.key + 1).max().unwrap_or(0);
+    for (key, rate) in (0..keys).filter_map(|key| Some((key, queue.key_rate?))) {
+        check(format!("key {key}"), rate as usize, &|job, _| {
+            job.plan.key == key && job.plan.shape != Shape::NewType
+        });
+    }
+}
+
+/// Returns the time and a description of a wrong start of `second`, which has the key of `first`.
+fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> Option<(u64, &'static str)> {
+    // A worker that has lost its connection may finish its running job beside the next worker.
+    let overlaps = |run: &&Run| {
+        first.runs.iter().any(|other| {
+            (other.start..other.end).contains(&run.start) && !timeline.is_result_lost(first, other)
+        })
+    };
+    if let Some(run) = second.runs.iter().find(overlaps) {
+        return Some((run.start.ms, "starts beside"));
+    }
+    // A question may end unseen, and a replayed job joins its key again.
+    if !precedes(first, second) || first.is_question() || first.is_replayed || second.is_replayed {
+        return None;
+    }
+    let (earliest, latest) = (second.runs.first()?.start, second.runs.last()?.start);
+    if earliest < first.finished() {
+        return Some((earliest.ms, "overtakes"));
+    }
+    let may_not_repeat =
+        second.cancelling != NEVER || second.is_question() || !second.dead_reasons.is_empty();
+    let last = first.runs.last().filter(|last| last.start > latest && !may_not_repeat)?;
+    Some((last.start.ms, "has its last run before the last run of"))
+}
+
+/// Returns `true` if `first` has certainly joined its key before `second`. Later jobs of chains have no order.
+fn precedes(first: &JobLine, second: &JobLine) -> bool {
+    let is_delayed = |job: &JobLine| matches!(job.plan.shape, Shape::Delayed { .. });
+    let (Some(first_due), Some(second_due)) = (first.due, second.due) else { return false };
+    match (is_delayed(first), is_delayed(second)) {
+        _ if first.enqueued == NEVER || second.enqueued == NEVER => false,
+        (true, false) => first_due + JOIN_MS < second_due,
+        (true, true) => first_due < second_due,
+        (false, true) => first.enqueued.ms < second_due,
+        (false, false) => first.enqueued < second.enqueued,
+    }
+}

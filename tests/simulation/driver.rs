@@ -1,0 +1,378 @@
+//! Runs a scenario with real producers and workers, on the memory backend and the paused clock.
+
+use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+
+use queuey::{
+    Chain, Envelope, Pause,
+    backend::now_ms,
+    ops::{DeadLetters, Filter, Fleet, Replay},
+    prelude::*,
+};
+use tokio::{
+    task::{JoinHandle, JoinSet, LocalSet, spawn_local},
+    time::sleep,
+};
+
+use crate::{
+    history::{Counts, Event, History, JobId, JobPlan, Recorder},
+    link::{Link, Watched},
+    program::{Program, SETTINGS, Task, Work, job_id},
+    scenario::{Behavior, Burst, Fault, Release, Scenario, Shape, Step},
+};
+
+/// Time after the last step within which all jobs must end, and the extra time for each job.
+const MAX_RECOVERY_MS: (u64, u64) = (120_000, 15_000);
+
+/// Time for which the workers keep running after the last job, so that their health recovers.
+const AFTERMATH_MS: u64 = 12_000;
+
+const POLL_INTERVAL_MS: u64 = 250;
+const MAX_WORKERS: usize = 5;
+const TAG: &str = "tagged";
+
+/// Runs a scenario on a runtime of its own.
+pub(crate) fn run(scenario: &Scenario) -> History {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    LocalSet::new().block_on(&runtime, async {
+        // Schedules follow the wall clock, so each run begins at a multiple of all their periods.
+        wait(5_000 - now_ms() % 5_000).await;
+        fastrand::seed(scenario.seed);
+        Rc::new(Driver::new(scenario).await).run().await
+    })
+}
+
+struct Driver {
+    scenario: Scenario,
+    recorder: Recorder,
+    epoch_ms: u64,
+    broker: Arc<MemoryBackend>,
+    alarms: Watched<usize>,
+    producer: Producer<Work>,
+    /// Release of the producer and of new workers.
+    release: RefCell<Release>,
+    /// All workers, by number.
+    members: RefCell<Vec<Member>>,
+    /// Lock that makes a deploy wait for the previous deploy.
+    deploying: tokio::sync::Mutex<()>,
+    /// Lock that keeps the numbers of workers in the order of their builds.
+    joining: tokio::sync::Mutex<()>,
+}
+
+struct Member {
+    link: Link,
+    round_trip: u64,
+    handle: WorkerHandle,
+    task: JoinHandle<()>,
+    is_leaving: bool,
+    has_fault: bool,
+    /// Details of the last health check.
+    details: Vec<String>,
+}
+
+async fn wait(ms: u64) {
+    if ms > 0 {
+        sleep(Duration::from_millis(ms)).await;
+    }
+}
+
+impl Driver {
+    async fn new(scenario: &Scenario) -> Self {
+        SETTINGS.set((scenario.queue, scenario.release));
+        let broker = Arc::new(MemoryBackend::new());
+        Driver {
+            scenario: scenario.clone(),
+            recorder: Recorder::new(scenario.seed),
+            epoch_ms: now_ms(),
+            producer: Producer::<Work>::new(broker.clone()).await.unwrap(),
+            broker,
+            alarms: Watched::new(0),
+            release: scenario.release.into(),
+            members: RefCell::default(),
+            deploying: Default::default(),
+            joining: Default::default(),
+        }
+    }
+
+    async fn run(self: Rc<Self>) -> History {
+        for &round_trip in &self.scenario.workers {
+            self.join(round_trip).await;
+        }
+        spawn_local(self.clone().record_health());
+        let mut steps = JoinSet::new();
+        for &(ms, step) in &self.scenario.steps {
+            wait(ms).await;
+            steps.spawn_local(self.clone().apply(step));
+        }
+        steps.join_all().await;
+        if self.running().is_empty() {
+            self.join(2).await;
+        }
+        self.recorder.record(Event::Calm);
+        let deadline = self.recorder.now() + MAX_RECOVERY_MS.0 + MAX_RECOVERY_MS.1 * self.jobs_left() as u64;
+        // A scheduled job may be running at the end of the aftermath.
+        for aftermath_ms in [AFTERMATH_MS, 0] {
+            while self.jobs_left() > 0 && self.recorder.now() < deadline {
+                wait(POLL_INTERVAL_MS).await;
+            }
+            wait(aftermath_ms).await;
+        }
+        self.record_dead_letters();
+        self.recorder.record(Event::Finished { left: self.jobs_left() });
+        self.running().into_iter().for_each(|worker| self.stop(worker));
+        while !self.members.borrow().iter().all(|member| member.task.is_finished()) {
+            wait(POLL_INTERVAL_MS).await;
+        }
+        self.recorder.history().clone()
+    }
+
+    async fn apply(self: Rc<Self>, step: Step) {
+        match step {
+            Step::Enqueue(burst) => self.enqueue(burst).await,
+            Step::Join { round_trip } if self.running().len() < MAX_WORKERS => self.join(round_trip).await,
+            Step::Stop { worker } => self.pick(worker).into_iter().for_each(|worker| self.stop(worker)),
+            Step::Deploy { release, ms } => self.deploy(release, ms).await,
+            Step::Fault { worker, fault } => self.inject(worker, fault).await,
+            Step::Alarm { ms } => {
+                self.recorder.record(Event::Alarm { ms });
+                self.alarms.set(self.alarms.get() + 1);
+                wait(ms).await;
+                self.alarms.set(self.alarms.get() - 1);
+            }
+            Step::PauseOne { worker, ms } => {
+                if let Some(worker) = self.pick(worker) {
+                    self.members.borrow()[worker].handle.pause_for(Work, Duration::from_millis(ms)).unwrap();
+                    wait(ms).await;
+                }
+            }
+            Step::Replay => self.replay().await,
+            Step::PauseAll { ms } if self.scenario.queue.has_control => self.pause_all(ms).await,
+            Step::Cancel { every } if self.scenario.queue.has_control => {
+                let jobs = self.jobs_where(|job, plan| {
+                    job % every == 0 && !matches!(plan.shape, Shape::Question { .. })
+                });
+                let ids: Vec<_> = jobs.iter().copied().map(job_id).collect();
+                self.cancel(jobs, self.producer.cancel_many(&ids)).await;
+            }
+            Step::CancelTag if self.scenario.queue.has_control => {
+                self.cancel(
+                    self.jobs_where(|_, plan| plan.shape == Shape::Tagged),
+                    self.producer.cancel_tag(TAG),
+                )
+                .await;
+            }
+            Step::Join { .. } | Step::PauseAll { .. } | Step::Cancel { .. } | Step::CancelTag => {}
+        }
+    }
+
+    async fn enqueue(&self, burst: Burst) {
+        let mut asks = JoinSet::new();
+        for number in 0..burst.jobs {
+            let behavior = if number % burst.every == 0 { burst.behavior } else { Behavior::Succeed };
+            let plan = JobPlan { key: number % burst.keys, behavior, shape: burst.shape, after: None };
+            let (task, called_at) = (self.add_job(plan, burst.run_ms), self.recorder.now());
+            let options = |options: EnqueueOptions| options.job_id(job_id(task.job));
+            let now = options(EnqueueOptions::now());
+            SETTINGS.set((self.scenario.queue, *self.release.borrow()));
+            match burst.shape {
+                Shape::Plain => self.producer.enqueue_with(&task, now).await.map(drop),
+                Shape::Urgent => self.producer.enqueue_with(&task, now.priority(9)).await.map(drop),
+                Shape::Tagged => self.producer.enqueue_with(&task, now.tag(TAG)).await.map(drop),
+                Shape::Delayed { ms } => {
+                    let later = options(EnqueueOptions::after(Duration::from_millis(ms)));
+                    self.producer.enqueue_with(&task, later).await.map(drop)
+                }
+                Shape::NewType => {
+                    let Task { job, key, run_ms, behavior } = task;
+                    self.producer
+                        .enqueue_with(&Task::<true> { job, key, run_ms, behavior }, now)
+                        .await
+                        .map(drop)
+                }
+                Shape::Chain => {
+                    let plan = JobPlan { behavior: Behavior::Succeed, after: Some(task.job), ..plan };
+                    let next = self.add_job(plan, burst.run_ms);
+                    let chain = Chain::of_with(&task, now)
+                        .then_with(&next, EnqueueOptions::now().job_id(job_id(next.job)));
+                    chain.enqueue(&self.producer).await.map(drop)
+                }
+                Shape::Question { limit_ms } => {
+                    let asking = self.producer.ask(&task, Duration::from_millis(limit_ms));
+                    asks.spawn_local(async move {
+                        assert!(asking.await.ok().is_none_or(|answer| answer == task.job));
+                    });
+                    Ok(())
+                }
+            }
+            .unwrap();
+            self.recorder.record(Event::Enqueued { job: task.job, called_at });
+            wait(burst.gap_ms).await;
+        }
+        asks.join_all().await;
+    }
+
+    fn add_job(&self, plan: JobPlan, run_ms: u64) -> Task {
+        let jobs = &mut self.recorder.history().jobs;
+        jobs.push(plan);
+        Task { job: jobs.len() - 1, key: plan.key, run_ms, behavior: plan.behavior }
+    }
+
+    fn jobs_where(&self, selects: impl Fn(JobId, &JobPlan) -> bool) -> Vec<JobId> {
+        let history = self.recorder.history();
+        (0..history.jobs.len()).filter(|job| selects(*job, &history.jobs[*job])).collect()
+    }
+
+    async fn cancel(&self, jobs: Vec<JobId>, call: impl Future<Output = queuey::Result<()>>) {
+        self.recorder.record(Event::Cancelling { jobs: jobs.clone() });
+        call.await.unwrap();
+        self.recorder.record(Event::Cancelled { jobs });
+    }
+
+    async fn pause_all(&self, ms: u64) {
+        let (mut fleet, queues) = (
+            Fleet::join(&self.broker, "simulation.control", "operator").await.unwrap(),
+            vec![Work.name().to_owned()],
+        );
+        // A worker's rate limit may overtake a change. An operator would try again.
+        while fleet.pause(queues.clone(), Pause::new("operator", "")).await.is_err() {}
+        wait(ms).await;
+        while fleet.resume(queues.clone()).await.is_err() {}
+    }
+
+    async fn replay(&self) {
+        let jobs = self.record_dead_letters();
+        jobs.into_iter().for_each(|job| self.recorder.record(Event::Replayed { job }));
+        let letters = DeadLetters::open(&self.broker, Work.name()).await.unwrap();
+        letters.replay(Replay::of(Filter::new())).await.unwrap();
+    }
+
+    fn record_dead_letters(&self) -> Vec<JobId> {
+        let letters = self.broker.dead_letters(Work).into_iter();
+        let jobs = letters.filter_map(|(envelope, reason)| Some((number_of(&envelope)?, reason)));
+        let record = |(job, reason)| {
+            self.recorder.record(Event::Dead { job, reason });
+            job
+        };
+        jobs.map(record).collect()
+    }
+
+    /// Returns the number of jobs on the broker, without those of the schedule that are ready or delayed.
+    fn jobs_left(&self) -> usize {
+        let waiting = self.broker.pending(Work).into_iter().chain(self.broker.deferred(Work));
+        waiting.filter_map(|envelope| number_of(&envelope)).count() + self.broker.unsettled(Work)
+    }
+
+    async fn join(&self, round_trip: u64) {
+        let _guard = self.joining.lock().await;
+        let (worker, release) = (self.members.borrow().len(), *self.release.borrow());
+        let link =
+            Link::new((*self.broker).clone(), worker, self.alarms.clone(), Duration::from_millis(round_trip));
+        let (recorder, epoch_ms) = (self.recorder.clone(), self.epoch_ms);
+        let program = Program { worker, link: link.clone(), recorder, counts: Arc::default(), epoch_ms };
+        SETTINGS.set((self.scenario.queue, release));
+        let built = program.builder().build().await.unwrap();
+        let handle = built.handle();
+        let task = tokio::spawn(run_worker(built, program));
+        self.recorder.record(Event::Joined { worker, release, round_trip });
+        let member = Member {
+            link,
+            round_trip,
+            handle,
+            task,
+            is_leaving: false,
+            has_fault: false,
+            details: Vec::new(),
+        };
+        self.members.borrow_mut().push(member);
+    }
+
+    fn stop(&self, worker: usize) {
+        let member = &mut self.members.borrow_mut()[worker];
+        if !std::mem::replace(&mut member.is_leaving, true) {
+            self.recorder.record(Event::Stopping { worker });
+            member.handle.shutdown();
+        }
+    }
+
+    /// Deploys the producer, and then replaces one worker after the other.
+    async fn deploy(&self, release: Release, ms: u64) {
+        let _guard = self.deploying.lock().await;
+        SETTINGS.set((self.scenario.queue, release));
+        self.broker.declare(&[Work.config()]).await.unwrap();
+        self.release.replace(release);
+        for old in self.running() {
+            let round_trip = self.members.borrow()[old].round_trip;
+            self.join(round_trip).await;
+            wait(ms).await;
+            self.stop(old);
+        }
+    }
+
+    /// Applies a fault to a worker, unless the worker has one already.
+    async fn inject(&self, position: usize, fault: Fault) {
+        let Some(worker) = self.pick(position).filter(|worker| !self.members.borrow()[*worker].has_fault)
+        else {
+            return;
+        };
+        self.recorder.record(Event::Fault { worker, fault });
+        let link = {
+            let member = &mut self.members.borrow_mut()[worker];
+            member.has_fault = true;
+            if fault == Fault::Kill {
+                member.is_leaving = true;
+                member.task.abort();
+            }
+            member.link.clone()
+        };
+        link.suffer(fault).await;
+        self.members.borrow_mut()[worker].has_fault = false;
+    }
+
+    fn running(&self) -> Vec<usize> {
+        let members = self.members.borrow();
+        (0..members.len()).filter(|worker| !members[*worker].is_leaving).collect()
+    }
+
+    fn pick(&self, position: usize) -> Option<usize> {
+        let running = self.running();
+        Some(running[position.checked_rem(running.len())?])
+    }
+
+    /// Records each change of the checks that have a detail. The numbers in a detail are ignored.
+    async fn record_health(self: Rc<Self>) {
+        loop {
+            for (worker, member) in self.members.borrow_mut().iter_mut().enumerate() {
+                if member.task.is_finished() {
+                    continue;
+                }
+                let checks =
+                    member.handle.health().checks.into_iter().filter(|check| !check.detail.is_empty());
+                let text =
+                    |check: queuey::Check| check.detail.split(char::is_numeric).next().map(str::to_owned);
+                let details: Vec<_> = checks.filter_map(text).filter(|text| !text.is_empty()).collect();
+                if details != member.details {
+                    member.details.clone_from(&details);
+                    self.recorder.record(Event::Health { worker, details });
+                }
+            }
+            wait(POLL_INTERVAL_MS * 2).await;
+        }
+    }
+}
+
+async fn run_worker(built: Worker<Work>, Program { worker, link, recorder, counts, .. }: Program) {
+    let handle = built.handle();
+    if let Err(error) = built.run().await {
+        recorder.record(Event::Failed { worker, error: error.to_string() });
+    }
+    // The process exits.
+    link.suffer(Fault::Kill).await;
+    let (stats, observed) = (handle.stats(), *counts.lock().unwrap());
+    let counts = Counts { started: stats.started, succeeded: stats.succeeded, ..observed };
+    recorder.record(Event::Left { worker, counts });
+}
+
+/// Returns the number of a job, or `None` for a job of the schedule.
+fn number_of(envelope: &Envelope) -> Option<JobId> {
+    Some(serde_json::from_str::<Task>(envelope.payload.get()).ok()?.job)
+}

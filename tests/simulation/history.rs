@@ -1,0 +1,204 @@
+//! The record of a run, which is all that the checker reads. Times are milliseconds since the run began.
+
+use std::{
+    io::{Write, stderr},
+    process,
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use tokio::time::Instant;
+
+use crate::scenario::{Behavior, Fault, Release, Shape};
+
+/// Number of events at which a run counts as endless.
+const MAX_EVENTS: usize = 200_000;
+
+/// Number of a job, in the order of the enqueues.
+pub(crate) type JobId = usize;
+
+/// Number of a worker, in the order of their starts.
+pub(crate) type WorkerId = usize;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct History {
+    /// All jobs that the producer has tried to enqueue, by number.
+    pub(crate) jobs: Vec<JobPlan>,
+    /// Events with their times, in the order in which they happened.
+    pub(crate) events: Vec<(u64, Event)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct JobPlan {
+    pub(crate) key: usize,
+    pub(crate) behavior: Behavior,
+    pub(crate) shape: Shape,
+    /// The previous job of the chain. `None` for a job that the producer publishes itself.
+    pub(crate) after: Option<JobId>,
+}
+
+/// Counters that identify one run of a job. Two runs with equal counters are duplicates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Turn {
+    pub(crate) replays: u32,
+    pub(crate) attempt: u32,
+    pub(crate) deferrals: u32,
+}
+
+/// Result of a handler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Succeeded,
+    Discarded,
+    /// The job failed, and has attempts left.
+    Failed,
+    /// The job failed for good.
+    GaveUp,
+    Deferred {
+        ms: u64,
+    },
+    /// The handler's future was dropped.
+    Aborted,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Event {
+    /// The broker has confirmed a job. The call had begun at `called_at`.
+    Enqueued {
+        job: JobId,
+        called_at: u64,
+    },
+    Started {
+        job: JobId,
+        worker: WorkerId,
+        turn: Turn,
+        redeliveries: u32,
+    },
+    Ended {
+        job: JobId,
+        worker: WorkerId,
+        turn: Turn,
+        ending: Ending,
+    },
+    /// The job of the schedule that was due at this number of periods has started.
+    Scheduled {
+        period: u64,
+        worker: WorkerId,
+    },
+    /// An observer has seen a settlement with this outcome. A dead letter for lack of a handler has `no-handler`.
+    Settled {
+        job: JobId,
+        worker: WorkerId,
+        outcome: &'static str,
+    },
+    Joined {
+        worker: WorkerId,
+        release: Release,
+        round_trip: u64,
+    },
+    Stopping {
+        worker: WorkerId,
+    },
+    /// The run of a worker has returned, with these counts.
+    Left {
+        worker: WorkerId,
+        counts: Counts,
+    },
+    /// The run of a worker has returned an error.
+    Failed {
+        worker: WorkerId,
+        error: String,
+    },
+    Fault {
+        worker: WorkerId,
+        fault: Fault,
+    },
+    Alarm {
+        ms: u64,
+    },
+    /// A cancellation has begun.
+    Cancelling {
+        jobs: Vec<JobId>,
+    },
+    /// A cancellation has returned.
+    Cancelled {
+        jobs: Vec<JobId>,
+    },
+    Replayed {
+        job: JobId,
+    },
+    /// A dead letter is found, before a replay or at the end.
+    Dead {
+        job: JobId,
+        reason: String,
+    },
+    /// The checks of a worker that have a detail have changed.
+    Health {
+        worker: WorkerId,
+        details: Vec<String>,
+    },
+    /// All steps and their faults are over.
+    Calm,
+    /// The run ends, and the broker still has this number of jobs.
+    Finished {
+        left: usize,
+    },
+}
+
+/// Totals of one worker, from its statistics and from its observer.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub(crate) struct Counts {
+    pub(crate) started: u64,
+    pub(crate) succeeded: u64,
+    pub(crate) observed_deliveries: u64,
+    pub(crate) observed_settlements: u64,
+    pub(crate) observed_starts: u64,
+    pub(crate) observed_successes: u64,
+}
+
+/// Shared access to a history that is being written.
+#[derive(Clone)]
+pub(crate) struct Recorder {
+    seed: u64,
+    began: Instant,
+    history: Arc<Mutex<History>>,
+}
+
+impl Recorder {
+    pub(crate) fn new(seed: u64) -> Self {
+        Recorder { seed, began: Instant::now(), history: Arc::default() }
+    }
+
+    pub(crate) fn now(&self) -> u64 {
+        self.began.elapsed().as_millis() as u64
+    }
+
+    pub(crate) fn record(&self, event: Event) {
+        let events = &mut self.history().events;
+        events.push((self.now(), event));
+        // A loop without a wait stops the paused clock, and the worker would catch a panic.
+        if events.len() > MAX_EVENTS {
+            let _ = writeln!(stderr(), "seed {} never ends: {:?}", self.seed, &events[MAX_EVENTS - 10..]);
+            process::exit(1);
+        }
+    }
+
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap()
+    }
+}
+
+impl Event {
+    /// Returns `true` if the event concerns all jobs, or a job that `selects` accepts.
+    pub(crate) fn concerns(&self, selects: impl Fn(JobId) -> bool) -> bool {
+        match self {
+            Event::Enqueued { job, .. }
+            | Event::Started { job, .. }
+            | Event::Ended { job, .. }
+            | Event::Settled { job, .. }
+            | Event::Replayed { job }
+            | Event::Dead { job, .. } => selects(*job),
+            Event::Scheduled { .. } => false,
+            _ => true,
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! A simulation of whole fleets. A seed generates a [`scenario`], the [`driver`] runs it with real producers
+//! and workers, and the [`checker`] reads its [`history`].
+
+#![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
+
+mod scenario;
+mod features;
+mod shrink;
+mod history;
+mod link;
+mod program;
+mod driver;
+mod checker;
+mod known;
+
+use std::{collections::BTreeMap, env, fmt::Write, ops::Range, thread};
+
+use crate::{
+    checker::{Rule, Violation, check},
+    features::count_pairs,
+    history::History,
+    known::known_fault,
+    scenario::Scenario,
+    shrink::shrink,
+};
+
+/// Number of events before a violation that a failure prints.
+const TIMELINE_EVENTS: usize = 30;
+
+/// Returns the seeds of `QUEUEY_SEEDS`, which is one seed or a range such as `0..20000`.
+fn seeds() -> Range<u64> {
+    let Ok(text) = env::var("QUEUEY_SEEDS") else {
+        return 0..if queuey_tests::is_long() { 2_000 } else { 200 };
+    };
+    let parse =
+        |number: &str| number.trim().parse().expect("QUEUEY_SEEDS is a seed, or a range such as `0..20000`");
+    text.split_once("..")
+        .map_or_else(|| parse(&text)..parse(&text) + 1, |(start, end)| parse(start)..parse(end))
+}
+
+#[test]
+fn fleets_keep_their_promises() {
+    let (mut known, mut unknown) = (BTreeMap::<_, Vec<u64>>::new(), BTreeMap::<_, Vec<u64>>::new());
+    let shows_known = env::var_os("QUEUEY_SHOW_KNOWN").is_some();
+    for (seed, is_ordered, rule, fault) in find_violations() {
+        match fault.filter(|_| !shows_known) {
+            Some(fault) => known.entry(fault).or_default().push(seed),
+            None => unknown.entry((rule, is_ordered)).or_default().push(seed),
+        }
+    }
+    let pairs = count_pairs(seeds().map(Scenario::generate));
+    println!("{} pairs of features, the rarest first: {pairs:?}", pairs.len());
+    for (fault, seeds) in known {
+        println!("KNOWN in {} seeds, first in {}: {fault}", seeds.len(), seeds[0]);
+    }
+    let failures = unknown.iter().map(|(&(rule, _), seeds)| describe_failure(rule, seeds, shows_known));
+    assert!(unknown.is_empty(), "{}", failures.collect::<String>());
+}
+
+/// Runs all seeds, on all cores. Returns for each violation its seed, `true` if its queue is ordered, its rule
+/// and its known fault.
+fn find_violations() -> Vec<(u64, bool, Rule, Option<&'static str>)> {
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    let run = |seed| {
+        let scenario = Scenario::generate(seed);
+        let history = driver::run(&scenario);
+        let describe = |found: &Violation| {
+            (seed, scenario.is_ordered(), found.rule, known_fault(&scenario, &history, found))
+        };
+        Vec::from_iter(check(&scenario, &history).iter().map(describe))
+    };
+    let mut all = thread::scope(|scope| {
+        let spawn =
+            |offset| scope.spawn(move || Vec::from_iter(seeds().skip(offset).step_by(threads).flat_map(run)));
+        let shares = Vec::from_iter((0..threads).map(spawn));
+        Vec::from_iter(shares.into_iter().flat_map(|share| share.join().unwrap()))
+    });
+    all.sort_unstable();
+    all
+}
+
+/// Shrinks the scenario of the first seed, and describes it with the events that lead to its violation.
+fn describe_failure(rule: Rule, seeds: &[u64], shows_known: bool) -> String {
+    let find = |scenario: &Scenario| -> Option<(History, Violation)> {
+        let history = driver::run(scenario);
+        let is_wanted = |found: &Violation| {
+            found.rule == rule && (shows_known || known_fault(scenario, &history, found).is_none())
+        };
+        let violation = check(scenario, &history).into_iter().find(is_wanted)?;
+        Some((history, violation))
+    };
+    let smallest = shrink(Scenario::generate(seeds[0]), |scenario| find(scenario).is_some());
+    let mut text =
+        format!("\n\n{rule:?} is broken in {} seeds: {:?}\n", seeds.len(), &seeds[..seeds.len().min(12)]);
+    let Some((history, violation)) = find(&smallest) else { return text + "a second run of the seed passes" };
+    let Scenario { queue, release, workers, steps, .. } = &smallest;
+    writeln!(text, "{}\n{queue:?}\n{release:?}\nround trips {workers:?}", violation.text).unwrap();
+    steps.iter().for_each(|(ms, step)| writeln!(text, "  after {ms} ms: {step:?}").unwrap());
+    let is_shown = |(at, event): &&(u64, history::Event)| {
+        *at <= violation.at && event.concerns(|job| violation.jobs.contains(&job))
+    };
+    let events: Vec<_> = history.events.iter().filter(is_shown).collect();
+    for (at, event) in &events[events.len().saturating_sub(TIMELINE_EVENTS)..] {
+        writeln!(text, "{at:>7} {event:?}").unwrap();
+    }
+    text
+}
+
+#[test]
+fn a_seed_always_has_the_same_history() {
+    let differences = seeds().take(if queuey_tests::is_long() { 200 } else { 20 }).filter_map(|seed| {
+        let scenario = Scenario::generate(seed);
+        let [mut one, mut other] = [(); 2].map(|()| driver::run(&scenario).events);
+        // After 500 s on a paused clock, the product's polls slow down by an amount that depends on the real time.
+        [&mut one, &mut other].into_iter().for_each(|events| events.retain(|(ms, _)| *ms < 400_000));
+        let first = one.iter().zip(&other).find(|(one, other)| one != other);
+        (one != other).then(|| format!("seed {seed}: {first:?}"))
+    });
+    assert_eq!(Vec::from_iter(differences), [""; 0]);
+}
+
+#[test]
+fn each_pair_of_features_meets_a_hundred_times_in_the_long_run() {
+    let pairs = count_pairs((0..20_000).map(Scenario::generate));
+    assert!(pairs[0].0 >= 100, "{:?}", &pairs[..20]);
+}

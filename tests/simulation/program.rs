@@ -1,0 +1,247 @@
+//! The application that the simulation runs: its queue, its jobs and their handlers.
+
+use std::{
+    cell::Cell,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use queuey::{
+    DeadLetterCause, FnBatchHandler, JobBatch, Question, Rate, RateOver,
+    observe::{JobOutcome, Observation, Observer},
+    prelude::*,
+    recurring::{Schedule, Tick},
+};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use crate::{
+    history::{Counts, Ending, Event, JobId, Recorder, Turn, WorkerId},
+    link::Link,
+    scenario::{Behavior, QueuePlan, Release},
+};
+
+/// Time after which a job without a handler becomes a dead letter.
+const HANDLER_WAIT: Duration = Duration::from_secs(8);
+
+thread_local! {
+    /// Settings of the worker that is being built, or of the job that is being enqueued.
+    pub(crate) static SETTINGS: Cell<(QueuePlan, Release)> = Cell::default();
+}
+
+/// The queue, with the [`SETTINGS`] of this thread.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Work;
+
+impl QueueSet for Work {
+    fn all() -> &'static [Self] {
+        &[Work]
+    }
+
+    fn name(&self) -> &'static str {
+        "simulation.work"
+    }
+
+    fn config(&self) -> QueueConfig {
+        let (plan, release) = SETTINGS.get();
+        let mut queue = QueueConfig::new(self.name())
+            .kind(if plan.is_quorum { QueueKind::Quorum } else { QueueKind::Classic })
+            .prefetch(release.prefetch)
+            .redelivery_limit(plan.redelivery_limit)
+            .retry(RetryPolicy::fixed(plan.attempts, Duration::from_millis(plan.retry_ms)));
+        if let Some(rate) = release.rate {
+            let rate_over = if plan.shares_rate { RateOver::AllWorkers } else { RateOver::EachWorker };
+            queue = queue.rate(per_second(rate)).rate_over(rate_over);
+        }
+        if let Some(ttl_ms) = plan.ttl_ms {
+            queue = queue.message_ttl(Duration::from_millis(ttl_ms)).dead_letter_expired(true);
+        }
+        (queue.shards, queue.drains_shards) = (release.shards, release.drains_shards);
+        queue
+    }
+
+    fn from_name(name: &str) -> Option<Self> {
+        (name == Work.name()).then_some(Work)
+    }
+}
+
+/// A job. The type with `IS_NEW` lacks a handler in some releases.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Task<const IS_NEW: bool = false> {
+    pub(crate) job: JobId,
+    pub(crate) key: usize,
+    pub(crate) run_ms: u64,
+    pub(crate) behavior: Behavior,
+}
+
+impl<const IS_NEW: bool> Job for Task<IS_NEW> {
+    type Queue = Work;
+    const NAME: &'static str = if IS_NEW { "simulation.new" } else { "simulation.task" };
+    const QUEUE: Work = Work;
+
+    fn job_rate() -> Option<Rate> {
+        SETTINGS.get().0.key_rate.filter(|_| !IS_NEW).map(per_second)
+    }
+
+    fn job_rate_key(job: &Self) -> Option<String> {
+        Some(job.key.to_string())
+    }
+
+    fn order_key(job: &Self) -> Option<String> {
+        SETTINGS.get().1.shards.map(|_| job.key.to_string())
+    }
+}
+
+impl Question for Task {
+    type Answer = JobId;
+}
+
+/// The job of the schedule, with its number of periods since the Unix epoch.
+#[derive(Serialize, Deserialize)]
+struct Scheduled(u64);
+
+impl Job for Scheduled {
+    type Queue = Work;
+    const NAME: &'static str = "simulation.scheduled";
+    const QUEUE: Work = Work;
+
+    /// Without a key, the shard would follow from the job's id, and so from the real time.
+    fn order_key(_: &Self) -> Option<String> {
+        SETTINGS.get().1.shards.map(|_| "schedule".to_owned())
+    }
+}
+
+/// Returns the id of a job. It has no time in it, so it is the same in each run.
+pub(crate) fn job_id(job: JobId) -> Uuid {
+    Uuid::from_u128(job as u128)
+}
+
+fn per_second(count: u32) -> Rate {
+    Rate::per_second(count.try_into().unwrap())
+}
+
+/// The handlers and the observer of one worker.
+#[derive(Clone)]
+pub(crate) struct Program {
+    pub(crate) worker: WorkerId,
+    pub(crate) link: Link,
+    pub(crate) recorder: Recorder,
+    pub(crate) counts: Arc<Mutex<Counts>>,
+    /// Unix time at which the run began.
+    pub(crate) epoch_ms: u64,
+}
+
+/// Guard that records the end of a run.
+struct Run<'a>(&'a Program, JobId, Turn, Ending);
+
+impl Drop for Run<'_> {
+    fn drop(&mut self) {
+        let Run(program, job, turn, ending) = *self;
+        program.recorder.record(Event::Ended { job, worker: program.worker, turn, ending });
+    }
+}
+
+impl Program {
+    /// Returns the builder of a worker with the [`SETTINGS`] of this thread.
+    pub(crate) fn builder(&self) -> WorkerBuilder<Work> {
+        let (plan, release) = SETTINGS.get();
+        let builder = Worker::<Work>::builder(Arc::new(self.link.clone())).observer(self.clone());
+        let mut builder = builder.control(plan.has_control).wait_for_handler(HANDLER_WAIT);
+        builder = match plan.batch {
+            Some(size) => builder.batch_handler(FnBatchHandler::with(size, self.clone(), Self::run_batch)),
+            None => builder.handler(FnHandler::<Task, _>::with(self.clone(), Self::run_one)),
+        };
+        if !release.lacks_handler {
+            builder = builder.handler(FnHandler::<Task<true>, _>::with(self.clone(), Self::run_one));
+        }
+        if let Some(slots) = release.concurrency {
+            builder = builder.concurrency(slots);
+        }
+        let Some(period_ms) = plan.schedule_ms else { return builder };
+        let epoch_ms = self.epoch_ms;
+        let make = move |tick: Tick| Scheduled((tick.at_ms() - epoch_ms) / period_ms);
+        let handler = FnHandler::with(self.clone(), async |program: Program, Scheduled(period), _| {
+            program.recorder.record(Event::Scheduled { period, worker: program.worker });
+            Ok(())
+        });
+        builder.handler(handler).schedule(Schedule::every(Duration::from_millis(period_ms)).job(make))
+    }
+
+    async fn run_one<const IS_NEW: bool>(self, task: Task<IS_NEW>, ctx: JobContext) -> JobResult {
+        self.run(task, &ctx, true).await
+    }
+
+    async fn run_batch(self, jobs: JobBatch<Task>) -> JobResult {
+        let runs = jobs.iter().enumerate().map(|(index, task)| self.run(*task, jobs.context(index), false));
+        for (index, result) in join_all(runs).await.into_iter().enumerate() {
+            result.unwrap_or_else(|error| jobs.fail(index, error));
+        }
+        Ok(())
+    }
+
+    /// Records a run. A job of a batch returns an error in place of a panic, which would fail the other jobs.
+    async fn run<const IS_NEW: bool>(
+        &self,
+        task: Task<IS_NEW>,
+        ctx: &JobContext,
+        may_panic: bool,
+    ) -> JobResult {
+        let (job, worker, redeliveries) = (task.job, self.worker, ctx.redeliveries);
+        let turn = Turn { replays: ctx.replays, attempt: ctx.attempt, deferrals: ctx.deferrals };
+        self.recorder.record(Event::Started { job, worker, turn, redeliveries });
+        let mut run = Run(self, job, turn, Ending::Aborted);
+        let run_ms = if let Behavior::RunLong { ms } = task.behavior { ms } else { task.run_ms };
+        sleep(Duration::from_millis(run_ms)).await;
+        self.link.is_frozen.wait_for(|is_frozen| !is_frozen).await;
+        let (failed, time) = (JobError::retryable_msg("failed"), Duration::from_millis);
+        let (ending, error) = match (task.behavior, turn) {
+            (Behavior::FailAlways, _) if ctx.attempt >= ctx.max_attempts => (Ending::GaveUp, Some(failed)),
+            (Behavior::FailAlways, _)
+            | (Behavior::FailOnce | Behavior::PanicOnce, Turn { attempt: 1, .. }) => {
+                (Ending::Failed, Some(failed))
+            }
+            (Behavior::Fatal, Turn { replays: 0, .. }) => {
+                (Ending::GaveUp, Some(JobError::fatal_msg("fatal")))
+            }
+            (Behavior::Discard, _) => (Ending::Discarded, Some(JobError::discard_msg("discarded"))),
+            (Behavior::Defer { ms }, Turn { deferrals: 0, .. }) => {
+                (Ending::Deferred { ms }, Some(JobError::deferred(time(ms))))
+            }
+            (Behavior::RateLimited { ms }, Turn { deferrals: 0, .. }) => {
+                (Ending::Deferred { ms }, Some(JobError::rate_limited(time(ms), "limited")))
+            }
+            _ => (Ending::Succeeded, None),
+        };
+        run.3 = ending;
+        if may_panic && (task.behavior, ending) == (Behavior::PanicOnce, Ending::Failed) {
+            // Unlike `panic!`, this prints nothing.
+            std::panic::resume_unwind(Box::new("panicked"));
+        }
+        error.map_or_else(|| if IS_NEW { Ok(()) } else { ctx.set_answer::<Task>(&job) }, Err)
+    }
+}
+
+impl Observer for Program {
+    fn observe(&self, observation: &Observation<'_>) {
+        let mut counts = self.counts.lock().unwrap();
+        match *observation {
+            Observation::Delivered { .. } => counts.observed_deliveries += 1,
+            Observation::Started { .. } => counts.observed_starts += 1,
+            Observation::Settled { job, outcome, .. } => {
+                counts.observed_settlements += 1;
+                counts.observed_successes += u64::from(outcome == JobOutcome::Succeeded);
+                let outcome = if outcome == JobOutcome::Dead(DeadLetterCause::NoHandler) {
+                    "no-handler"
+                } else {
+                    outcome.as_str()
+                };
+                // Scheduled jobs and questions have ids of their own.
+                if let Ok(job) = JobId::try_from(job.job_id.as_u128()) {
+                    self.recorder.record(Event::Settled { job, worker: self.worker, outcome });
+                }
+            }
+            _ => {}
+        }
+    }
+}
