@@ -26,9 +26,6 @@ pub(crate) fn known_fault(
     let has_stale_worker = happened(&|event| {
         matches!(event, Event::Fault { fault: Fault::HalfOpen { .. } | Fault::Freeze { .. }, .. })
     });
-    let has_pause = happened(
-        &|event| matches!(event, Event::Health { details, .. } if details.iter().any(|it| it.starts_with("paused"))),
-    );
     let is_delayed = jobs.iter().any(|job| matches!(history.jobs[*job].shape, Shape::Delayed { .. }));
     if !scenario.is_ordered() {
         return None;
@@ -48,7 +45,6 @@ pub(crate) fn known_fault(
         Rule::Duplicate | Rule::Early if has_stale_worker => {
             "a worker that has lost its shard overwrites the shard's state"
         }
-        Rule::SilentStall if has_pause => "a short pause keeps the shards",
         Rule::SilentStall => "a long job stops other keys, and health names no reason",
         _ => return None,
     })

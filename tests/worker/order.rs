@@ -104,3 +104,28 @@ async fn a_question_that_cannot_run_again_frees_its_key() {
     };
     worker.run_until(asking).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_short_pause_hands_the_shards_over() {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = key)]
+    struct Keyed {
+        key: u8,
+    }
+    let backend = Arc::new(MemoryBackend::new());
+    let start = || {
+        let handler = FnHandler::<Keyed, _>::new(async |_, _| {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            Ok(())
+        });
+        Running::start(Worker::<Set>::builder(backend.clone()).concurrency(1).handler(handler))
+    };
+    let (owner, producer) = (start().await, Producer::<Set>::new(backend.clone()).await.unwrap());
+    producer.enqueue_many(&[0, 1, 2, 3].map(|key| Keyed { key })).await;
+    until("the first job runs", || owner.stats().started == 1).await;
+    let other = start().await;
+    owner.handle.pause_for(Set::Work, Duration::from_secs(60)).unwrap();
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!((owner.stats().succeeded, other.stats().succeeded), (1, 3));
+}

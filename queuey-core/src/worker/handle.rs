@@ -51,7 +51,8 @@ impl WorkerHandle {
     /// [Pauses](Self::pause) a queue in this worker for `time`.
     ///
     /// If `time` is less than a quarter of the queue's `ack_timeout`, received jobs wait in the worker
-    /// instead of returning to the queue. That quarter is 7m 30s by default.
+    /// instead of returning to the queue. That quarter is 7m 30s by default. An ordered queue always hands
+    /// its shards over.
     ///
     /// # Errors
     ///

@@ -185,8 +185,9 @@ pub(super) fn cancel_consumers(
 }
 
 /// Returns `true` if the pause ends within a quarter of the ack timeout, so that deliveries can stay in the
-/// backlog.
+/// backlog. Jobs of an ordered queue never stay, because they would keep their shards from the other workers.
 fn can_wait_in_backlog(pause: &Pause, queue: &ConsumedQueue, now: u64) -> bool {
     let left = |until: u64| Duration::from_millis(until.saturating_sub(now));
-    pause.until_ms.is_some_and(|until| left(until) < queue.max_pending_time() / 2)
+    queue.config.shards.is_none()
+        && pause.until_ms.is_some_and(|until| left(until) < queue.max_pending_time() / 2)
 }
