@@ -116,3 +116,17 @@ async fn reads_of_the_cancel_log_take_nothing_from_a_low_rate() {
     sleep(SECOND * 30).await;
     assert!((59..=60).contains(&starts.count()), "{}", starts.count());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_permit_that_arrives_without_a_lease_expires() {
+    calls!(|queue| shared_rate(queue, "5/s"));
+    let (backend, worker, starts) = start::<Call>(Link::default()).await;
+    worker.until_ended(2).await;
+    // The next job claims its permit within the lease, and the reply arrives after its end.
+    sleep(SECOND * 15 / 100).await;
+    backend.set(Link { latency: SECOND * 6 / 10, refused: Some(".cancel"), ..Link::default() });
+    sleep(SECOND * 5).await;
+    backend.set(Link::default());
+    worker.until_ended(20).await;
+    assert_eq!(starts.peak(SECOND / 20), 1);
+}

@@ -13,6 +13,7 @@ use crate::{
     cancel::log::transport::LEASE,
     clock,
     observe::StallReason,
+    permits::message::{Decision, Reply},
     worker::{
         answer_times::{AnswerTimes, Question},
         backlog::{
@@ -49,6 +50,8 @@ pub(crate) struct Starter {
     ready: VecDeque<Start>,
     /// Suspects that wait in their slots for a lease on the cancel log.
     suspects: Vec<(Entry<Pending>, Slot)>,
+    /// Replies with permits that wait for that lease, by queue index. No queue requests permits meanwhile.
+    held_replies: Vec<(usize, Reply)>,
     /// Guard of each blocked queue that has jobs, by queue index.
     waits: BTreeMap<usize, Wait>,
     /// True while a queue is blocked for the cancel log.
@@ -85,6 +88,7 @@ impl Starter {
             answer_times: AnswerTimes::default(),
             ready: VecDeque::new(),
             suspects: Vec::new(),
+            held_replies: Vec::new(),
             waits: BTreeMap::new(),
             awaits_lease: false,
             timer: Timer::default(),
@@ -160,9 +164,7 @@ impl Starter {
         tokio::select! {
             biased;
             (queue, reply) = self.rates.claims.next_reply() => match reply {
-                Some(reply) => for (claim, skip) in self.rates.on_reply(queue, &reply, &mut self.scheduler) {
-                    self.ready.push_back(Start { job: claim.entry.item, skip, slot: HeldSlot::Own(claim.slot) });
-                },
+                Some(reply) => self.on_reply(queue, reply),
                 None => self.rates.on_timeout(queue, &mut self.scheduler),
             },
             Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => self.on_lease(),
@@ -244,10 +246,25 @@ impl Starter {
         }
     }
 
-    /// Lifts the blocks for the cancel log, and decides again on the suspects that have waited.
+    /// Applies a leader's reply. Permits wait for a lease, because a late start would exceed the shared rate.
+    fn on_reply(&mut self, queue: usize, reply: Reply) {
+        let lacks_lease = || self.shared.cancellations.as_ref().is_some_and(|known| !known.has_lease());
+        if reply.decisions.contains(&Decision::Start) && lacks_lease() {
+            self.awaits_lease = true;
+            return self.held_replies.push((queue, reply));
+        }
+        for (claim, skip) in self.rates.on_reply(queue, &reply, &mut self.scheduler) {
+            self.ready.push_back(Start { job: claim.entry.item, skip, slot: HeldSlot::Own(claim.slot) });
+        }
+    }
+
+    /// Lifts the blocks for the cancel log, and continues with the permits and suspects that have waited.
     fn on_lease(&mut self) {
         self.awaits_lease = false;
         self.scheduler.backlog.blocks.lift(Block::CancelLog);
+        for (queue, reply) in std::mem::take(&mut self.held_replies) {
+            self.on_reply(queue, reply);
+        }
         for (entry, slot) in std::mem::take(&mut self.suspects) {
             if self.scheduler.backlog.is_paused(entry.arrival.queue) || entry.item.0.delivery.is_lost() {
                 self.scheduler.withdraw(entry, slot);
