@@ -27,6 +27,16 @@ pub(crate) fn known_fault(
         matches!(event, Event::Fault { fault: Fault::HalfOpen { .. } | Fault::Freeze { .. }, .. })
     });
     let is_delayed = jobs.iter().any(|job| matches!(history.jobs[*job].shape, Shape::Delayed { .. }));
+    let has_slow_link = happened(&|event| matches!(event, Event::Joined { round_trip: 300.., .. }));
+    let queue = &scenario.queue;
+    if rule == Rule::Recovery
+        && jobs.is_empty()
+        && queue.shares_rate
+        && queue.schedule_ms.is_some()
+        && has_slow_link
+    {
+        return Some("a slow link lowers a shared rate below the load of a schedule");
+    }
     if !scenario.is_ordered() {
         return None;
     }

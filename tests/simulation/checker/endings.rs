@@ -81,8 +81,9 @@ fn returns_until(timeline: &Timeline<'_>, ms: u64) -> u32 {
 }
 
 fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) {
-    // A worker moves a delayed job to its shard with a publish and an ack.
-    let is_moved = timeline.scenario.is_ordered() && matches!(job.plan.shape, Shape::Delayed { .. });
+    // A worker moves a delayed or chained job to its shard with a publish and an ack.
+    let is_moved = timeline.scenario.is_ordered()
+        && (matches!(job.plan.shape, Shape::Delayed { .. }) || job.plan.after.is_some());
     let faults = timeline.workers.iter().flat_map(|worker| &worker.faults);
     let faults_during_move = faults.filter(|(time, _)| is_moved && job.due <= Some(time.end)).count();
     for (index, run) in job.runs.iter().enumerate() {
