@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use queuey_core::backend::shard_owner;
+use queuey_core::backend::{SHARD_COUNTS_SUFFIX, shard_owner};
 
 /// Purpose of an auxiliary queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub(crate) enum QueueRole {
     Schedules,
     /// Carries the permits of shared rates.
     Permits,
+    /// Records the numbers of shards that a queue has had.
+    ShardCounts,
     /// Acts as a lock, so that only one scan reads a queue at a time: `q.scan`.
     Scan,
 }
@@ -25,6 +27,7 @@ pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'
         (dead_suffix, QueueRole::Dead),
         (".cron", QueueRole::Schedules),
         (".rate-permits", QueueRole::Permits),
+        (SHARD_COUNTS_SUFFIX, QueueRole::ShardCounts),
         (".scan", QueueRole::Scan),
     ] {
         if let Some(owner) = name.strip_suffix(suffix).filter(|owner| !owner.is_empty()) {

@@ -33,6 +33,14 @@ pub fn shard_state_name(shard: &str) -> String {
     format!("{shard}.state")
 }
 
+/// Name suffix of the queue that records the numbers of shards that a queue has had.
+pub const SHARD_COUNTS_SUFFIX: &str = ".shard-counts";
+
+/// Returns the name of the queue that records the numbers of shards that `queue` has had.
+pub fn shard_counts_name(queue: &str) -> String {
+    format!("{queue}{SHARD_COUNTS_SUFFIX}")
+}
+
 /// Returns the queue that a shard belongs to. `None` if `name` doesn't have the form of a shard's name.
 pub fn shard_owner(name: &str) -> Option<&str> {
     let (owner, numbers) = name.rsplit_once(".s")?;

@@ -11,6 +11,7 @@ macro_rules! suite {
                 a_queue_without_priorities_ignores_them,
                 no_more_than_the_prefetch_is_unsettled,
                 two_consumers_share_a_queue,
+                shard_counts_are_listed_in_the_order_of_their_first_declaration,
                 a_shard_puts_returned_jobs_behind_those_returned_earlier,
             }
             backend::delays {

@@ -45,7 +45,7 @@ pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settleme
 pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;
 pub(crate) use inbox::Reply;
-pub use queuey_syntax::queue::{shard_owner, shard_state_name};
+pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
 pub use shards::{ShardConsumer, ShardMessage, ShardTransport};
 

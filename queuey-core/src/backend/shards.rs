@@ -33,6 +33,18 @@ pub trait ShardTransport: Send + Sync {
     ///
     /// [`Error::NoQueue`](crate::Error::NoQueue), or a connection error.
     fn shard_level<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>>;
+
+    /// Returns the numbers of shards with which `queue` was ever declared, in the order of their first
+    /// declaration. `drains_shards` counts as declared before `shards`. The shards of a listed number may be
+    /// deleted by now. The list is empty if there is no record, which is the default.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
+        let _ = queue;
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 /// The index of a shard, with a delivery or an [`Error::Malformed`](crate::Error::Malformed).

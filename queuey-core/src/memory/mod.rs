@@ -89,6 +89,7 @@ struct Shared {
     queues: Arc<AllQueues>,
     inbox: Arc<Inbox>,
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
+    shard_counts: RwLock<BTreeMap<String, Vec<u16>>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     cancel_streams: cancel::StreamMap,
@@ -241,6 +242,7 @@ impl Shared {
         }
         for config in configs {
             self.declare_shards(config);
+            self.record_shard_counts(config);
             queues.entry(config.name.clone()).or_insert_with(|| Arc::new(MemoryQueue::new(config.clone())));
         }
         Ok(())

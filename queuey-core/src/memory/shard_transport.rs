@@ -21,6 +21,18 @@ impl Shared {
         }
     }
 
+    pub(super) fn record_shard_counts(&self, config: &QueueConfig) {
+        let Some(shards) = config.shards else { return };
+        let mut all = self.shard_counts.write();
+        let counts = all.entry(config.name.clone()).or_default();
+        let position = counts.iter().position(|count| *count == shards).unwrap_or(counts.len());
+        for count in [shards].into_iter().chain(config.drains_shards) {
+            if !counts.contains(&count) {
+                counts.insert(position, count);
+            }
+        }
+    }
+
     pub(super) fn shard(&self, name: &str) -> Result<Arc<Shard>> {
         self.ensure_open()?;
         let shards = self.shards.read();
@@ -93,6 +105,11 @@ impl ShardTransport for MemoryBackend {
             let consumers = shard.queue.consumers();
             Ok((shard.queue.ready().len() as u64, consumers as u64))
         })
+    }
+
+    fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
+        let counts = || self.0.shard_counts.read().get(queue).cloned().unwrap_or_default();
+        Box::pin(async move { self.0.ensure_open().map(|()| counts()) })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use queuey_syntax::queue::{companion_role, shard_owner};
+use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, companion_role, shard_owner};
 
 use super::{QueueConfig, QueueKind};
 use crate::{Error, RateOver, Result};
@@ -129,7 +129,8 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
             );
             return Err(invalid(config, why));
         }
-        let owner = shard_owner(config.name.trim_end_matches(".state")).and_then(|owner| seen.get(owner));
+        let owner = shard_owner(config.name.trim_end_matches(".state"));
+        let owner = owner.or(config.name.strip_suffix(SHARD_COUNTS_SUFFIX)).and_then(|owner| seen.get(owner));
         if let Some(owner) = owner.filter(|owner| owner.shards.is_some()) {
             let why = format!("the name belongs to a shard of queue `{}`; choose another name", owner.name);
             return Err(invalid(config, why));
@@ -195,6 +196,8 @@ mod tests {
         for name in ["q.deads", "q.deferred.", "q.deferred.1s", "p.dead", "dead"] {
             assert!(validate_queues(&[named("q"), named(name)], QueueSuffixes::DEFAULT).is_ok(), "{name}");
         }
+        let ordered = named("q").kind(QueueKind::Quorum).shards(2);
+        assert!(refusal(&[ordered, named("q.shard-counts")]).contains("of queue `q`"));
         assert!(refusal(&[named("q"), named("q").prefetch(1)]).contains("twice"));
         assert!(validate_queues(&[named("q"), named("q")], QueueSuffixes::DEFAULT).is_ok());
     }

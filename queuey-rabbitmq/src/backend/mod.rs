@@ -28,6 +28,7 @@ mod health;
 mod cancel;
 mod operate;
 mod permits;
+mod shard_counts;
 mod shards;
 
 use crate::{
@@ -78,6 +79,7 @@ struct Shared {
     /// Failed attempts to open the consume connection. `None` before the first attempt and after a success.
     consume_connect_failure: Mutex<Option<Reconnecting>>,
     consumers: Consumers,
+    shard_counts: shard_counts::ShardCounts,
     /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
 }
@@ -136,6 +138,7 @@ impl RabbitMqBackend {
             consuming,
             consume_connect_failure: Mutex::default(),
             consumers,
+            shard_counts: Default::default(),
             _close_guard: close_guard,
         })))
     }
@@ -233,7 +236,11 @@ impl Shared {
 
 impl Backend for RabbitMqBackend {
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.0.declare(queues))
+        Box::pin(async move {
+            self.0.declare(queues).await?;
+            self.record_shard_counts(queues).await;
+            Ok(())
+        })
     }
 
     fn prepare_holds<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {

@@ -37,4 +37,8 @@ impl ShardTransport for RabbitMqBackend {
     fn shard_level<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>> {
         Box::pin(async move { self.level(shard).await.map(|level| (level.ready, level.consumers)) })
     }
+
+    fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
+        Box::pin(self.read_shard_counts(queue))
+    }
 }

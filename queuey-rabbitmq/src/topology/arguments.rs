@@ -7,7 +7,10 @@ use lapin::{
     types::{AMQPValue, FieldTable, ShortString},
 };
 use queuey_core::{
-    QueueConfig, QueueKind, Result, backend::shard_state_name, cancel::CANCEL_RETENTION, operate::Difference,
+    QueueConfig, QueueKind, Result,
+    backend::{shard_counts_name, shard_state_name},
+    cancel::CANCEL_RETENTION,
+    operate::Difference,
     permits::PERMIT_QUEUE_SUFFIX,
 };
 
@@ -255,6 +258,17 @@ pub(crate) fn shard_specs(config: &QueueConfig, options: &RabbitMqOptions) -> Re
         specs.extend([state, shard].map(|spec| spec.with(ARG_DELIVERY_LIMIT, unlimited())));
     }
     Ok(specs)
+}
+
+/// Maximum number of messages in a record of shard counts. Readers merge them into one.
+pub(crate) const MAX_COUNT_MESSAGES: u16 = 1_000;
+
+/// Returns the spec of the queue that records the shard counts of `queue`. Each read requeues its message.
+pub(crate) fn shard_counts_spec(queue: &str) -> Result<QueueSpec> {
+    Ok(QueueSpec::new(&shard_counts_name(queue), true, QueueKind::Quorum)?
+        .with("x-max-length", AMQPValue::LongLongInt(MAX_COUNT_MESSAGES.into()))
+        .with(ARG_OVERFLOW, text("reject-publish"))
+        .with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(i32::MAX.into())))
 }
 
 /// Time without consumers after which the broker deletes a permit queue: twice the longest period of a rate.

@@ -12,6 +12,7 @@
 //! - `q.cron` exists if `q` has schedules. It stores their last firings, which the leading worker holds
 //!   unacknowledged.
 //! - `q.rate-permits` exists if workers share a rate on `q`. It carries their requests to the leading worker.
+//! - `q.shard-counts` exists if `q` has had shards. It stores their numbers.
 //! - `prefix.control` is the stream of control messages for all workers.
 //! - `prefix.control.cancel` and `prefix.control.packs` are the streams of cancellations.
 //!
@@ -46,8 +47,9 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    DEFAULT_ACK_TIMEOUT, QueueSpec, cancel_stream_spec, consumer_timeout, control_log_spec, hold_queue_spec,
-    job_consumer_arguments, permit_queue_spec, schedule_consumer_arguments,
+    DEFAULT_ACK_TIMEOUT, MAX_COUNT_MESSAGES, QueueSpec, cancel_stream_spec, consumer_timeout,
+    control_log_spec, hold_queue_spec, job_consumer_arguments, permit_queue_spec,
+    schedule_consumer_arguments, shard_counts_spec,
 };
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,

@@ -2,7 +2,9 @@
 
 use std::cell::RefCell;
 
-use queuey_broker_tests::{Admin, Node, eventually, shared_broker};
+use futures_util::future::join_all;
+use queuey::{Backend, QueueConfig, QueueKind, RabbitMqBackend};
+use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique};
 
 use crate::{
     command_line::run,
@@ -49,4 +51,31 @@ async fn commands_count_and_protect_the_jobs_in_shards() {
     let peeked = command(format!("queue peek {queue}.s8.0 --count-a-delivery")).await;
     assert!(peeked.talk.contains("would reorder"), "{}", peeked.talk);
     fleet.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
+    let Some(url) = shared_broker() else { return };
+    let (admin, queue) = (Admin::new(&url), unique("ordered", "counts"));
+    let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
+    let connect = async || RabbitMqBackend::connect(&url).await.unwrap();
+    let declare = async |shards| connect().await.declare(&[config(shards)]).await.unwrap();
+    declare(2).await;
+    join_all([1, 2, 1, 1].map(declare)).await;
+    let record = format!("{queue}.shard-counts");
+    let readers = join_all([(); 3].map(|()| connect())).await;
+    let read = async |reader: &RabbitMqBackend| {
+        reader.shard_transport().unwrap().shard_counts(&queue).await.unwrap()
+    };
+    eventually("one message has both counts", async || {
+        join_all(readers.iter().map(read)).await == [[2, 1]; 3] && admin.ready(&record).await == 1
+    })
+    .await;
+    for shard in [1, 2].into_iter().flat_map(|shards| config(shards).shard_names()) {
+        admin.delete(&format!("{shard}.state")).await;
+        admin.delete(&shard).await;
+    }
+    admin.delete(&record).await;
+    admin.delete_all(&queue, &[]).await;
+    admin.delete_levels(&queue, 0).await;
 }

@@ -140,6 +140,7 @@ impl Fleet {
             admin.delete(&format!("{shard}.state")).await;
             admin.delete(&shard).await;
         }
+        admin.delete(&format!("{}.shard-counts", self.queue.name)).await;
         admin.delete_all(&self.queue.name, &[]).await;
         admin.delete_levels(&self.queue.name, 0).await;
         fs::remove_file(log_path(&self.queue.name)).unwrap();

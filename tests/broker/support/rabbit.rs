@@ -70,7 +70,9 @@ impl Backend for Recorded {
             self.backend.declare(queues).await?;
             let shards = queues.iter().flat_map(QueueConfig::shard_names);
             let shards = shards.flat_map(|shard| [format!("{shard}.state"), shard]);
-            let names = queues.iter().map(|config| config.name.clone()).chain(shards);
+            let ordered = queues.iter().filter(|config| config.shards.is_some());
+            let records = ordered.map(|config| queuey::backend::shard_counts_name(&config.name));
+            let names = queues.iter().map(|config| config.name.clone()).chain(shards).chain(records);
             self.queues.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
             Ok(())
         })

@@ -67,6 +67,18 @@ pub(crate) async fn two_consumers_share_a_queue(world: World) {
     assert_ne!(label(&*first), label(&*second));
 }
 
+pub(crate) async fn shard_counts_are_listed_in_the_order_of_their_first_declaration(world: World) {
+    let config = queue("counts").kind(queuey::QueueKind::Quorum);
+    let transport = world.backend.shard_transport().unwrap();
+    declared(&world, &config).await;
+    assert_eq!(transport.shard_counts(&config.name).await.unwrap(), [0; 0]);
+    for shards in [2, 1, 2] {
+        declared(&world, &config.clone().shards(shards)).await;
+    }
+    declared(&world, &config.clone().shards(1).drains_shards(7)).await;
+    assert_eq!(transport.shard_counts(&config.name).await.unwrap(), [2, 7, 1]);
+}
+
 pub(crate) async fn a_shard_puts_returned_jobs_behind_those_returned_earlier(world: World) {
     let config = queue("returned").kind(queuey::QueueKind::Quorum).shards(1);
     declared(&world, &config).await;

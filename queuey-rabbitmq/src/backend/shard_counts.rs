@@ -1,0 +1,349 @@
+//! The record of the shard counts that an ordered queue has had, in the queue `q.shard-counts`.
+//!
+//! Each message lists counts with the time of their first declaration, so messages merge in any order. A
+//! reader acknowledges a message only if the messages that it requeues have the same information.
+//!
+//! The record has a connection of its own. A `basic.get` on a queue without a leader closes the connection,
+//! and a publish during an alarm blocks it. For the same reason, a reader holds no message while it publishes.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use lapin::{
+    BasicProperties,
+    options::{BasicAckOptions, BasicGetOptions, BasicNackOptions},
+};
+use queuey_core::{
+    Error, QueueConfig, Result,
+    backend::{now_ms, shard_counts_name},
+    operate::Operate,
+};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep, timeout},
+};
+use tracing::warn;
+
+use super::RabbitMqBackend;
+use crate::{
+    amqp::{channels::Channel, connection::LiveConnection, message::Message},
+    error::{failure, format_error_chain},
+    options::TopologyMode,
+    topology::{DeclareError, MAX_COUNT_MESSAGES, QueueSpec, declare_queue, shard_counts_spec},
+};
+
+/// Time for which a declare waits for the record. The update then continues in the background.
+const DECLARE_WAIT: Duration = Duration::from_secs(3);
+
+/// Time limit of one update, including its connect.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Pause after the broker has refused access to a record, because the broker logs each refusal.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(10 * 60);
+
+/// Maximum pause between two reads, in milliseconds.
+const MAX_READ_PAUSE_MS: u64 = 40;
+
+/// Average number of reads after which the message is republished. A quorum queue keeps its log from its
+/// oldest message on, and each read extends the log.
+const READS_PER_RENEWAL: u32 = 100;
+
+/// The connection for records, and the state of each ordered queue that this backend has declared.
+#[derive(Default)]
+pub(super) struct ShardCounts(Mutex<(Option<Link>, HashMap<String, Declared>)>);
+
+#[derive(Default)]
+struct Declared {
+    /// All counts that this backend has seen. They restore a record that was lost.
+    counts: Counts,
+    /// Declares that `counts` still lacks, each with its time.
+    pending: Vec<(u64, QueueConfig)>,
+    refused_at: Option<Instant>,
+}
+
+/// Shard counts, each with the time of its first declaration in Unix milliseconds.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Counts(BTreeMap<u16, u64>);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Declare,
+    Read,
+}
+
+impl RabbitMqBackend {
+    /// Adds the counts of the ordered queues to their records. A failure is only logged.
+    pub(super) async fn record_shard_counts(&self, configs: &[QueueConfig]) {
+        let ordered: Vec<_> = configs.iter().filter(|config| config.shards.is_some()).cloned().collect();
+        if ordered.is_empty() {
+            return;
+        }
+        let (backend, now) = (self.clone(), now_ms());
+        let recording = tokio::spawn(async move {
+            let (link, declared) = &mut *backend.0.shard_counts.0.lock().await;
+            let was_connected = link.is_some();
+            for config in ordered {
+                let queue = config.name.clone();
+                let declared = declared.entry(queue.clone()).or_default();
+                if declared.pending.iter().all(|(_, pending)| *pending != config) {
+                    declared.pending.push((now, config));
+                }
+                if let Err(error) = backend.update(link, &queue, declared, Purpose::Declare).await {
+                    let error = format_error_chain(&error);
+                    warn!(queue, error, "cannot record the number of shards; workers will try again");
+                }
+            }
+            if let Some(link) = link.take_if(|_| !was_connected) {
+                link.live.close().await;
+            }
+        });
+        let _ = timeout(DECLARE_WAIT, recording).await;
+    }
+
+    /// Returns the recorded counts of `queue`, together with those that this backend has declared.
+    pub(super) async fn read_shard_counts(&self, queue: &str) -> Result<Vec<u16>> {
+        self.0.ensure_open()?;
+        // Most queues have no record, and need no connection for it.
+        if !self.0.shard_counts.0.lock().await.1.contains_key(queue) {
+            match self.level(&shard_counts_name(queue)).await {
+                Err(Error::NoQueue(_) | Error::AccessRefused { .. } | Error::InvalidQueue { .. }) => {
+                    return Ok(Vec::new());
+                }
+                level => drop(level?),
+            }
+        }
+        let ((link, declared), mut other) = (&mut *self.0.shard_counts.0.lock().await, Declared::default());
+        let declared = declared.get_mut(queue).unwrap_or(&mut other);
+        self.update(link, queue, declared, Purpose::Read).await?;
+        Ok(declared.counts.in_order())
+    }
+
+    /// Merges `declared` and the record of `queue` into each other. A refusal of the broker is no error.
+    async fn update(
+        &self,
+        kept: &mut Option<Link>,
+        queue: &str,
+        declared: &mut Declared,
+        purpose: Purpose,
+    ) -> Result<()> {
+        let is_paused = declared.refused_at.is_some_and(|at| at.elapsed() < REFUSAL_PAUSE);
+        let spec = shard_counts_spec(queue).ok().filter(|_| purpose == Purpose::Declare || !is_paused);
+        let Some(spec) = spec else {
+            declared.add_pending();
+            return Ok(());
+        };
+        let is_own = !declared.pending.is_empty() || !declared.counts.0.is_empty();
+        let creates = is_own && self.0.context.options.topology == TopologyMode::Declare;
+        let updating = async {
+            // A link that is dropped in the middle of an update requeues its messages.
+            let mut link = match kept.take().filter(Link::is_usable) {
+                Some(link) => link,
+                None => self.connect_for_counts().await?,
+            };
+            match link.update(&spec, declared, creates, purpose).await {
+                Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. })
+                | Err(DeclareError::Refused { missing: true, .. }) => {
+                    declared.refused_at = Some(Instant::now());
+                    declared.add_pending();
+                    link.live.close().await;
+                }
+                Err(error) => {
+                    return Err(failure(format!("could not read queue `{}`: {}", spec.name, error.why())));
+                }
+                Ok(()) => *kept = Some(link).filter(Link::is_usable),
+            }
+            Ok(())
+        };
+        let late = || failure(format!("could not read queue `{}`: the broker did not answer", spec.name));
+        timeout(UPDATE_TIMEOUT, updating).await.unwrap_or_else(|_| Err(late()))
+    }
+
+    async fn connect_for_counts(&self) -> Result<Link> {
+        self.0.ensure_open()?;
+        let live = self.0.dialler.named("shard counts").dial_with_renewal("shard counts").await?;
+        let (weak, lost, closed) = (Arc::downgrade(&live), live.lost.clone(), self.0.context.closed.clone());
+        tokio::spawn(async move {
+            lost.run_until_cancelled(closed.cancelled()).await;
+            if let Some(live) = weak.upgrade().filter(|_| !lost.is_cancelled()) {
+                live.close().await;
+            }
+        });
+        Ok(Link { live, channel: None })
+    }
+}
+
+/// The connection for records.
+struct Link {
+    live: Arc<LiveConnection>,
+    channel: Option<Channel>,
+}
+
+impl Link {
+    fn is_usable(&self) -> bool {
+        self.live.is_connected() && !self.is_blocked() && !self.live.channels.running_low.is_cancelled()
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.live.channels.connection.status().blocked()
+    }
+
+    async fn update(
+        &mut self,
+        spec: &QueueSpec,
+        declared: &mut Declared,
+        creates: bool,
+        purpose: Purpose,
+    ) -> Result<(), DeclareError> {
+        let failed = |error| DeclareError::of(error, spec.name.as_str());
+        // After a refused declare, the queue may still exist.
+        if creates
+            && let Err(lost @ DeclareError::Lost(_)) =
+                declare_queue(&self.channel().await.map_err(failed)?, spec).await
+        {
+            return Err(lost);
+        }
+        // A new record is empty, so a declare can't wait long for a message.
+        let reads = if purpose == Purpose::Declare { 3 } else { 50 };
+        let stored = match self.read(spec, &mut declared.counts, reads).await.map_err(failed) {
+            // A producer may lack the permission to read.
+            Err(DeclareError::Refused { missing: false, .. }) if purpose == Purpose::Declare => None,
+            stored => stored?,
+        };
+        declared.add_pending();
+        let is_due = purpose == Purpose::Read && fastrand::u32(..READS_PER_RENEWAL) == 0;
+        let is_current = stored.as_ref() == Some(&declared.counts) && !is_due;
+        if is_current || declared.counts.0.is_empty() {
+            return Ok(());
+        }
+        // The counts are known even if the publish fails, and the next update repeats it.
+        if self.publish(spec, &declared.counts).await && stored.is_some() {
+            self.read(spec, &mut declared.counts, 1).await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the stored counts to `counts`, and returns the most complete message. `None` if the queue was
+    /// empty in all `reads`, which also happens while another reader holds the messages.
+    async fn read(
+        &mut self,
+        spec: &QueueSpec,
+        counts: &mut Counts,
+        reads: u32,
+    ) -> lapin::Result<Option<Counts>> {
+        let (channel, mut held) = (self.channel().await?, Vec::new());
+        for read in 1..=reads {
+            while held.len() < MAX_COUNT_MESSAGES.into()
+                && let Some(message) =
+                    channel.basic_get(spec.name.clone(), BasicGetOptions::default()).await?
+            {
+                let written = message.properties.timestamp().unwrap_or(0);
+                held.push((Counts::parse(&message.data), written, message.delivery_tag));
+            }
+            if !held.is_empty() || read == reads {
+                break;
+            }
+            sleep(Duration::from_millis(fastrand::u64(1..=MAX_READ_PAUSE_MS))).await;
+        }
+        held.iter().filter_map(|(stored, ..)| stored.as_ref()).for_each(|stored| counts.merge(stored));
+        let best = held.iter().max_by_key(|(stored, written, _)| (stored.as_ref() == Some(counts), *written));
+        let Some((best, _, best_tag)) = best else { return Ok(None) };
+        let mut kept = best.clone().unwrap_or_default();
+        for (stored, _, tag) in &held {
+            let before = kept.clone();
+            stored.iter().for_each(|stored| kept.merge(stored));
+            // A message in an unknown format stays.
+            if tag != best_tag && stored.is_some() && kept == before {
+                channel.basic_ack(*tag, BasicAckOptions::default()).await?;
+            } else {
+                channel.basic_nack(*tag, BasicNackOptions { multiple: false, requeue: true }).await?;
+            }
+        }
+        Ok(Some(best.clone().unwrap_or_default()))
+    }
+
+    /// Publishes `counts`, and returns true if the broker has confirmed them. Gives up during an alarm.
+    async fn publish(&mut self, spec: &QueueSpec, counts: &Counts) -> bool {
+        let properties = BasicProperties::default().with_delivery_mode(2).with_timestamp(now_ms() / 1_000);
+        let body = serde_json::to_vec(&counts.0).unwrap_or_default();
+        let message = Message::raw(spec.name.as_str(), properties, body);
+        let (Ok(message), Ok(channel)) = (message, self.channel().await) else { return false };
+        let blocked = async {
+            while !self.is_blocked() {
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::select! {
+            confirm = channel.publish(&message, false) => confirm.is_ok_and(|confirm| confirm.is_ack()),
+            () = blocked => false,
+        }
+    }
+
+    async fn channel(&mut self) -> lapin::Result<Channel> {
+        let channel = match self.channel.take().filter(|channel| channel.status().connected()) {
+            Some(channel) => channel,
+            None => self.live.confirm_channel().await?,
+        };
+        Ok(self.channel.insert(channel).clone())
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.live.abort();
+    }
+}
+
+impl Declared {
+    fn add_pending(&mut self) {
+        for (at, config) in self.pending.drain(..) {
+            self.counts.add(&config, at);
+        }
+    }
+}
+
+impl Counts {
+    fn parse(body: &[u8]) -> Option<Self> {
+        serde_json::from_slice(body).ok().map(Counts)
+    }
+
+    /// Adds a new `shards` behind all counts even if the clock is late, and a new `drains_shards` before it.
+    fn add(&mut self, config: &QueueConfig, now: u64) {
+        let Some(shards) = config.shards else { return };
+        let next = self.0.values().map(|at| at.saturating_add(2)).fold(now, u64::max);
+        let at = *self.0.entry(shards).or_insert(next);
+        if let Some(former) = config.drains_shards {
+            self.0.entry(former).or_insert(at.saturating_sub(1));
+        }
+    }
+
+    fn merge(&mut self, other: &Counts) {
+        for (count, at) in &other.0 {
+            self.0.entry(*count).and_modify(|own| *own = *at.min(own)).or_insert(*at);
+        }
+    }
+
+    fn in_order(&self) -> Vec<u16> {
+        let mut counts: Vec<u16> = self.0.keys().copied().collect();
+        counts.sort_by_key(|count| self.0[count]);
+        counts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_clock_and_a_repeated_declare_keep_the_order() {
+        let declared = |mut counts: Counts, shards, now| {
+            counts.add(&QueueConfig::new("q").shards(shards), now);
+            counts
+        };
+        let mut counts = declared(declared(Counts::default(), 8, 500), 2, 100);
+        counts.merge(&declared(Counts::default(), 8, 900));
+        assert_eq!(counts.in_order(), [8, 2]);
+    }
+}
