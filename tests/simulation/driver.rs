@@ -1,4 +1,4 @@
-//! Runs a scenario with real producers and workers, on the memory backend and the paused clock.
+//! Runs a scenario with real producers and workers, in a [`World`].
 
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
@@ -10,57 +10,49 @@ use queuey::{
 };
 use tokio::{
     task::{JoinHandle, JoinSet, LocalSet, spawn_local},
-    time::sleep,
+    time::{Instant, sleep},
 };
 
 use crate::{
     history::{Counts, Event, History, JobId, JobPlan, Recorder},
-    link::{Link, Watched},
-    program::{Program, SETTINGS, Task, Work, job_id},
+    program::{Program, SETTINGS, Task, Work, control_log, job_id},
     scenario::{Behavior, Burst, Fault, Release, Scenario, Shape, Step},
+    world::{Network, World},
 };
-
-/// Time after the last step within which all jobs must end, and the extra time for each job.
-const MAX_RECOVERY_MS: (u64, u64) = (120_000, 15_000);
-
-/// Time for which the workers keep running after the last job, so that their health recovers.
-const AFTERMATH_MS: u64 = 12_000;
 
 const POLL_INTERVAL_MS: u64 = 250;
 const MAX_WORKERS: usize = 5;
 const TAG: &str = "tagged";
 
-/// Runs a scenario on a runtime of its own.
-pub(crate) fn run(scenario: &Scenario) -> History {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-    LocalSet::new().block_on(&runtime, async {
-        // Schedules follow the wall clock, so each run begins at a multiple of all their periods.
-        wait(5_000 - now_ms() % 5_000).await;
-        fastrand::seed(scenario.seed);
-        Rc::new(Driver::new(scenario).await).run().await
-    })
+/// Multiple of the periods of all schedules. Schedules follow the wall clock, so the times of a history count
+/// from a multiple of this.
+pub(crate) const EPOCH_STEP_MS: u64 = 5_000;
+
+/// Runs a scenario until all its workers have left. The runtime must have only one thread.
+pub(crate) async fn run<W: World>(scenario: &Scenario, world: Rc<W>) -> History {
+    LocalSet::new().run_until(async { Rc::new(Driver::new(scenario, world).await).run().await }).await
 }
 
-struct Driver {
+struct Driver<W: World> {
     scenario: Scenario,
     recorder: Recorder,
     epoch_ms: u64,
-    broker: Arc<MemoryBackend>,
-    alarms: Watched<usize>,
+    world: Rc<W>,
     producer: Producer<Work>,
     /// Release of the producer and of new workers.
     release: RefCell<Release>,
     /// All workers, by number.
-    members: RefCell<Vec<Member>>,
+    members: RefCell<Vec<Member<W::Link>>>,
     /// Lock that makes a deploy wait for the previous deploy.
     deploying: tokio::sync::Mutex<()>,
     /// Lock that keeps the numbers of workers in the order of their builds.
     joining: tokio::sync::Mutex<()>,
+    /// Lock for the dead letters, which have one reader at a time.
+    replaying: tokio::sync::Mutex<()>,
 }
 
-struct Member {
-    link: Link,
+struct Member<L> {
+    link: L,
     round_trip: u64,
     handle: WorkerHandle,
     task: JoinHandle<()>,
@@ -70,27 +62,28 @@ struct Member {
     details: Vec<String>,
 }
 
-async fn wait(ms: u64) {
+pub(crate) async fn wait(ms: u64) {
     if ms > 0 {
         sleep(Duration::from_millis(ms)).await;
     }
 }
 
-impl Driver {
-    async fn new(scenario: &Scenario) -> Self {
+impl<W: World> Driver<W> {
+    async fn new(scenario: &Scenario, world: Rc<W>) -> Self {
         SETTINGS.set((scenario.queue, scenario.release));
-        let broker = Arc::new(MemoryBackend::new());
+        let (now, unix_ms) = (Instant::now(), now_ms());
+        let elapsed_ms = unix_ms % EPOCH_STEP_MS;
         Driver {
             scenario: scenario.clone(),
-            recorder: Recorder::new(scenario.seed),
-            epoch_ms: now_ms(),
-            producer: Producer::<Work>::new(broker.clone()).await.unwrap(),
-            broker,
-            alarms: Watched::new(0),
+            recorder: Recorder::new(scenario.seed, now - Duration::from_millis(elapsed_ms)),
+            epoch_ms: unix_ms - elapsed_ms,
+            producer: Producer::<Work>::new(world.backend()).await.unwrap(),
+            world,
             release: scenario.release.into(),
             members: RefCell::default(),
             deploying: Default::default(),
             joining: Default::default(),
+            replaying: Default::default(),
         }
     }
 
@@ -109,21 +102,34 @@ impl Driver {
             self.join(2).await;
         }
         self.recorder.record(Event::Calm);
-        let deadline = self.recorder.now() + MAX_RECOVERY_MS.0 + MAX_RECOVERY_MS.1 * self.jobs_left() as u64;
-        // A scheduled job may be running at the end of the aftermath.
-        for aftermath_ms in [AFTERMATH_MS, 0] {
-            while self.jobs_left() > 0 && self.recorder.now() < deadline {
-                wait(POLL_INTERVAL_MS).await;
-            }
-            wait(aftermath_ms).await;
-        }
-        self.record_dead_letters();
-        self.recorder.record(Event::Finished { left: self.jobs_left() });
+        let (base_ms, per_job_ms) = W::MAX_RECOVERY_MS;
+        let deadline = self.recorder.now() + base_ms + per_job_ms * self.jobs_left().await as u64;
+        self.wait_for_jobs(deadline).await;
+        self.wait_for_health().await;
+        // A scheduled job may be running by now.
+        self.wait_for_jobs(deadline).await;
+        self.record_dead_letters().await;
+        self.recorder.record(Event::Finished { left: self.jobs_left().await });
         self.running().into_iter().for_each(|worker| self.stop(worker));
         while !self.members.borrow().iter().all(|member| member.task.is_finished()) {
             wait(POLL_INTERVAL_MS).await;
         }
         self.recorder.history().clone()
+    }
+
+    async fn wait_for_jobs(&self, deadline: u64) {
+        while self.jobs_left().await > 0 && self.recorder.now() < deadline {
+            wait(POLL_INTERVAL_MS).await;
+        }
+    }
+
+    async fn wait_for_health(&self) {
+        let deadline = self.recorder.now() + W::AFTERMATH_MS.1;
+        wait(W::AFTERMATH_MS.0).await;
+        let has_details = |worker: usize| !self.members.borrow()[worker].details.is_empty();
+        while self.running().into_iter().any(has_details) && self.recorder.now() < deadline {
+            wait(POLL_INTERVAL_MS).await;
+        }
     }
 
     async fn apply(self: Rc<Self>, step: Step) {
@@ -135,9 +141,7 @@ impl Driver {
             Step::Fault { worker, fault } => self.inject(worker, fault).await,
             Step::Alarm { ms } => {
                 self.recorder.record(Event::Alarm { ms });
-                self.alarms.set(self.alarms.get() + 1);
-                wait(ms).await;
-                self.alarms.set(self.alarms.get() - 1);
+                self.world.alarm(ms).await;
             }
             Step::PauseOne { worker, ms } => {
                 if let Some(worker) = self.pick(worker) {
@@ -230,7 +234,7 @@ impl Driver {
 
     async fn pause_all(&self, ms: u64) {
         let (mut fleet, queues) = (
-            Fleet::join(&self.broker, "simulation.control", "operator").await.unwrap(),
+            Fleet::join(&self.world.backend(), &control_log(), "operator").await.unwrap(),
             vec![Work.name().to_owned()],
         );
         // A worker's rate limit may overtake a change. An operator would try again.
@@ -240,39 +244,40 @@ impl Driver {
     }
 
     async fn replay(&self) {
-        let jobs = self.record_dead_letters();
-        jobs.into_iter().for_each(|job| self.recorder.record(Event::Replayed { job }));
-        let letters = DeadLetters::open(&self.broker, Work.name()).await.unwrap();
-        letters.replay(Replay::of(Filter::new())).await.unwrap();
+        let _guard = self.replaying.lock().await;
+        let jobs = self.record_dead_letters().await;
+        jobs.iter().flatten().for_each(|&job| self.recorder.record(Event::Replayed { job }));
+        let letters = DeadLetters::open(&self.world.backend(), Work.name()).await.unwrap();
+        // More jobs may have died meanwhile.
+        letters.replay(Replay::of(Filter::new()).limit(jobs.len() as u64)).await.unwrap();
     }
 
-    fn record_dead_letters(&self) -> Vec<JobId> {
-        let letters = self.broker.dead_letters(Work).into_iter();
-        let jobs = letters.filter_map(|(envelope, reason)| Some((number_of(&envelope)?, reason)));
-        let record = |(job, reason)| {
+    /// Returns the number of each dead letter, or `None` for a job of the schedule.
+    async fn record_dead_letters(&self) -> Vec<Option<JobId>> {
+        let record = |(envelope, reason)| {
+            let job = number_of(&envelope)?;
             self.recorder.record(Event::Dead { job, reason });
-            job
+            Some(job)
         };
-        jobs.map(record).collect()
+        self.world.dead_letters().await.into_iter().map(record).collect()
     }
 
-    /// Returns the number of jobs on the broker, without those of the schedule that are ready or delayed.
-    fn jobs_left(&self) -> usize {
-        let waiting = self.broker.pending(Work).into_iter().chain(self.broker.deferred(Work));
-        waiting.filter_map(|envelope| number_of(&envelope)).count() + self.broker.unsettled(Work)
+    async fn jobs_left(&self) -> usize {
+        self.world.jobs_left(&self.recorder).await
     }
 
     async fn join(&self, round_trip: u64) {
         let _guard = self.joining.lock().await;
         let (worker, release) = (self.members.borrow().len(), *self.release.borrow());
-        let link =
-            Link::new((*self.broker).clone(), worker, self.alarms.clone(), Duration::from_millis(round_trip));
+        let (link, backend) = self.world.connect(worker, Duration::from_millis(round_trip)).await;
         let (recorder, epoch_ms) = (self.recorder.clone(), self.epoch_ms);
-        let program = Program { worker, link: link.clone(), recorder, counts: Arc::default(), epoch_ms };
+        let is_frozen = link.is_frozen();
+        let program = Program { worker, is_frozen, recorder, counts: Arc::default(), epoch_ms };
         SETTINGS.set((self.scenario.queue, release));
-        let built = program.builder().build().await.unwrap();
+        let built = program.builder(backend).build().await.unwrap();
+        link.start();
         let handle = built.handle();
-        let task = tokio::spawn(run_worker(built, program));
+        let task = tokio::spawn(run_worker(built, link.clone(), program));
         self.recorder.record(Event::Joined { worker, release, round_trip });
         let member = Member {
             link,
@@ -298,7 +303,7 @@ impl Driver {
     async fn deploy(&self, release: Release, ms: u64) {
         let _guard = self.deploying.lock().await;
         SETTINGS.set((self.scenario.queue, release));
-        self.broker.declare(&[Work.config()]).await.unwrap();
+        self.world.backend().declare(&[Work.config()]).await.unwrap();
         self.release.replace(release);
         for old in self.running() {
             let round_trip = self.members.borrow()[old].round_trip;
@@ -360,7 +365,11 @@ impl Driver {
     }
 }
 
-async fn run_worker(built: Worker<Work>, Program { worker, link, recorder, counts, .. }: Program) {
+async fn run_worker(
+    built: Worker<Work>,
+    link: impl Network,
+    Program { worker, recorder, counts, .. }: Program,
+) {
     let handle = built.handle();
     if let Err(error) = built.run().await {
         recorder.record(Event::Failed { worker, error: error.to_string() });
@@ -373,6 +382,6 @@ async fn run_worker(built: Worker<Work>, Program { worker, link, recorder, count
 }
 
 /// Returns the number of a job, or `None` for a job of the schedule.
-fn number_of(envelope: &Envelope) -> Option<JobId> {
+pub(crate) fn number_of(envelope: &Envelope) -> Option<JobId> {
     Some(serde_json::from_str::<Task>(envelope.payload.get()).ok()?.job)
 }

@@ -164,8 +164,8 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub(crate) fn new(seed: u64) -> Self {
-        Recorder { seed, began: Instant::now(), history: Arc::default() }
+    pub(crate) fn new(seed: u64, began: Instant) -> Self {
+        Recorder { seed, began, history: Arc::default() }
     }
 
     pub(crate) fn now(&self) -> u64 {

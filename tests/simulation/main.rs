@@ -1,5 +1,5 @@
 //! A simulation of whole fleets. A seed generates a [`scenario`], the [`driver`] runs it with real producers
-//! and workers, and the [`checker`] reads its [`history`].
+//! and workers in [`memory`], and the [`checker`] reads its [`history`].
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -9,33 +9,28 @@ mod shrink;
 mod history;
 mod link;
 mod program;
+mod world;
 mod driver;
+mod memory;
 mod checker;
 mod known;
+mod report;
 
-use std::{collections::BTreeMap, env, fmt::Write, ops::Range, thread};
+use std::{collections::BTreeMap, env, ops::Range, thread};
 
 use crate::{
     checker::{Rule, Violation, check},
     features::count_pairs,
     history::History,
     known::known_fault,
+    link::Watched,
+    report::{chosen_seeds, describe},
     scenario::Scenario,
     shrink::shrink,
 };
 
-/// Number of events before a violation that a failure prints.
-const TIMELINE_EVENTS: usize = 30;
-
-/// Returns the seeds of `QUEUEY_SEEDS`, which is one seed or a range such as `0..20000`.
 fn seeds() -> Range<u64> {
-    let Ok(text) = env::var("QUEUEY_SEEDS") else {
-        return 0..if queuey_tests::is_long() { 2_000 } else { 200 };
-    };
-    let parse =
-        |number: &str| number.trim().parse().expect("QUEUEY_SEEDS is a seed, or a range such as `0..20000`");
-    text.split_once("..")
-        .map_or_else(|| parse(&text)..parse(&text) + 1, |(start, end)| parse(start)..parse(end))
+    chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 200 })
 }
 
 #[test]
@@ -63,7 +58,7 @@ fn find_violations() -> Vec<(u64, bool, Rule, Option<&'static str>)> {
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let run = |seed| {
         let scenario = Scenario::generate(seed);
-        let history = driver::run(&scenario);
+        let history = memory::run(&scenario);
         let describe = |found: &Violation| {
             (seed, scenario.is_ordered(), found.rule, known_fault(&scenario, &history, found))
         };
@@ -82,7 +77,7 @@ fn find_violations() -> Vec<(u64, bool, Rule, Option<&'static str>)> {
 /// Shrinks the scenario of the first seed, and describes it with the events that lead to its violation.
 fn describe_failure(rule: Rule, seeds: &[u64], shows_known: bool) -> String {
     let find = |scenario: &Scenario| -> Option<(History, Violation)> {
-        let history = driver::run(scenario);
+        let history = memory::run(scenario);
         let is_wanted = |found: &Violation| {
             found.rule == rule && (shows_known || known_fault(scenario, &history, found).is_none())
         };
@@ -90,27 +85,17 @@ fn describe_failure(rule: Rule, seeds: &[u64], shows_known: bool) -> String {
         Some((history, violation))
     };
     let smallest = shrink(Scenario::generate(seeds[0]), |scenario| find(scenario).is_some());
-    let mut text =
+    let text =
         format!("\n\n{rule:?} is broken in {} seeds: {:?}\n", seeds.len(), &seeds[..seeds.len().min(12)]);
     let Some((history, violation)) = find(&smallest) else { return text + "a second run of the seed passes" };
-    let Scenario { queue, release, workers, steps, .. } = &smallest;
-    writeln!(text, "{}\n{queue:?}\n{release:?}\nround trips {workers:?}", violation.text).unwrap();
-    steps.iter().for_each(|(ms, step)| writeln!(text, "  after {ms} ms: {step:?}").unwrap());
-    let is_shown = |(at, event): &&(u64, history::Event)| {
-        *at <= violation.at && event.concerns(|job| violation.jobs.contains(&job))
-    };
-    let events: Vec<_> = history.events.iter().filter(is_shown).collect();
-    for (at, event) in &events[events.len().saturating_sub(TIMELINE_EVENTS)..] {
-        writeln!(text, "{at:>7} {event:?}").unwrap();
-    }
-    text
+    text + &describe(&smallest, &history, &violation)
 }
 
 #[test]
 fn a_seed_always_has_the_same_history() {
     let differences = seeds().take(if queuey_tests::is_long() { 200 } else { 20 }).filter_map(|seed| {
         let scenario = Scenario::generate(seed);
-        let [mut one, mut other] = [(); 2].map(|()| driver::run(&scenario).events);
+        let [mut one, mut other] = [(); 2].map(|()| memory::run(&scenario).events);
         // After 500 s on a paused clock, the product's polls slow down by an amount that depends on the real time.
         [&mut one, &mut other].into_iter().for_each(|events| events.retain(|(ms, _)| *ms < 400_000));
         let first = one.iter().zip(&other).find(|(one, other)| one != other);

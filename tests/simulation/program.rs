@@ -17,8 +17,8 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 use crate::{
+    Watched,
     history::{Counts, Ending, Event, JobId, Recorder, Turn, WorkerId},
-    link::Link,
     scenario::{Behavior, QueuePlan, Release},
 };
 
@@ -28,6 +28,13 @@ const HANDLER_WAIT: Duration = Duration::from_secs(8);
 thread_local! {
     /// Settings of the worker that is being built, or of the job that is being enqueued.
     pub(crate) static SETTINGS: Cell<(QueuePlan, Release)> = Cell::default();
+
+    /// Name of the queue. Scenarios that share a broker have different prefixes.
+    pub(crate) static NAME: Cell<&'static str> = const { Cell::new("simulation.work") };
+}
+
+pub(crate) fn control_log() -> String {
+    NAME.get().replace(".work", ".control")
 }
 
 /// The queue, with the [`SETTINGS`] of this thread.
@@ -40,7 +47,7 @@ impl QueueSet for Work {
     }
 
     fn name(&self) -> &'static str {
-        "simulation.work"
+        NAME.get()
     }
 
     fn config(&self) -> QueueConfig {
@@ -125,7 +132,8 @@ fn per_second(count: u32) -> Rate {
 #[derive(Clone)]
 pub(crate) struct Program {
     pub(crate) worker: WorkerId,
-    pub(crate) link: Link,
+    /// True while no handler returns.
+    pub(crate) is_frozen: Watched<bool>,
     pub(crate) recorder: Recorder,
     pub(crate) counts: Arc<Mutex<Counts>>,
     /// Unix time at which the run began.
@@ -144,9 +152,9 @@ impl Drop for Run<'_> {
 
 impl Program {
     /// Returns the builder of a worker with the [`SETTINGS`] of this thread.
-    pub(crate) fn builder(&self) -> WorkerBuilder<Work> {
+    pub(crate) fn builder(&self, backend: Arc<dyn Backend>) -> WorkerBuilder<Work> {
         let (plan, release) = SETTINGS.get();
-        let builder = Worker::<Work>::builder(Arc::new(self.link.clone())).observer(self.clone());
+        let builder = Worker::<Work>::builder(backend).observer(self.clone());
         let mut builder = builder.control(plan.has_control).wait_for_handler(HANDLER_WAIT);
         builder = match plan.batch {
             Some(size) => builder.batch_handler(FnBatchHandler::with(size, self.clone(), Self::run_batch)),
@@ -193,7 +201,7 @@ impl Program {
         let mut run = Run(self, job, turn, Ending::Aborted);
         let run_ms = if let Behavior::RunLong { ms } = task.behavior { ms } else { task.run_ms };
         sleep(Duration::from_millis(run_ms)).await;
-        self.link.is_frozen.wait_for(|is_frozen| !is_frozen).await;
+        self.is_frozen.wait_for(|is_frozen| !is_frozen).await;
         let (failed, time) = (JobError::retryable_msg("failed"), Duration::from_millis);
         let (ending, error) = match (task.behavior, turn) {
             (Behavior::FailAlways, _) if ctx.attempt >= ctx.max_attempts => (Ending::GaveUp, Some(failed)),

@@ -1,0 +1,39 @@
+//! The choice of seeds, and the description of a failure.
+
+use std::{env, fmt::Write, ops::Range};
+
+use crate::{
+    checker::Violation,
+    history::{Event, History},
+    scenario::Scenario,
+};
+
+/// Number of events before a violation that a failure prints.
+const TIMELINE_EVENTS: usize = 30;
+
+/// Returns the seeds of `QUEUEY_SEEDS`, which is one seed or a range such as `0..20000`. `None` if it is unset.
+pub(crate) fn chosen_seeds() -> Option<Range<u64>> {
+    let text = env::var("QUEUEY_SEEDS").ok()?;
+    let parse = |number: &str| -> u64 {
+        number.trim().parse().expect("QUEUEY_SEEDS is a seed, or a range such as `0..20000`")
+    };
+    Some(match text.split_once("..") {
+        Some((start, end)) => parse(start)..parse(end),
+        None => parse(&text)..parse(&text) + 1,
+    })
+}
+
+/// Describes a violation with its scenario and the events that lead to it.
+pub(crate) fn describe(scenario: &Scenario, history: &History, violation: &Violation) -> String {
+    let Scenario { queue, release, workers, steps, .. } = scenario;
+    let mut text = format!("{}\n{queue:?}\n{release:?}\nround trips {workers:?}\n", violation.text);
+    steps.iter().for_each(|(ms, step)| writeln!(text, "  after {ms} ms: {step:?}").unwrap());
+    let is_shown = |(at, event): &&(u64, Event)| {
+        *at <= violation.at && event.concerns(|job| violation.jobs.contains(&job))
+    };
+    let events: Vec<_> = history.events.iter().filter(is_shown).collect();
+    for (at, event) in &events[events.len().saturating_sub(TIMELINE_EVENTS)..] {
+        writeln!(text, "{at:>7} {event:?}").unwrap();
+    }
+    text
+}
