@@ -1,6 +1,6 @@
 //! `queuey doctor`.
 
-use queuey_ops::{Finding, Severity, examine};
+use queuey_ops::{Finding, Severity, examine_with};
 use serde_json::json;
 
 use crate::{Context, Exit, Result};
@@ -9,7 +9,7 @@ const COLUMNS: [&str; 3] = ["state", "about", "detail"];
 
 pub(crate) async fn run(context: &Context) -> Result<Exit> {
     let backend = context.connect().await?;
-    let findings = examine(&backend, Some(&context.management()?)).await;
+    let findings = examine_with(&backend, Some(&context.management()?), &context.known_queues).await;
     let object = |finding: &Finding| json!({ "state": finding.severity.as_str(), "about": finding.about, "detail": finding.detail });
     context.output.list(&COLUMNS, findings.iter().map(object))?;
     let has_problem = findings.iter().any(|finding| finding.severity == Severity::Problem);

@@ -3,8 +3,20 @@
 use std::collections::BTreeSet;
 
 use queuey_core::{Error, Result, operate::Operate};
-use queuey_ops::QueueSeen;
 pub(crate) use queuey_ops::find_shards;
+use queuey_ops::{QueueSeen, Shard, existing_shards};
+
+use crate::Context;
+
+/// Returns the existing shards of `queue`. Also asks the management API, because older programs keep no record.
+pub(crate) async fn existing(backend: &dyn Operate, queue: &str, context: &Context) -> Result<Vec<Shard>> {
+    let listed = async { context.management().ok()?.queues().await.ok() }.await.unwrap_or_default();
+    existing_shards(backend, queue, find_shards(queue, &context.known_queues, &listed, &[])).await
+}
+
+pub(crate) fn total_ready(shards: &[Shard]) -> u64 {
+    shards.iter().map(|shard| shard.level.ready).sum()
+}
 
 /// Returns the number of ready jobs in the shards that exist.
 pub(crate) async fn count_ready(backend: &impl Operate, shards: &BTreeSet<String>) -> Result<u64> {

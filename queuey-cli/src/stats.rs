@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt::Write, io, sync::Arc, time::Duration};
 
 use clap::Args;
 use queuey_core::{Backend, Error, control::WorkerReport, operate::Operate};
-use queuey_ops::{Fleet, Management, QueueSeen, Rates, held_for};
+use queuey_ops::{Fleet, Management, QueueSeen, Rates, held_for, recorded_shards};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
 
@@ -192,12 +192,15 @@ impl Sources<'_> {
         let listed_queue = listed.and_then(|all| all.iter().find(|listed| listed.name == name));
         let reports: Vec<_> =
             workers.iter().copied().flatten().filter_map(|worker| worker.queues.get(name)).collect();
-        let shards = find_shards(
+        let mut shards = find_shards(
             name,
             &self.context.known_queues,
             listed.unwrap_or_default(),
             workers.unwrap_or_default(),
         );
+        if listed.is_none() {
+            shards.extend(recorded_shards(&*self.backend, name).await?);
+        }
         let ready = level.ready + count_ready(&*self.backend, &shards).await?;
         let mut rates: Vec<Rates> = Vec::new();
         if listed_queue.is_some() {

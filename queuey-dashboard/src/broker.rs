@@ -9,9 +9,10 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     Error, QueueConfig,
+    backend::shard_counts_name,
     operate::{Level, Operate},
 };
-use queuey_ops::{Management, QueueSeen};
+use queuey_ops::{Management, QueueSeen, recorded_shards};
 use tokio::time::{Instant, timeout};
 
 use crate::failure::{Failure, Result};
@@ -86,10 +87,28 @@ impl Broker {
         owners.chain(self.known.iter().map(|queue| &*queue.name)).map(str::to_owned).collect()
     }
 
+    /// Returns the shards of all counts that `queue` has had, without the management API.
+    pub(crate) async fn recorded_shards(&self, queue: &str) -> Result<BTreeSet<String>> {
+        let record = shard_counts_name(queue);
+        if self.is_missing(&record) {
+            return Ok(BTreeSet::new());
+        }
+        let shards = in_time(recorded_shards(&*self.backend, queue)).await?;
+        if shards.is_empty() {
+            self.missing.lock().insert(record, Instant::now());
+        }
+        Ok(shards)
+    }
+
+    fn is_missing(&self, queue: &str) -> bool {
+        let mut missing = self.missing.lock();
+        missing.retain(|_, since| since.elapsed() < MISSING_QUEUE_TTL);
+        missing.contains_key(queue)
+    }
+
     /// Counts the ready messages and the consumers of a queue. Returns `None` if the queue is missing.
     pub(crate) async fn level(&self, queue: &str) -> Result<Option<Level>> {
-        self.missing.lock().retain(|_, since| since.elapsed() < MISSING_QUEUE_TTL);
-        if self.missing.lock().contains_key(queue) {
+        if self.is_missing(queue) {
             return Ok(None);
         }
         in_time(async {

@@ -2,14 +2,14 @@
 
 use std::cmp::Reverse;
 
-use queuey_ops::{Finding, Severity, examine};
+use queuey_ops::{Finding, Severity, examine_with};
 use serde::Serialize;
 
 use crate::{broker::Broker, queues::Queue};
 
 /// First words of the advice with which the text of a finding ends.
-const ADVICE_OPENERS: [&str; 8] =
-    ["check ", "declare ", "free ", "grant ", "narrow ", "set ", "upgrade ", "`upgrading.md` "];
+const ADVICE_OPENERS: [&str; 9] =
+    ["check ", "declare ", "free ", "grant ", "narrow ", "run ", "set ", "upgrade ", "`upgrading.md` "];
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Health {
@@ -27,7 +27,7 @@ pub(crate) struct Check {
 }
 
 pub(crate) async fn load(broker: &Broker, queues: &[Queue]) -> Health {
-    let mut findings = examine(&*broker.backend, broker.management.as_ref()).await;
+    let mut findings = examine_with(&*broker.backend, broker.management.as_ref(), &broker.known).await;
     findings.sort_by_key(|finding| Reverse(finding.severity));
     let unconsumed = queues.iter().filter(|queue| queue.lacks_worker()).map(|queue| Check {
         state: Severity::Problem.as_str(),

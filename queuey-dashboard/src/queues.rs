@@ -121,7 +121,11 @@ impl Sources<'_> {
     /// Returns `None` if the broker has neither the queue nor its dead-letter queue.
     async fn queue(&self, name: &str) -> Result<Option<Queue>> {
         let mut shards = Vec::new();
-        for shard in find_shards(name, &self.broker.known, self.listed.unwrap_or_default(), &self.reports) {
+        let mut names = find_shards(name, &self.broker.known, self.listed.unwrap_or_default(), &self.reports);
+        if self.listed.is_none() {
+            names.extend(self.broker.recorded_shards(name).await?);
+        }
+        for shard in names {
             shards.extend(self.figures(&shard).await?.map(|figures| (shard, figures)));
         }
         let (own, dead) = (self.figures(name).await?, self.dead(name).await?);

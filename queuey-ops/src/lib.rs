@@ -43,16 +43,16 @@ mod topology;
 mod queue;
 
 pub use dead::{DeadLetters, Durable, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import};
-pub use doctor::{Finding, Severity, examine};
+pub use doctor::{Finding, Severity, examine, examine_with};
 pub use encoding::{other_format, without_mark};
 pub use filter::{Filter, reason_pattern};
 pub use fleet::{Fleet, Reached};
 pub use letter::{DeadLetterInfo, Letter};
 pub use management::{Activity, Management, ManagementError, QueueSeen, Rates};
 pub use progress::Progress;
-pub use queue::{Move, MoveReport, Retired, is_quorum, peek, relocate, retire};
+pub use queue::{Move, MoveReport, Retired, is_quorum, is_shard, peek, relocate, retire};
 pub use queuey_core::Rate;
-pub use shards::find_shards;
+pub use shards::{Shard, existing_shards, find_shards, recorded_shards};
 pub use time::parse_time;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, declare, delayed_in_place, held_for, is_stream, plan, prune,

@@ -1,5 +1,8 @@
 //! Finds broker policies that drop jobs or release them early.
 
+use std::collections::HashSet;
+
+use queuey_core::backend::{SHARD_COUNTS_SUFFIX, shard_owner};
 use regex::Regex;
 use serde_json::Value;
 
@@ -33,9 +36,33 @@ const HARMFUL_ON_WORK_QUEUES: [(&str, &str); 5] = [
     ("consumer-timeout", "runs jobs again that take longer, up to RabbitMQ 4.2"),
 ];
 
+/// Policy keys that are harmful on shards, beyond those of all work queues.
+const HARMFUL_ON_SHARDS: [(&str, &str); 1] =
+    [("delivery-limit", "gives up on jobs that never ran, because each handover counts as a delivery")];
+
+/// Effect of a policy that removes the message of a state queue.
+const LOSES_STATE: &str = "loses the attempts and due times of ordered jobs, or the former numbers of shards";
+
+/// Policy keys that are harmful on the state queues of ordered queues.
+const HARMFUL_ON_STATE_QUEUES: [(&str, &str); 5] = [
+    ("message-ttl", LOSES_STATE),
+    ("expires", LOSES_STATE),
+    ("max-length", LOSES_STATE),
+    ("max-length-bytes", LOSES_STATE),
+    ("delivery-limit", LOSES_STATE),
+];
+
+/// Size that the message of a state queue is assumed to stay below.
+const MAX_STATE_BYTES: u64 = 1 << 20;
+
 /// Returns `true` if a potentially harmful policy `key` does harm `queue` when set to `value`.
 fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
+    let is_state =
+        queue.strip_suffix(".state").and_then(shard_owner).is_some() || queue.ends_with(SHARD_COUNTS_SUFFIX);
     match key {
+        // A state queue needs only its latest message.
+        "max-length" if is_state => value.as_u64() == Some(0),
+        "max-length-bytes" if is_state => value.as_u64().is_some_and(|bytes| bytes < MAX_STATE_BYTES),
         // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument,
         // but only the lowest delay level and the classic hold queues also have a routing key.
         "dead-letter-routing-key" => queue.contains(".delay.") && !queue.ends_with(".delay.00"),
@@ -66,15 +93,38 @@ const DEFAULT_ACK_TIMEOUT_MS: u64 = 30 * 60 * 1_000;
 /// Name of a harmful policy and a description of its effect.
 pub(crate) type HarmfulPolicy = (String, String);
 
-/// Finds policies that harm `queues`. Only the matching policy and operator policy with the highest priority
-/// apply to a queue.
+/// Name of a kind of queue, the queues of that kind, and the policy keys that harm them.
+type QueueGroup<'a> = (&'a str, &'a [String], &'a [(&'a str, &'a str)]);
+
+/// Finds [effective](effective_policies) policies that harm work queues, delay queues or dead-letter queues.
 pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Vec<HarmfulPolicy> {
+    let groups: [QueueGroup<'_>; 3] = [
+        ("work queues", &queues.work, &HARMFUL_ON_WORK_QUEUES),
+        ("hold queues", &queues.hold, &HARMFUL_ON_DELAY_QUEUES),
+        ("dead-letter queues", &queues.dead, &HARMFUL_ON_DEAD_LETTER_QUEUES),
+    ];
+    find_harms(policies, queues, &groups)
+}
+
+/// Finds policies that harm shards or their state queues. Takes the policies with all their keys.
+pub(crate) fn harmful_on_shards(policies: &[Policy], queues: &QueuesByRole) -> Vec<HarmfulPolicy> {
+    let groups: [QueueGroup<'_>; 2] = [
+        ("shards", &queues.shards, &HARMFUL_ON_SHARDS),
+        ("state queues", &queues.states, &HARMFUL_ON_STATE_QUEUES),
+    ];
+    find_harms(policies, queues, &groups)
+}
+
+/// Finds policies that harm `groups`. Only the matching policy and operator policy with the highest priority
+/// apply to a queue.
+fn find_harms(policies: &[Policy], roles: &QueuesByRole, groups: &[QueueGroup<'_>]) -> Vec<HarmfulPolicy> {
+    let ordered: HashSet<&str> = roles.shards.iter().chain(&roles.states).map(String::as_str).collect();
     let matchers: Vec<_> = policies.iter().map(|policy| Regex::new(&policy.pattern).ok()).collect();
     let matches = |index: usize, queue: &str| {
         let is_for_queues = match &*policies[index].apply_to {
             "exchanges" | "streams" => false,
-            // Delay levels are quorum queues, and hold queues are classic queues.
-            "classic_queues" => !queue.contains(".delay."),
+            // Delay levels and shards are quorum queues, and hold queues are classic queues.
+            "classic_queues" => !queue.contains(".delay.") && !ordered.contains(queue),
             "quorum_queues" => !queue.contains(".deferred."),
             _ => true,
         };
@@ -86,11 +136,7 @@ pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Ve
     };
     let mut harms = Vec::new();
     for (index, Policy { name, pattern, definition, .. }) in policies.iter().enumerate() {
-        for (kind, queues, harmful) in [
-            ("work queues", &queues.work, &HARMFUL_ON_WORK_QUEUES[..]),
-            ("hold queues", &queues.hold, &HARMFUL_ON_DELAY_QUEUES[..]),
-            ("dead-letter queues", &queues.dead, &HARMFUL_ON_DEAD_LETTER_QUEUES[..]),
-        ] {
+        for &(kind, queues, harmful) in groups {
             let affected: Vec<_> = queues.iter().filter(|queue| applies(index, queue)).collect();
             // A full queue that refuses jobs loses none.
             let refuses = definition

@@ -54,6 +54,10 @@ pub(crate) struct QueuesByRole {
     /// demand.
     pub(crate) hold: Vec<String>,
     pub(crate) dead: Vec<String>,
+    /// Shards of ordered queues. They are also in `work`.
+    pub(crate) shards: Vec<String>,
+    /// State queues of shards, and records of shard counts.
+    pub(crate) states: Vec<String>,
 }
 
 impl QueuesByRole {
@@ -61,21 +65,26 @@ impl QueuesByRole {
     pub(crate) fn new(names: &[String], dead_suffix: &str) -> Self {
         let existing: HashSet<&str> = names.iter().map(String::as_str).collect();
         let (mut work, mut hold, mut dead) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut shards, mut states) = (Vec::new(), Vec::new());
+        let is_shard = |name: &str| shard_owner(name).is_some_and(|owner| existing.contains(owner));
         for name in names {
             match owner_and_role(name, dead_suffix) {
                 Some((_, QueueRole::Dead)) => dead.push(name.clone()),
                 Some((_, QueueRole::Hold)) => hold.push(name.clone()),
                 _ if existing.contains(&*format!("{name}{dead_suffix}")) => work.push(name.clone()),
-                _ if shard_owner(name).is_some_and(|owner| existing.contains(owner)) => {
+                _ if is_shard(name) => {
                     work.push(name.clone());
+                    shards.push(name.clone());
                 }
+                Some((_, QueueRole::ShardCounts)) => states.push(name.clone()),
+                _ if name.strip_suffix(".state").is_some_and(is_shard) => states.push(name.clone()),
                 _ => {}
             }
         }
         let expected =
             work.iter().flat_map(|name| [format!("{name}.deferred.1000"), format!("{name}.delay.00")]);
         hold.splice(0..0, expected.filter(|name| !existing.contains(&**name)).collect::<Vec<_>>());
-        QueuesByRole { work, hold, dead }
+        QueuesByRole { work, hold, dead, shards, states }
     }
 }
 
@@ -104,7 +113,7 @@ mod tests {
     fn queues_are_grouped_with_any_dead_letter_suffix() {
         let sorted = |names: &[&str], suffix| {
             let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-            let QueuesByRole { work, hold, dead } = QueuesByRole::new(&names, suffix);
+            let QueuesByRole { work, hold, dead, .. } = QueuesByRole::new(&names, suffix);
             [work, hold, dead].map(|names| names.join(" "))
         };
         let existing = ["a", "a.failed", "a.deferred.1000", "b", "b.dead"];

@@ -7,7 +7,7 @@ use queuey_core::operate::Operate;
 use queuey_ops::peek;
 use serde_json::json;
 
-use crate::{Context, Exit, Failure, Result, time::format_time};
+use crate::{Context, Exit, Failure, Result, output::format_count, shards, time::format_time};
 
 const COLUMNS: [&str; 5] = ["id", "type", "attempt", "enqueued_at", "size"];
 
@@ -48,5 +48,11 @@ pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit> {
         context.output.row(&columns, &object)?;
     }
     context.output.finish_table(&columns)?;
+    if let ready @ 1.. = shards::total_ready(&shards::existing(&*backend, &args.queue, context).await?) {
+        message!(
+            "{} more jobs are in the queue's shards, and peeking would reorder them",
+            format_count(ready)
+        );
+    }
     Ok(Exit::Done)
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use clap::Args;
 use queuey_core::{QueueConfig, Rate, operate::Operate};
-use queuey_ops::{Move, Progress, delayed_in_place, held_for, relocate};
+use queuey_ops::{Move, Progress, delayed_in_place, held_for, is_shard, relocate};
 use serde_json::json;
 
-use crate::{Context, Exit, Result, output::format_count};
+use crate::{Context, Exit, Failure, Result, output::format_count, shards};
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveArgs {
@@ -22,6 +22,9 @@ pub(crate) struct MoveArgs {
     /// The maximum rate: 50/s, 100/m, 10/h
     #[arg(long)]
     rate: Option<Rate>,
+    /// Allow a shard of an ordered queue as the source, although its jobs lose the order of their keys
+    #[arg(long)]
+    reorder: bool,
     /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -32,6 +35,15 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     let backend: Arc<dyn Operate> = Arc::new(context.connect_to_publish().await?);
     let ready = backend.level(&args.from).await?.ready;
     backend.level(&args.to).await?;
+    if !args.reorder && is_shard(&*backend, &args.from).await {
+        let why = format!(
+            "`{}` is a shard of an ordered queue, and moving would reorder its jobs: let workers with `drains_shards` \
+             empty it, or pass `--reorder`",
+            args.from
+        );
+        return Err(Failure::new(Exit::Refused, why));
+    }
+    let shards = shards::existing(&*backend, &args.from, context).await?;
     let management = if args.holds { Some(context.management()?) } else { None };
     let (held, in_place) = if args.holds {
         let queues = context.list_queues("").await?;
@@ -46,14 +58,20 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         None => format!("{} jobs", format_count(ready)),
     };
     if args.dry_run {
-        let object = json!({ "dry_run": true, "moved": ready, "held": held, "remaining": ready });
+        let in_shards = shards::total_ready(&shards);
+        let object = json!({
+            "dry_run": true, "moved": ready, "held": held, "remaining": ready + in_shards, "in_shards": in_shards,
+        });
         context.output.report(&format!("{all} would be moved"), &object)?;
         explain_delayed_in_place(&args.from, in_place);
+        explain_shards(&args.from, in_shards);
         return Ok(Exit::Done);
     }
     context.confirm(&format!("Move {all} of {} to {}?", args.from, args.to)).await?;
     let known = context.known_queues.iter().find(|queue| queue.name == args.to).cloned();
-    let mut request = Move::new(&args.from, known.unwrap_or_else(|| QueueConfig::new(&args.to)));
+    let mut request = Move::new(&args.from, known.unwrap_or_else(|| QueueConfig::new(&args.to)))
+        .shards(shards.into_iter().map(|shard| shard.name))
+        .reorder(args.reorder);
     if let Some(rate) = args.rate {
         request = request.rate(rate);
     }
@@ -68,10 +86,11 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     );
     let object = json!({
         "dry_run": false, "moved": report.moved, "held": report.held, "remaining": report.remaining,
-        "unconfirmed": report.unconfirmed,
+        "unconfirmed": report.unconfirmed, "in_shards": report.in_shards,
     });
     context.output.report(&sentence, &object)?;
     explain_delayed_in_place(&args.from, report.delayed_in_place);
+    explain_shards(&args.from, report.in_shards);
     if let Some(why) = &report.refused {
         message!("queuey: some jobs were not moved: {why}");
     }
@@ -95,6 +114,16 @@ fn explain_delayed_in_place(queue: &str, jobs: u64) {
         let jobs = format_count(jobs);
         message!(
             "queuey: {jobs} delayed jobs wait inside {queue} and can't be moved yet: repeat the move when they are due"
+        );
+    }
+}
+
+/// Prints advice if any `jobs` wait in the shards of `queue`.
+fn explain_shards(queue: &str, jobs: u64) {
+    if jobs > 0 {
+        let jobs = format_count(jobs);
+        message!(
+            "queuey: {jobs} jobs stay in the shards of {queue} to keep their order: let workers run them, or move each shard with `--reorder`"
         );
     }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey_core::operate::{Level, Operate};
-use queuey_ops::{Fleet, Management, is_quorum};
+use queuey_ops::{Fleet, Management, existing_shards, is_quorum};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
@@ -59,7 +59,9 @@ pub(crate) async fn run(
         InFlightSource::Unavailable => Default::default(),
     };
     let shards = find_shards(queue, &context.known_queues, &listed, &workers);
-    if !shards.is_empty() && listed.is_empty() {
+    if listed.is_empty()
+        && (!shards.is_empty() || !existing_shards(&*backend, queue, shards.clone()).await?.is_empty())
+    {
         let why = "the waiting jobs of an ordered queue can't be counted: this needs the management API";
         return Err(Failure::new(Exit::NoAccess, why));
     }
@@ -168,6 +170,11 @@ impl InFlightSource {
             InFlightSource::Management(management) => {
                 let queues = management.queues().await.ok()?;
                 let seen = queues.iter().find(|seen| seen.name == queue)?;
+                // A shard that was declared during the wait is known only here.
+                let mut shards = queues.iter().filter(|seen| seen.shard_owner() == Some(queue));
+                if shards.any(|seen| seen.messages_ready != Some(0)) {
+                    return None;
+                }
                 Some(UnreadyJobs {
                     in_flight: count_in_flight(&queues, queue)?,
                     in_place: Some(seen.delayed_in_place()?),

@@ -2,19 +2,20 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use queuey_core::{Envelope, Health, operate::Operate};
+use queuey_core::{Envelope, Health, QueueConfig, operate::Operate};
 use regex::Regex;
 use uuid::Uuid;
 
 mod finding;
 mod in_place;
+mod shards;
 
 pub use finding::{Finding, Severity};
 use finding::{finding, quoted};
 
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
-    policies::{effective_policies, harmful_policies},
+    policies::{effective_policies, harmful_on_shards, harmful_policies},
     queue_role::QueuesByRole,
     version::{major_and_minor, supports_retry_in_place},
 };
@@ -28,6 +29,28 @@ const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Without the management API, only the connection and alarms are checked. The rest is reported as
 /// [`Severity::Unseen`].
 pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> Vec<Finding> {
+    examine_with(backend, management, &[]).await
+}
+
+/// Checks a broker like [`examine`]. The `known` queues tell which shards are current, and their shards are
+/// checked even without the management API.
+pub async fn examine_with(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    known: &[QueueConfig],
+) -> Vec<Finding> {
+    let mut listed = None;
+    let mut findings = check_broker(backend, management, &mut listed).await;
+    findings.extend(shards::check(backend, known, listed.as_deref()).await);
+    findings
+}
+
+/// Runs all checks except that of shards. Stores the queues in `listed` if the management API lists them.
+async fn check_broker(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    listed: &mut Option<Vec<QueueSeen>>,
+) -> Vec<Finding> {
     probe_for_alarm(backend).await;
     let mut findings = vec![check_connection(&backend.health().await)];
     let Some(api) = management else {
@@ -62,7 +85,8 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
         findings.extend(check_dead_letter_replication(&queues, &backend.dead_letter_queue("")));
         findings.extend(check_ack_timeouts(&queues, known_version.as_deref()));
         findings.extend(check_durability(&queues, &backend.dead_letter_queue("")));
-        let names: Vec<_> = queues.into_iter().map(|queue| queue.name).collect();
+        let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
+        *listed = Some(queues);
         QueuesByRole::new(&names, &backend.dead_letter_queue(""))
     });
     findings.extend(match api.permissions().await {
@@ -70,7 +94,7 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
         Err(error) => unseen("permissions", error),
     });
     findings.extend(match (api.policies().await, queues) {
-        (Ok(all), Ok(queues)) => check_policies(&effective_policies(all, known_version.as_deref()), &queues),
+        (Ok(all), Ok(queues)) => check_policies_on(known_version.as_deref(), &all, &queues),
         (Err(error), _) | (_, Err(error)) => unseen("policies", error),
     });
     findings
@@ -200,15 +224,16 @@ fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesBy
 }
 
 /// Reports harmful policies, and policies whose pattern can't be parsed.
-fn check_policies(all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
+fn check_policies_on(version: Option<&str>, all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
     let unread = all.iter().filter(|policy| Regex::new(&policy.pattern).is_err()).map(
         |Policy { name, pattern, .. }| {
             let detail = format!("`{name}`: its pattern `{pattern}` could not be read");
             finding(Severity::Unseen, "policies", detail)
         },
     );
-    let harms = harmful_policies(all, queues)
+    let harms = harmful_policies(&effective_policies(all.to_vec(), version), queues)
         .into_iter()
+        .chain(harmful_on_shards(all, queues))
         .map(|(name, detail)| finding(Severity::Problem, "policies", format!("policy `{name}` {detail}")));
     let mut findings: Vec<Finding> = unread.chain(harms).collect();
     if findings.is_empty() {
@@ -231,6 +256,29 @@ mod tests {
             apply_to: "queues".into(),
             definition,
             ..Policy::default()
+        }
+    }
+
+    fn check_policies(all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
+        check_policies_on(None, all, queues)
+    }
+
+    #[test]
+    fn harmful_policies_on_shards_and_their_states_are_reported() {
+        let there = queues(&["q", "q.dead", "q.s1.0", "q.s1.0.state", "q.shard-counts"]);
+        for (pattern, key, is_harmful) in [
+            (r"s1\.0$", "delivery-limit", true),
+            (r"s1\.0$", "message-ttl", true),
+            (r"s1\.0$", "max-length", true),
+            ("state", "delivery-limit", true),
+            ("state", "message-ttl", true),
+            ("state", "max-length-bytes", true),
+            ("state", "max-length", false),
+            ("state", "overflow", false),
+            ("counts", "expires", true),
+        ] {
+            let found = check_policies_on(Some("4.3.6"), &[policy(pattern, key)], &there);
+            assert_eq!(found[0].severity == Severity::Problem, is_harmful, "{pattern} {key}");
         }
     }
 

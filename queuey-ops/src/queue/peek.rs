@@ -11,6 +11,7 @@ use queuey_core::{
 use crate::{
     letter::Letter,
     management::{Management, ManagementError, QueueSeen},
+    shards::{listed_or_recorded, total_ready},
     version::major_and_minor,
 };
 
@@ -19,7 +20,8 @@ use crate::{
 ///
 /// # Errors
 ///
-/// - [`Error::Backend`] for a shard of an ordered queue.
+/// - [`Error::Backend`] for a shard of an ordered queue, and for a queue whose ready jobs are all in its
+///   shards.
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - [`Error::Backend`] if workers consume a classic queue and the management API can't be used. Only that
 ///   API can read such a queue.
@@ -36,7 +38,16 @@ pub async fn peek(
             "`{queue}` is a shard of an ordered queue, and peeking would reorder its jobs"
         )));
     }
-    if is_quorum(&**backend, management, queue).await? && !supports_quorum_peek(management).await {
+    let is_quorum = is_quorum(&**backend, management, queue).await?;
+    if is_quorum && backend.level(queue).await?.ready == 0 {
+        let listed = async { management?.queues().await.ok() }.await;
+        if let ready @ 1.. = total_ready(&listed_or_recorded(&**backend, queue, listed.as_deref()).await?) {
+            return Err(Error::backend(format!(
+                "the {ready} ready jobs of `{queue}` are in its shards, and peeking would reorder them"
+            )));
+        }
+    }
+    if is_quorum && !supports_quorum_peek(management).await {
         return Err(Error::backend(format!(
             "`{queue}` is a quorum queue, and peeking counts towards the delivery limit at which the broker drops a job: \
              peeking needs RabbitMQ 4.1 or later, and the management API to check the version"
@@ -106,7 +117,7 @@ async fn supports_quorum_peek(management: Option<&Management>) -> bool {
 }
 
 /// Returns `true` if `queue` has the name of a shard, and a state queue.
-pub(super) async fn is_shard(backend: &(impl Operate + ?Sized), queue: &str) -> bool {
+pub async fn is_shard(backend: &(impl Operate + ?Sized), queue: &str) -> bool {
     shard_owner(queue).is_some() && backend.level(&shard_state_name(queue)).await.is_ok()
 }
 

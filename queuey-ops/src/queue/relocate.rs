@@ -1,6 +1,10 @@
 //! Moves jobs between queues. A job is removed only after the broker confirms its copy.
 
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use queuey_core::{
@@ -16,8 +20,9 @@ use crate::{
     letter::Letter,
     management::{Management, ManagementError},
     progress::Progress,
-    queue::peek::{count_ready, is_quorum},
+    queue::peek::{count_ready, is_quorum, is_shard},
     rate::Throttle,
+    shards::{existing_shards, total_ready},
     topology::{delay_queues_of, delayed_in_place},
     version::supports_retry_in_place,
 };
@@ -35,17 +40,30 @@ pub struct Move {
     from: String,
     to: QueueConfig,
     rate: Option<Rate>,
+    shards: BTreeSet<String>,
+    may_reorder: bool,
 }
 
 impl Move {
     /// Describes a move of all jobs from the queue `from` to the existing queue `to`.
     pub fn new(from: impl Into<String>, to: QueueConfig) -> Self {
-        Move { from: from.into(), to, rate: None }
+        Move { from: from.into(), to, rate: None, shards: BTreeSet::new(), may_reorder: false }
     }
 
     /// Limits the publish rate. Default: unlimited.
     pub fn rate(self, rate: Rate) -> Self {
         Move { rate: Some(rate), ..self }
+    }
+
+    /// Names shards of the source queue that the broker's record may lack, so that the report counts their
+    /// jobs. Default: none.
+    pub fn shards(self, shards: impl IntoIterator<Item = String>) -> Self {
+        Move { shards: shards.into_iter().collect(), ..self }
+    }
+
+    /// Allows a shard as the source, although its jobs lose the order of their keys. Default: `false`.
+    pub fn reorder(self, may_reorder: bool) -> Self {
+        Move { may_reorder, ..self }
     }
 }
 
@@ -58,8 +76,11 @@ pub struct MoveReport {
     /// Number of delayed jobs that were moved. They keep their remaining delay.
     pub held: u64,
     /// Number of ready jobs left on the source queue after a failed publish, a stop or new arrivals.
-    /// Includes the jobs left on delay queues that the move read only in part, and `delayed_in_place`.
+    /// Includes the jobs left on delay queues that the move read only in part, `delayed_in_place` and
+    /// `in_shards`.
     pub remaining: u64,
+    /// Number of ready jobs that stay in the shards of the source queue, because a move would reorder them.
+    pub in_shards: u64,
     /// Number of jobs that stay because they wait inside the source queue, where the broker delivers them only
     /// when they are due. Counted only if delayed jobs were to be moved.
     pub delayed_in_place: u64,
@@ -81,6 +102,7 @@ pub struct MoveReport {
 /// - [`Error::NoQueue`] if either queue is missing.
 /// - [`Error::Backend`] if both queues are the same, workers consume a classic source queue, or the
 ///   management API fails.
+/// - [`Error::Backend`] if the source is a shard, unless [`Move::reorder`] allows that.
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - A connection error.
 pub async fn relocate(
@@ -91,6 +113,12 @@ pub async fn relocate(
 ) -> Result<MoveReport> {
     if request.from == request.to.name {
         return Err(Error::backend(format!("`{}` can't be moved to itself", request.from)));
+    }
+    if !request.may_reorder && is_shard(&**backend, &request.from).await {
+        let from = &request.from;
+        return Err(Error::backend(format!(
+            "`{from}` is a shard of an ordered queue, and moving would reorder its jobs"
+        )));
     }
     let mut to = request.to.clone();
     backend.level(&to.name).await?;
@@ -143,7 +171,8 @@ pub async fn relocate(
         let remaining = backend.level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || progress.is_stopped() {
             let Mover { moved, unconfirmed, refused, .. } = mover;
-            let mut report = MoveReport { moved, held, remaining, delayed_in_place: 0, unconfirmed, refused };
+            let mut report =
+                MoveReport { moved, held, remaining, unconfirmed, refused, ..MoveReport::default() };
             if let Some(api) = holds {
                 tokio::select! {
                     biased;
@@ -151,7 +180,14 @@ pub async fn relocate(
                     added = add_delayed_in_place(&**backend, api, &request.from, &mut report) => added?,
                 }
             }
-            report.remaining += delayed_left;
+            // Count last, because workers move jobs from the queue to its shards.
+            match existing_shards(&**backend, &request.from, request.shards.clone()).await {
+                Ok(shards) => report.in_shards = total_ready(&shards),
+                Err(error) => {
+                    report.refused.get_or_insert(format!("jobs may still wait in shards: {error}"));
+                }
+            }
+            report.remaining += delayed_left + report.in_shards;
             return Ok(report);
         }
     }

@@ -9,6 +9,7 @@ use queuey_core::{
 use crate::{
     management::{Management, ManagementError},
     queue::peek::{count_ready, is_shard},
+    shards::{count_in_name, listed_or_recorded},
     topology::{delayed_in_place, delete_companions, held_for},
 };
 
@@ -45,6 +46,8 @@ struct QueueUsage {
     recent_arrivals: Option<u64>,
     /// Name of one of the queue's shards. `None` if none is known.
     shard: Option<String>,
+    /// The setting `shards` that the queue belongs to. `None` unless the queue is a shard.
+    shard_count: Option<u16>,
 }
 
 /// Errors from fetching a [`QueueUsage`]. `None` means that the counts are available.
@@ -166,6 +169,12 @@ async fn fetch_usage(
         api.check_statistics_coverage().await
     };
     let arrivals = arrivals.await.err();
+    if usage.shard.is_none() && jobs.is_some() {
+        usage.shard = listed_or_recorded(backend, queue, None).await?.pop().map(|shard| shard.name);
+    }
+    if is_shard(backend, queue).await {
+        usage.shard_count = count_in_name(queue);
+    }
     if usage.delayed.is_none() {
         usage.delayed = Some(count_in_delay_levels(backend, queue).await?);
     }
@@ -186,8 +195,18 @@ async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -
 fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
     let QueueUsage { level, unacknowledged, delayed, in_place, recent_arrivals, .. } = usage;
     let seen = |number: Option<u64>| number.unwrap_or_default();
+    let (run_them, stop_them) = match usage.shard_count {
+        Some(count) => (
+            format!("run workers with `shards = {count}` or `drains_shards = {count}` until it is empty"),
+            "stop them, or deploy them with other `shards` and without `drains_shards`",
+        ),
+        None => (
+            "run a worker that consumes it, or move them".to_owned(),
+            "stop them, or deploy them without `drains`",
+        ),
+    };
     [
-        (level.ready, "jobs are ready on it", "run a worker that consumes it, or move them"),
+        (level.ready, "jobs are ready on it", &*run_them),
         (seen(*unacknowledged), "jobs are in flight", "wait until they end"),
         (
             seen(*delayed).saturating_sub(seen(*in_place)),
@@ -199,7 +218,7 @@ fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
             "delayed jobs are waiting inside it",
             "keep a worker that consumes or `drains` it until they are due",
         ),
-        (level.consumers, "workers consume it", "stop them, or deploy them without `drains`"),
+        (level.consumers, "workers consume it", stop_them),
         (
             seen(*recent_arrivals),
             "jobs came within the last ten minutes",

@@ -4,11 +4,16 @@ use std::collections::BTreeSet;
 
 use queuey_core::{
     Error, Result,
+    backend::shard_counts_name,
     operate::{Message, Operate},
 };
 
 use super::judge;
-use crate::{management::Management, queue_role::delay_queue_owner};
+use crate::{
+    management::{Management, QueueSeen},
+    queue_role::delay_queue_owner,
+    shards::listed_or_recorded,
+};
 
 /// Result of [`clean_up`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -98,8 +103,8 @@ impl UndeletedQueues {
     }
 }
 
-/// Deletes the auxiliary queues `{queue}.delay.{level}` and `{queue}.cron`. Returns the queues that could not
-/// be deleted.
+/// Deletes the auxiliary queues `{queue}.delay.{level}`, `{queue}.cron` and `{queue}.shard-counts`. Returns
+/// the queues that could not be deleted.
 pub(crate) async fn delete_companions(
     backend: &(impl Operate + ?Sized),
     management: Option<&Management>,
@@ -108,19 +113,40 @@ pub(crate) async fn delete_companions(
     let mut companions = backend.companions(queue);
     companions.sort_unstable_by(|one, other| other.cmp(one));
     // Skip missing queues, because the broker refuses a user without permission even for those.
-    if let Some(api) = management
-        && let Ok(queues) = api.queues().await
-    {
+    let listed = async { management?.queues().await.ok() }.await;
+    if let Some(queues) = &listed {
         let existing = queues.iter().map(|queue| queue.name.as_str()).collect();
         companions = possibly_existing(companions, &existing);
     }
-    delete_each(companions, async |companion| match backend.delete(companion).await {
+    let mut left = delete_each(companions, async |companion| match backend.delete(companion).await {
         Err(Error::InUse { .. }) if remove_schedules(backend, management, companion).await? => {
             backend.delete(companion).await
         }
         deleted => deleted,
     })
-    .await
+    .await;
+    if let Err(error) = delete_shard_counts(backend, queue, listed.as_deref()).await {
+        left.add(shard_counts_name(queue), &error);
+    }
+    left
+}
+
+/// Deletes the record of shard counts, unless shards of `queue` still exist.
+async fn delete_shard_counts(
+    backend: &(impl Operate + ?Sized),
+    queue: &str,
+    listed: Option<&[QueueSeen]>,
+) -> Result<()> {
+    let record = shard_counts_name(queue);
+    let may_exist = listed.is_none_or(|listed| listed.iter().any(|seen| seen.name == record));
+    if may_exist
+        && backend.level(&record).await.is_ok()
+        && listed_or_recorded(backend, queue, listed).await?.is_empty()
+    {
+        backend.purge(&record).await?;
+        backend.delete(&record).await?;
+    }
+    Ok(())
 }
 
 /// Filters `companions`, sorted in descending order, to those that may exist. Keeps all delay levels below an

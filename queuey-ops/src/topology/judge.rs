@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use queuey_core::{
     QueueConfig,
+    backend::SHARD_COUNTS_SUFFIX,
     operate::{Difference, Inspected},
 };
 use serde_json::Value;
@@ -11,14 +12,17 @@ use serde_json::Value;
 use super::report::{Planned, Standing};
 use crate::{
     management::{Policy, QueueSeen},
-    policies::harmful_policies,
+    policies::{harmful_on_shards, harmful_policies},
     queue_role::{QueueRole, QueuesByRole, delay_queue_owner, owner_and_role},
+    shards::Shard,
 };
 
 /// The queues and the effective policies that the management API lists.
 pub(super) struct BrokerListing {
     pub(super) queues: Vec<QueueSeen>,
     pub(super) policies: Vec<Policy>,
+    /// The policies with all keys, because shards are affected on every version of the broker.
+    pub(super) shard_policies: Vec<Policy>,
 }
 
 /// The declared queues, each with the result of its inspection on the broker.
@@ -39,10 +43,24 @@ pub(super) fn judge(
         let mut names: Vec<String> = listing.queues.iter().map(|queue| queue.name.clone()).collect();
         let expected = inspections.iter().flat_map(|(_, both)| both.iter().map(|one| &one.queue));
         names.extend(expected.filter(|name| !names.contains(name)).cloned().collect::<Vec<_>>());
-        let harms = harmful_policies(&listing.policies, &QueuesByRole::new(&names, dead_suffix));
+        let roles = QueuesByRole::new(&names, dead_suffix);
+        let mut harms = harmful_policies(&listing.policies, &roles);
+        harms.extend(harmful_on_shards(&listing.shard_policies, &roles));
         planned.extend(harms.into_iter().map(|(policy, detail)| entry(Standing::Problem, policy, detail)));
     }
     planned
+}
+
+/// Reports each shard whose count `config` lacks as a problem if its jobs have no consumer.
+pub(super) fn judge_former_shards(planned: &mut Vec<Planned>, config: &QueueConfig, shards: &[Shard]) {
+    let is_former = |shard: &&Shard| ![config.shards, config.drains_shards].contains(&Some(shard.count));
+    for shard in shards.iter().filter(is_former) {
+        let Some(why) = shard.describe_stranded() else { continue };
+        let detail = format!("a former shard of `{}`: {why}", config.name);
+        planned.retain(|one| one.queue != shard.name);
+        let (ready, consumers) = (Some(shard.level.ready), Some(0));
+        planned.push(Planned { ready, consumers, ..entry(Standing::Problem, shard.name.clone(), detail) });
+    }
 }
 
 /// Creates an entry without differences and counts.
@@ -264,7 +282,11 @@ pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
     });
     let (free, needed): (Vec<_>, Vec<_>) = left.partition(|(_, is_free)| *is_free);
     let needed: HashSet<&str> = needed.into_iter().map(|(owner, _)| owner).collect();
-    let free = free.into_iter().map(|(owner, _)| owner);
+    let with_shards: HashSet<&str> = queues.iter().filter_map(QueueSeen::shard_owner).collect();
+    let records = queues.iter().filter(|queue| queue.is_quorum() && queue.argument("x-max-length").is_some());
+    let recorded = records.filter_map(|queue| queue.name.strip_suffix(SHARD_COUNTS_SUFFIX));
+    let free =
+        free.into_iter().map(|(owner, _)| owner).chain(recorded.filter(|owner| !with_shards.contains(owner)));
     free.filter(|owner| !existing.contains(owner) && !needed.contains(owner)).map(str::to_owned).collect()
 }
 
@@ -313,6 +335,18 @@ mod tests {
         for kept in [schedules(Some(1)), schedules(None), of_another_program] {
             assert_eq!(owners_of_orphans(std::slice::from_ref(&kept)), BTreeSet::new(), "{kept:?}");
         }
+    }
+
+    #[test]
+    fn a_record_of_shard_counts_is_an_orphan_after_the_last_shard() {
+        let queue = |name: &str, argument: &str| QueueSeen {
+            name: name.to_owned(),
+            arguments: json!({ "x-queue-type": "quorum", argument: 1 }).as_object().cloned(),
+            ..QueueSeen::default()
+        };
+        let queues = [queue("q.shard-counts", "x-max-length"), queue("q.s1.0", "x-single-active-consumer")];
+        assert_eq!(owners_of_orphans(&queues), BTreeSet::new());
+        assert_eq!(owners_of_orphans(&queues[..1]), BTreeSet::from(["q".to_owned()]));
     }
 
     #[test]

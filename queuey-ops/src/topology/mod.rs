@@ -1,6 +1,6 @@
 //! Compares a program's queues with those on the broker, and creates missing queues.
 
-use queuey_core::{QueueConfig, Result, backend::shard_state_name, operate::Operate};
+use queuey_core::{QueueConfig, QueueKind, Result, backend::shard_state_name, operate::Operate};
 
 mod report;
 mod judge;
@@ -15,6 +15,7 @@ pub use report::{Plan, Planned, Standing};
 use crate::{
     management::{Management, ManagementError, QueueSeen},
     policies::effective_policies,
+    shards::{listed_or_recorded, recorded_counts},
 };
 
 /// Returns the number of delayed jobs for `queue`, in its delay queues and in the queue itself. `None` if
@@ -41,7 +42,12 @@ pub(crate) fn delay_queues_of(queues: &[QueueSeen], queue: &str) -> Vec<String> 
 async fn fetch_listing(management: Option<&Management>) -> Result<BrokerListing, ManagementError> {
     let Some(api) = management else { return Err(ManagementError::NotAsked) };
     let (queues, policies, overview) = (api.queues().await?, api.policies().await?, api.overview().await?);
-    Ok(BrokerListing { queues, policies: effective_policies(policies, overview.rabbitmq_version.as_deref()) })
+    let shard_policies = policies.clone();
+    Ok(BrokerListing {
+        queues,
+        shard_policies,
+        policies: effective_policies(policies, overview.rabbitmq_version.as_deref()),
+    })
 }
 
 /// Compares the `known` queues with those on the broker without changing anything.
@@ -63,7 +69,15 @@ pub async fn plan(
     }
     let dead_suffix = backend.dead_letter_queue("");
     let listing = fetch_listing(management).await;
-    let queues = judge::judge(&inspected, listing.as_ref().ok(), &dead_suffix);
+    let mut queues = judge::judge(&inspected, listing.as_ref().ok(), &dead_suffix);
+    let listed = listing.as_ref().ok().map(|listing| &listing.queues[..]);
+    for queue in known.iter().filter(|queue| queue.kind == QueueKind::Quorum) {
+        judge::judge_former_shards(
+            &mut queues,
+            queue,
+            &listed_or_recorded(backend, &queue.name, listed).await?,
+        );
+    }
     let unseen = listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
     Ok(Plan { queues, unseen })
 }
@@ -87,6 +101,13 @@ pub async fn declare(
         names.extend(queue.shard_names().into_iter().flat_map(|shard| [shard_state_name(&shard), shard]));
         let both = || plan.queues.iter().filter(|one| names.contains(&one.queue));
         if both().all(|one| one.state != Standing::Create) {
+            // Programs that only verify their queues can't create the record of shard counts.
+            if let Some(count) = queue.shards
+                && both().all(|one| one.state == Standing::Fine)
+                && !recorded_counts(backend, &queue.name).await?.contains(&count)
+            {
+                backend.declare(std::slice::from_ref(queue)).await?;
+            }
             continue;
         }
         let Some(other) = both().find(|one| one.state == Standing::Change).map(|one| one.queue.clone())

@@ -3,8 +3,9 @@
 use std::cell::RefCell;
 
 use futures_util::future::join_all;
-use queuey::{Backend, QueueConfig, QueueKind, RabbitMqBackend};
-use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique};
+use lapin::types::{AMQPValue, FieldTable};
+use queuey::{Backend, Envelope, Error, RabbitMqBackend, prelude::*};
+use queuey_broker_tests::{Admin, ClosedPort, Node, eventually, queue_set, shared_broker, unique};
 
 use crate::{
     command_line::run,
@@ -50,7 +51,63 @@ async fn commands_count_and_protect_the_jobs_in_shards() {
     assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 5);
     let peeked = command(format!("queue peek {queue}.s8.0 --count-a-delivery")).await;
     assert!(peeked.talk.contains("would reorder"), "{}", peeked.talk);
+    let peeked = command(format!("queue peek {queue} --count-a-delivery")).await;
+    assert!(peeked.code == 1 && peeked.talk.contains("30 ready jobs"), "{}", peeked.talk);
+
+    let stranded = async || command("doctor".into()).await.data.contains("drains_shards = 8");
+    assert!(!stranded().await, "the only shards wait for their workers");
+    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    backend.declare(&[fleet.queue.clone().shards(1)]).await.unwrap();
+    assert!(stranded().await);
     fleet.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_find_former_shards_without_the_management_api() {
+    let Some(url) = shared_broker() else { return };
+    let (admin, queue, closed) = (Admin::new(&url), unique("ordered", "former"), ClosedPort::new());
+    let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
+    let backend = RabbitMqBackend::connect(&url).await.unwrap();
+    for shards in [1, 2] {
+        backend.declare(&[config(shards)]).await.unwrap();
+    }
+    let (former, job) = (format!("{queue}.s1.0"), Envelope::raw("job", &queue, Default::default()));
+    admin.publish(&former, &job.to_bytes(), Default::default()).await;
+    let spec = std::env::temp_dir().join(&queue);
+    std::fs::write(&spec, serde_json::json!({ "v": 1, "queues": [config(2)] }).to_string()).unwrap();
+    let api = format!("http://{}", closed.address());
+    let command = async |line: String| {
+        let arguments: Vec<_> = line.split(' ').chain(["--json", "--yes", "--mgmt-url", &api]).collect();
+        run(&url, &arguments).await
+    };
+    let mut wrong = Vec::new();
+    for (line, code, text) in [
+        (format!("stats {queue}"), 0, r#""ready":1"#),
+        (format!("queue move {queue} {queue}.dead"), 4, r#""remaining":1"#),
+        (format!("queue peek {queue} --count-a-delivery"), 1, "in its shards"),
+        (format!("queue wait {queue} --empty"), 6, "ordered queue"),
+        (format!("doctor --spec {}", spec.display()), 3, former.as_str()),
+        (format!("topology verify --spec {}", spec.display()), 3, former.as_str()),
+        (format!("queue retire {former} --blind"), 5, "drains_shards = 1"),
+        (format!("queue move {former} {queue}.dead"), 5, "--reorder"),
+        (format!("queue retire {queue} --blind"), 5, "it has shards"),
+        (format!("queue move {former} {queue}.dead --reorder"), 0, r#""moved":1"#),
+    ] {
+        let ran = command(line.clone()).await;
+        let output = ran.data + &ran.talk;
+        if ran.code != code || !output.contains(text) {
+            wrong.push(format!("{line}: {} {output}", ran.code));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    for shard in [1, 2].into_iter().flat_map(|shards| config(shards).shard_names()) {
+        admin.delete(&format!("{shard}.state")).await;
+        admin.delete(&shard).await;
+    }
+    assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 0);
+    assert!(!admin.exists(&format!("{queue}.shard-counts")).await);
+    admin.delete_all(&queue, &[]).await;
+    std::fs::remove_file(spec).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -105,6 +105,26 @@ async fn an_open_page_reports_an_outage_and_recovers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn jobs_in_shards_are_counted_without_the_management_api() {
+    let Some(url) = shared_broker() else { return };
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = 0)]
+    struct Book(u8);
+    let producer = Producer::<Set>::new(queuey::connect(&url).await.unwrap()).await.unwrap();
+    producer.enqueue(&Book(1)).await.unwrap();
+    let (queue, admin) = (Set::Work.name(), queuey_broker_tests::Admin::new(&url));
+    let server = Server::start(&url, &[queue]);
+    let overview: Value = serde_json::from_str(&get(&format!("{}api/queues", server.url))).unwrap();
+    assert_eq!(overview["queues"][0]["ready"], 1, "{overview}");
+    for suffix in ["s1.0", "s1.0.state", "shard-counts"] {
+        admin.delete(&format!("{queue}.{suffix}")).await;
+    }
+    admin.delete_all(queue, &[]).await;
+    admin.delete_levels(queue, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hostile_jobs_stay_text() {
     let Some(url) = shared_broker() else { return };
     let Some(browser) = Browser::start() else { return };
