@@ -15,6 +15,7 @@ mod fairness;
 mod faults;
 mod faulty;
 mod health;
+mod keys;
 mod layers;
 mod logging;
 mod looks;

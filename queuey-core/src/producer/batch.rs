@@ -6,8 +6,8 @@ use futures_util::future::{join, join_all};
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture, EnqueueOptions, Envelope, Job, Result, SameSet,
-    producer::{options::PublishMode, publisher::Publisher},
+    BoxFuture, EnqueueOptions, Job, Result, SameSet,
+    producer::{options::PublishMode, publisher::Publisher, rounds::Prepared},
 };
 
 /// Jobs of a queue set that are enqueued together. Their types may differ. Created by
@@ -15,7 +15,7 @@ use crate::{
 #[must_use = "a batch is enqueued by `enqueue()`"]
 pub struct Batch<Q> {
     publisher: Arc<Publisher>,
-    jobs: Vec<(Result<Envelope>, PublishMode)>,
+    jobs: Vec<(Prepared, PublishMode)>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -39,20 +39,22 @@ impl<Q: 'static> Batch<Q> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.jobs.push(options.apply(job));
+        let (envelope, mode) = options.apply(job);
+        self.jobs.push((Prepared::new(job, envelope), mode));
         self
     }
 
     /// Enqueues all jobs, and resolves when the broker has confirmed or rejected each of them. The results
-    /// have the order of the jobs. A job that fails doesn't affect the others.
+    /// have the order of the jobs. A job that fails stops only the later undelayed jobs of its key, as in
+    /// [`enqueue_many`](crate::Producer::enqueue_many).
     pub fn enqueue(self) -> BoxFuture<'static, Vec<Result<Uuid>>> {
         let (mut indices, mut now, mut later) = (Vec::new(), Vec::new(), Vec::new());
-        for (index, (envelope, mode)) in self.jobs.into_iter().enumerate() {
+        for (index, (job, mode)) in self.jobs.into_iter().enumerate() {
             if let PublishMode::Now = mode {
                 indices.push(index);
-                now.push(envelope);
+                now.push(job);
             } else {
-                let publishing = self.publisher.clone().publish(envelope, mode);
+                let publishing = self.publisher.clone().publish(job.envelope, mode);
                 later.push(async move { (index, publishing.await) });
             }
         }

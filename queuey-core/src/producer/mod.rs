@@ -11,6 +11,7 @@ use crate::{
 };
 
 mod options;
+mod rounds;
 mod publisher;
 mod batch;
 mod cancel;
@@ -23,6 +24,7 @@ pub use options::EnqueueOptions;
 
 use options::PublishMode;
 use publisher::Publisher;
+use rounds::Prepared;
 
 /// Enqueues the jobs of a queue set. Cheap to clone.
 ///
@@ -187,12 +189,18 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// # Errors
     ///
     /// See [`Producer`]. The call is not atomic: some jobs may be enqueued while others fail.
+    ///
+    /// After a job with a [key](Job::order_key) has failed, the later jobs of that key fail too. The exception
+    /// is a failure at the broker with up to 99 of them in flight: each that is enqueued has the result `Ok`.
+    /// For a minute after a queue has refused a job, this producer has only one job per key in flight.
     pub fn enqueue_many<J>(&self, jobs: &[J]) -> BoxFuture<'static, Vec<Result<Uuid>>>
     where
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.publisher.clone().publish_many(&mut jobs.iter().map(Envelope::new))
+        self.publisher
+            .clone()
+            .publish_many(&mut jobs.iter().map(|job| Prepared::new(job, Envelope::new(job))))
     }
 
     /// Starts a batch: jobs of different types that are enqueued together.

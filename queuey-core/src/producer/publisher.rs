@@ -5,10 +5,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     slice,
     sync::Arc,
+    time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
-use tracing::Instrument;
+use tracing::{Instrument, warn};
 use uuid::Uuid;
 
 use crate::{
@@ -17,8 +19,14 @@ use crate::{
         observe::{Observation, Observer, Observers, Operation, Scope},
         propagator::{Propagation, Propagator},
     },
-    producer::options::PublishMode,
+    producer::{
+        options::PublishMode,
+        rounds::{Member, Prepared, Rounds},
+    },
 };
+
+/// Time after a refusal for which each job of a key waits for the confirm of the previous job.
+const FULL_QUEUE_PERIOD: Duration = Duration::from_secs(60);
 
 /// Non-generic part of a producer. It publishes envelopes, traces them and reports the results to observers.
 #[derive(Clone)]
@@ -27,11 +35,18 @@ pub(super) struct Publisher {
     /// Observers by queue name. Empty if the producer has no observers.
     pub(super) observers: BTreeMap<&'static str, Observers>,
     propagation: Propagation,
+    /// Time of the latest refusal of a job with a key, by queue.
+    refused_at: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl Publisher {
     pub(super) fn new(backend: Arc<dyn Backend>) -> Arc<Self> {
-        Arc::new(Publisher { backend, observers: BTreeMap::new(), propagation: Propagation::default() })
+        Arc::new(Publisher {
+            backend,
+            observers: BTreeMap::new(),
+            propagation: Propagation::default(),
+            refused_at: Arc::default(),
+        })
     }
 
     pub(super) fn add_observer(
@@ -79,36 +94,53 @@ impl Publisher {
 
     pub(super) fn publish_many(
         self: Arc<Self>,
-        jobs: &mut dyn ExactSizeIterator<Item = Result<Envelope>>,
+        jobs: &mut dyn ExactSizeIterator<Item = Prepared>,
     ) -> BoxFuture<'static, Vec<Result<Uuid>>> {
-        let mut envelopes = Vec::with_capacity(jobs.len());
-        let mut results: Vec<Result<Uuid>> = Vec::with_capacity(jobs.len());
-        for job in jobs {
-            results.push(job.map(|envelope| {
-                envelopes.push(envelope);
-                envelopes[envelopes.len() - 1].job_id
-            }));
-        }
+        let (mut rounds, mut results) = Rounds::new(jobs);
         let started_at = self.start_timer();
         Box::pin(async move {
-            let span = self.propagation.enqueue(&mut envelopes);
+            let span = self.propagation.enqueue(rounds.envelopes_mut());
             let publishing = async {
-                let published = self.backend.publish_many(&envelopes).await;
-                for (envelope, result) in envelopes.iter().zip(&published) {
-                    self.report(&envelope.queue, Operation::Enqueue, started_at, result);
+                while let Some((members, envelopes)) = rounds.take_round(|queue| self.is_full(queue)) {
+                    let mut published = self.backend.publish_many(&envelopes).await.into_iter();
+                    let mut behind_gaps = 0;
+                    for (Member { position, lane }, job) in members.into_iter().zip(&envelopes) {
+                        // A missing result means that the backend has not confirmed the job.
+                        let result =
+                            published.next().unwrap_or(Err(Error::Unconfirmed { job_id: job.job_id }));
+                        self.report(&job.queue, Operation::Enqueue, started_at, &result);
+                        let Err(error) = result else {
+                            behind_gaps += usize::from(lane.is_some_and(|lane| rounds.has_failed(lane)));
+                            continue;
+                        };
+                        if lane.is_some() && matches!(error, Error::Refused { .. }) {
+                            self.refused_at.lock().insert(job.queue.clone(), Instant::now());
+                        }
+                        for (position, error) in
+                            lane.map(|lane| rounds.fail(lane, &error)).unwrap_or_default()
+                        {
+                            let skipped = Err(error);
+                            self.report(&job.queue, Operation::Enqueue, started_at, &skipped);
+                            results[position] = skipped.map(|()| job.job_id);
+                        }
+                        results[position] = Err(error);
+                    }
+                    if behind_gaps > 0 {
+                        warn!(
+                            jobs = behind_gaps,
+                            "jobs were enqueued behind a failed job of their key, and will run before its repetition: check each result of the call"
+                        );
+                    }
                 }
-                published
             };
-            let mut published = publishing.instrument(span).await.into_iter();
-            for result in &mut results {
-                if let Ok(job_id) = *result {
-                    // A missing result means that the backend has not confirmed the job.
-                    let outcome = published.next().unwrap_or(Err(Error::Unconfirmed { job_id }));
-                    *result = outcome.map(|()| job_id);
-                }
-            }
+            publishing.instrument(span).await;
             results
         })
+    }
+
+    /// Returns `true` if `queue` has recently refused a job with a key.
+    fn is_full(&self, queue: &str) -> bool {
+        self.refused_at.lock().get(queue).is_some_and(|at| at.elapsed() < FULL_QUEUE_PERIOD)
     }
 
     /// Returns the current time, or `None` if the producer has no observers.

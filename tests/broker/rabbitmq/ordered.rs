@@ -136,3 +136,37 @@ async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
     admin.delete_all(&queue, &[]).await;
     admin.delete_levels(&queue, 0).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_shard_stops_the_later_jobs_of_a_key() {
+    let Some(url) = shared_broker() else { return };
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = 0)]
+    struct Book(u8);
+    let (admin, shard) = (Admin::new(&url), Set::Work.config().shard_names().remove(0));
+    let mut limited = FieldTable::default();
+    limited.insert("x-max-length".into(), AMQPValue::LongInt(5));
+    limited.insert("x-overflow".into(), AMQPValue::LongString("reject-publish".into()));
+    admin.declare(&shard, limited).await.unwrap();
+    let backend = Arc::new(RabbitMqBackend::connect(&url).await.unwrap());
+    let producer = Producer::<Set>::new_undeclared(backend.clone());
+    let jobs: Vec<_> = (0..3_000).map(|_| Book(1)).collect();
+    // The first refusal finds up to 99 later jobs in flight. After it, the producer waits for each confirm.
+    for max_behind_gap in [99, 0] {
+        let emptying = async {
+            loop {
+                queuey::operate::Operate::purge(&*backend, &shard).await.unwrap();
+            }
+        };
+        let results = tokio::select! {
+            results = producer.enqueue_many(&jobs) => results,
+            () = emptying => unreachable!(),
+        };
+        let rest = &results[results.iter().position(Result::is_err).unwrap_or(jobs.len())..];
+        assert!(rest.iter().all(|result| matches!(result, Ok(_) | Err(Error::Refused { .. }))));
+        let last_accepted = rest.iter().rposition(Result::is_ok).unwrap_or(0);
+        assert!(last_accepted <= max_behind_gap, "job {last_accepted} behind the gap was accepted");
+    }
+    admin.delete(&shard).await;
+}
