@@ -26,3 +26,21 @@ async fn a_failed_job_stops_the_later_jobs_of_its_key() {
     let keys: Vec<_> = backend.pending(Set::Work).iter().map(|job| job.order_key().unwrap()).collect();
     assert_eq!(keys, ["1", "3", "5"]);
 }
+
+#[tokio::test]
+async fn a_handler_for_a_key_without_shards_is_refused() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = 0)]
+    struct Book(u8);
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Plain;
+    let backend = Arc::new(MemoryBackend::new());
+    let builder = || Worker::<Set>::builder(backend.clone());
+    let refused = builder().handler(FnHandler::<Book, _>::new(async |_, _| Ok(()))).build().await;
+    assert!(refused.unwrap_err().to_string().contains("has a `key`"));
+    // The other jobs of the set are unaffected.
+    assert!(builder().handler(FnHandler::<Plain, _>::new(async |_, _| Ok(()))).build().await.is_ok());
+    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Plain).await.unwrap();
+}

@@ -85,6 +85,10 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The queue the job is enqueued to.
     const QUEUE: Self::Queue;
 
+    /// `true` if [`order_key`](Self::order_key) returns a key for every job. A queue without shards is then
+    /// reported at the start. Default: `false`.
+    const HAS_ORDER_KEY: bool = false;
+
     /// Returns the retry policy of this job type. Default: `None`, which uses the queue's policy.
     fn retry_policy() -> Option<RetryPolicy> {
         None
@@ -151,6 +155,7 @@ pub struct JobRegistration {
     queue: fn() -> &'static str,
     pub(crate) queue_config: fn() -> crate::queue::QueueConfig,
     pub(crate) job_type: JobType,
+    pub(crate) has_order_key: bool,
     pub(crate) place: Place,
 }
 
@@ -187,6 +192,7 @@ impl JobRegistration {
             queue: queue_of::<J>,
             queue_config: || J::QUEUE.config(),
             job_type: JobType::of::<J>(),
+            has_order_key: J::HAS_ORDER_KEY,
             place: Place { file, line },
         }
     }

@@ -1,12 +1,13 @@
 //! The producer, which wraps jobs in envelopes and publishes them to a backend.
 
-use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
+use std::{any::TypeId, fmt, marker::PhantomData, sync::Arc, time::Duration};
 
 use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
     backend::erase,
+    job::JobRegistration,
     monitoring::{observe::Observer, propagator::Propagator},
 };
 
@@ -95,6 +96,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
             .iter()
             .zip(&configs)
             .try_for_each(|(queue, config)| config.check_name_matches(queue.name()))?;
+        warn_of_keys_without_shards(TypeId::of::<Q>());
         backend.declare(&configs).await?;
         Ok(Self::new_undeclared(backend))
     }
@@ -252,6 +254,19 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Returns the producer's backend.
     pub fn backend(&self) -> &Arc<B> {
         &self.backend
+    }
+}
+
+/// Warns of the jobs of a queue set whose enqueue will fail. The program may never enqueue them.
+fn warn_of_keys_without_shards(set: TypeId) {
+    for job in
+        JobRegistration::all(set).filter(|job| job.has_order_key && (job.queue_config)().shards.is_none())
+    {
+        tracing::warn!(
+            job = job.name,
+            queue = job.queue(),
+            "the job has a `key` and its queue has no `shards`, so each enqueue will fail: add them, or remove the key"
+        );
     }
 }
 

@@ -81,8 +81,11 @@ impl Job<'_> {
             value.map(|value| quote!(fn #name() -> #rt::Option<#rt::#output> { #rt::Option::Some(#value) }))
         });
         let key = self.key.value().map(|field| {
-    quote!(fn order_key(__job: &Self) -> #rt::Option<#rt::String> { #rt::order_key(&__job.#field) })
-});
+            quote! {
+                const HAS_ORDER_KEY: #rt::bool = true;
+                fn order_key(__job: &Self) -> #rt::Option<#rt::String> { #rt::order_key(&__job.#field) }
+            }
+        });
         let rate_key = self.rate_by.value().map(|field| {
             let key = quote!(#rt::order_key(&__job.#field));
             quote!(fn job_rate_key(__job: &Self) -> #rt::Option<#rt::String> { #key })

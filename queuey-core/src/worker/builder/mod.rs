@@ -239,7 +239,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// - [`Error::NoHandler`](crate::Error::NoHandler) if no handler was added and discovery is off
     /// - [`Error::Build`](crate::Error::Build) with all configuration errors
     /// - [`Error::InvalidQueue`](crate::Error::InvalidQueue) if a queue has the name of the [control
-    ///   log](Self::control)
+    ///   log](Self::control), or lacks the shards that the key of a handled job needs
     /// - the errors of [`Backend::declare`], [`Backend::prepare_holds`] and [`Backend::prepare_schedules`]
     pub async fn build(self) -> Result<Worker<Q, B>> {
         let set = ErasedQueueSet::of(self.queues.as_deref());

@@ -23,6 +23,17 @@ pub(super) async fn prepare_broker(
         let why = "this backend does not support `shards`".to_owned();
         return Err(Error::InvalidQueue { name: ordered.name.clone(), why });
     }
+    for config in configs.iter().filter(|config| config.shards.is_none()) {
+        if let Some(keyed) =
+            registry.iter().find(|handler| handler.has_order_key && handler.queue == config.name)
+        {
+            let why = format!(
+                "job `{}` has a `key`, so its queue needs `shards`; add them, or remove the key",
+                keyed.job
+            );
+            return Err(Error::InvalidQueue { name: config.name.clone(), why });
+        }
+    }
     backend.declare(&configs).await?;
     prepare_rates(backend, queues, registry).await?;
     if !schedules.is_empty() {

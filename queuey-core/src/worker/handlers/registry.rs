@@ -27,6 +27,7 @@ pub(crate) struct RegisteredHandler {
     pub(crate) origin: Origin,
     /// Rust type that payloads are decoded to.
     pub(crate) job_type: JobType,
+    pub(crate) has_order_key: bool,
     /// Retry policy, unless the handler returns one for an individual job.
     pub(crate) policy: RetryPolicy,
     pub(crate) timeout: Option<Duration>,
@@ -112,6 +113,7 @@ impl RegisteredHandler {
             queue: H::Job::QUEUE.name(),
             origin,
             job_type: JobType::of::<H::Job>(),
+            has_order_key: H::Job::HAS_ORDER_KEY,
             policy: H::Job::retry_policy().unwrap_or(queue.retry),
             timeout: handler.timeout().or_else(H::Job::timeout),
             max_deferrals: H::Job::max_deferrals().or(queue.max_deferrals),
