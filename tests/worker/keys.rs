@@ -44,3 +44,18 @@ async fn a_handler_for_a_key_without_shards_is_refused() {
     assert!(builder().handler(FnHandler::<Plain, _>::new(async |_, _| Ok(()))).build().await.is_ok());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Plain).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "defers itself for ever")]
+async fn a_drain_of_an_ordered_job_that_defers_itself_for_ever_fails() {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = 0)]
+    struct Book(u8);
+    let backend = Arc::new(MemoryBackend::new());
+    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Book(1)).await.unwrap();
+    let delay = std::time::Duration::from_millis(1);
+    let handler = FnHandler::<Book, _>::new(move |_, _| async move { Err(JobError::deferred(delay)) });
+    let worker = Worker::<Set>::builder(backend.clone()).handler(handler).build().await.unwrap();
+    let _ = tokio::time::timeout(delay * 30_000, queuey::testing::drain(&backend, worker)).await;
+}

@@ -4,7 +4,7 @@
 //! [`assert_enqueued!`](crate::assert_enqueued) and [`assert_settled!`](crate::assert_settled) check the
 //! backend. Use `#[tokio::test(start_paused = true)]` to skip delays.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use queuey_core::operate::Operate;
 use tokio::time::Instant;
@@ -244,6 +244,7 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         let (mut pause, mut seen, mut since) = (MIN_POLL_INTERVAL, handle.stats(), Instant::now());
         let mut deferral_threshold = u64::from(DEFERRAL_LIMIT);
+        let mut in_shards = OrderedDeferrals::new::<Q>();
         while !is_idle() {
             assert!(
                 Instant::now() < deadline,
@@ -252,16 +253,17 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
             );
             tokio::time::sleep(pause).await;
             let now = handle.stats();
+            let mut is_endless = in_shards.are_endless(backend, &now);
             if now.deferred > deferral_threshold {
                 // The total may come from many jobs. Checking each job is slow, so the threshold doubles.
-                let is_endless = consumed.iter().any(|queue| defers_for_ever(backend, queue));
-                assert!(
-                    !is_endless,
-                    "a job defers itself for ever; the backend contains {}",
-                    BackendDump(backend)
-                );
+                is_endless |= consumed.iter().any(|queue| defers_for_ever(backend, queue));
                 deferral_threshold *= 2;
             }
+            assert!(
+                !is_endless,
+                "a job defers itself for ever; the backend contains {}",
+                BackendDump(backend)
+            );
             if now == seen {
                 // Back off, because delays can last weeks. The overshoot is at most 1 s or 0.1% of the wait.
                 pause = (pause * 2).min((since.elapsed() / 1000).max(Duration::from_secs(1)));
@@ -276,6 +278,33 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
 
 fn defers_for_ever(backend: &MemoryBackend, queue: &str) -> bool {
     backend.deferred(queue).iter().any(|job| job.deferrals > DEFERRAL_LIMIT)
+}
+
+/// Deferrals on ordered queues. Such a job waits in the worker, so the backend lacks its counters.
+struct OrderedDeferrals {
+    /// For each queue, its number of ended jobs, and its number of deferrals when the last job ended.
+    marks: BTreeMap<&'static str, (u64, u64)>,
+}
+
+impl OrderedDeferrals {
+    fn new<Q: QueueSet>() -> Self {
+        let ordered = Q::all().iter().filter(|queue| queue.config().shards.is_some());
+        OrderedDeferrals { marks: ordered.map(|queue| (queue.name(), (0, 0))).collect() }
+    }
+
+    /// Returns `true` if the deferrals since the last end exceed the limit for all jobs of a queue together.
+    fn are_endless(&mut self, backend: &MemoryBackend, stats: &Stats) -> bool {
+        self.marks.iter_mut().any(|(queue, mark)| {
+            let Some(counts) = stats.queues.get(queue) else { return false };
+            let ended = counts.succeeded + counts.discarded + counts.cancelled + counts.dead_total();
+            if mark.0 != ended {
+                *mark = (ended, counts.deferred);
+            }
+            let (deferrals, limit) = (counts.deferred - mark.1, u64::from(DEFERRAL_LIMIT));
+            let jobs = || (backend.unsettled(*queue) + backend.pending(*queue).len()) as u64;
+            deferrals > limit && deferrals > limit * jobs().max(1)
+        })
+    }
 }
 
 pub use crate::{assert_enqueued, assert_settled};
