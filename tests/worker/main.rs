@@ -17,6 +17,7 @@ mod faulty;
 mod health;
 mod keys;
 mod layers;
+mod linked;
 mod logging;
 mod looks;
 mod observing;

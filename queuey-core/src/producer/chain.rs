@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    clock, envelope::ChainStep, producer::options::PublishMode,
+    cancel::log::record::TAG_PREFIX, clock, envelope::ChainStep, producer::options::PublishMode,
 };
 
 /// Jobs of a queue set, each of which is enqueued when the previous job has succeeded:
@@ -19,6 +19,7 @@ use crate::{
 pub struct Chain<Q> {
     first: (Result<Envelope>, PublishMode),
     rest: Vec<Result<ChainStep>>,
+    tags: Vec<String>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -30,7 +31,7 @@ impl<Q: QueueSet> Chain<Q> {
 
     /// Starts a chain with its first job and that job's options.
     pub fn of_with<J: Job<Queue = Q>>(job: &J, options: EnqueueOptions) -> Self {
-        Chain { first: options.apply(job), rest: Vec::new(), set: PhantomData }
+        Chain { first: options.apply(job), rest: Vec::new(), tags: Vec::new(), set: PhantomData }
     }
 
     /// Appends a job.
@@ -55,6 +56,13 @@ impl<Q: QueueSet> Chain<Q> {
         self
     }
 
+    /// Adds a [tag](EnqueueOptions::tag) to all jobs, including those appended later.
+    /// [`Producer::cancel_tag`] then stops the chain at any step.
+    pub fn tag(mut self, tag: impl AsRef<str>) -> Self {
+        self.tags.push(format!("{TAG_PREFIX}{}", tag.as_ref()));
+        self
+    }
+
     /// Enqueues the chain as one message, and returns the ids of its jobs in order.
     ///
     /// # Errors
@@ -69,9 +77,12 @@ impl<Q: QueueSet> Chain<Q> {
         self,
         producer: &Producer<Q, B>,
     ) -> BoxFuture<'static, Result<Vec<Uuid>>> {
-        let (Chain { first: (first, mode), rest, .. }, publisher) = (self, producer.publisher.clone());
+        let (Chain { first: (first, mode), rest, tags, .. }, publisher) = (self, producer.publisher.clone());
         Box::pin(async move {
-            let (mut first, rest) = (first?, rest.into_iter().collect::<Result<Vec<_>>>()?);
+            let (mut first, mut rest) = (first?, rest.into_iter().collect::<Result<Vec<_>>>()?);
+            for job in iter::once(&mut first).chain(rest.iter_mut().map(|step| &mut step.job)) {
+                job.metadata.extend(tags.iter().map(|tag| (tag.clone(), String::new())));
+            }
             let ids = iter::once(first.job_id).chain(rest.iter().map(|step| step.job.job_id)).collect();
             first.set_chain(&rest);
             match publisher.publish(Ok(first), mode).await {

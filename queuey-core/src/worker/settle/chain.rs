@@ -1,8 +1,8 @@
 //! Chooses the settlement of a successful job in a chain. Pure: the time is an argument.
 
 use crate::{
-    DeadLetterCause, Envelope, QueueConfig, Settlement, backend::Continuation, clock,
-    worker::settle::judge::Verdict,
+    DeadLetterCause, Envelope, QueueConfig, Settlement, backend::Continuation,
+    cancel::log::record::TAG_PREFIX, clock, worker::settle::judge::Verdict,
 };
 
 /// Returns the verdict that publishes the job after `done`, or a plain ack if no job follows. `changed` is the
@@ -23,6 +23,9 @@ pub(crate) fn continue_chain(
     let step = steps.remove(0);
     let delay = step.delay(now_ms);
     let mut next = changed.unwrap_or(step.job);
+    for job in steps.iter_mut().map(|step| &mut step.job).chain([&mut next]) {
+        inherit_replay(done, job);
+    }
     next.set_chain(&steps);
     // The job's age, and so its `give_up_after`, excludes the time of the earlier jobs.
     next.due_at_ms = Some(now_ms.saturating_add(clock::millis(delay)));
@@ -33,6 +36,17 @@ pub(crate) fn continue_chain(
     }
     let continuation = Continuation { next, delay, is_deferred: step.deferred, queue };
     Verdict { settlement: Settlement::Continue(Box::new(continuation)), reason: String::new() }
+}
+
+/// Makes `later` count as enqueued at the replay of `done` if both share a tag. The replay then overrides the
+/// earlier cancellations of tags for both jobs.
+fn inherit_replay(done: &Envelope, later: &mut Envelope) {
+    let mut tags = done.metadata.keys().filter(|key| key.starts_with(TAG_PREFIX));
+    if let Some(replayed_ms) = done.due_at_ms.filter(|_| done.replays > 0)
+        && tags.any(|tag| later.metadata.contains_key(tag))
+    {
+        later.enqueued_at_ms = later.enqueued_at_ms.max(replayed_ms);
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,67 @@
+//! Chains and questions together with cancellations, batches and the JSON check.
+
+use std::time::Duration;
+
+use queuey::{
+    Chain, Error, JobBatch, Unanswered,
+    ops::{DeadLetters, Filter, Replay},
+};
+use queuey_tests::{Running, queue_set, until};
+use tokio::time::sleep;
+
+use super::*;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[tokio::test(start_paused = true)]
+async fn the_replay_of_a_cancelled_chain_runs_the_jobs_that_share_its_tag() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Step(u8);
+    let (backend, runs) = (Arc::new(MemoryBackend::new()), Log::default());
+    let handler =
+        FnHandler::<Step, _>::with(runs.clone(), async |runs: Log<u8>, job: Step, ctx: JobContext| {
+            note(&runs, job.0);
+            if job.0 == 1 && ctx.replays == 0 { Err(JobError::fatal_msg("broken")) } else { Ok(()) }
+        });
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).control(true).handler(handler)).await;
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    let tagged = |tag| EnqueueOptions::now().tag(tag);
+    let chain = Chain::of_with(&Step(1), tagged("all")).then_with(&Step(2), tagged("all"));
+    chain
+        .then_with(&Step(3), tagged("all"))
+        .then_with(&Step(4), tagged("last"))
+        .enqueue(&producer)
+        .await
+        .unwrap();
+    worker.until_ended(1).await;
+    producer.cancel_tag("all").await.unwrap();
+    producer.cancel_tag("last").await.unwrap();
+    let letters = DeadLetters::open(&backend, Set::Work.name()).await.unwrap();
+    letters.replay(Replay::of(Filter::new())).await.unwrap();
+    until("the chain has ended", || worker.stats().cancelled == 1).await;
+    worker.stop().await;
+    assert_eq!(noted(&runs), [1, 1, 2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_tag_of_a_chain_stops_it_after_its_running_job() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Step;
+    let backend = Arc::new(MemoryBackend::new());
+    let handler = FnHandler::<Step, _>::new(async |_, _| {
+        sleep(10 * SECOND).await;
+        Ok(())
+    });
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).control(true).handler(handler)).await;
+    let producer = Producer::<Set>::new(backend).await.unwrap();
+    Chain::of(&Step).tag("all").then(&Step).then(&Step).enqueue(&producer).await.unwrap();
+    until("the second job runs", || worker.stats().started == 2).await;
+    producer.cancel_tag("all").await.unwrap();
+    until("the third job is cancelled", || worker.stats().cancelled == 1).await;
+    assert_eq!((worker.stats().started, worker.stats().succeeded), (2, 2));
+    worker.stop().await;
+}
