@@ -65,3 +65,28 @@ async fn the_tag_of_a_chain_stops_it_after_its_running_job() {
     assert_eq!((worker.stats().started, worker.stats().succeeded), (2, 2));
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_question_has_its_options_and_can_be_cancelled() {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Classic).max_priority(5) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, answer = (u8, usize))]
+    struct Echo;
+    let backend = Arc::new(MemoryBackend::new());
+    let handler =
+        FnHandler::answering(
+            |_: Echo, ctx: JobContext| async move { Ok((ctx.priority, ctx.metadata.len())) },
+        );
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).control(true).handler(handler)).await;
+    let producer = Producer::<Set>::new(backend).await.unwrap();
+    let ask = |options| producer.ask_with(&Echo, 10 * SECOND, options);
+    assert_eq!(ask(EnqueueOptions::now().priority(3).metadata("k", "v")).await.unwrap(), (3, 1));
+    assert_eq!(ask(EnqueueOptions::after(10 * SECOND)).await.unwrap_err().kind(), "invalid_option");
+    let id = uuid::Uuid::now_v7();
+    let later = || ask(EnqueueOptions::after(5 * SECOND).job_id(id));
+    let (first, second, cancelled) = tokio::join!(later(), later(), producer.cancel(id));
+    cancelled.unwrap();
+    assert!(matches!(first, Err(Error::Unanswered { why: Unanswered::Discarded { .. }, .. })), "{first:?}");
+    assert!(second.unwrap_err().to_string().contains("same id"));
+    worker.stop().await;
+}

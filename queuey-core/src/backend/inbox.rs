@@ -41,6 +41,14 @@ pub(crate) struct ExpectedReply<'a> {
     pub(crate) body: oneshot::Receiver<Vec<u8>>,
 }
 
+/// Reason why an inbox refuses a question.
+#[derive(Debug)]
+pub(crate) enum Unexpectable {
+    Closed,
+    /// Another question with the same id is open.
+    Duplicate,
+}
+
 impl Inbox {
     /// Creates an inbox. Workers pass `address` to [`Backend::publish_reply`](crate::Backend::publish_reply).
     pub fn new(address: impl Into<String>) -> Self {
@@ -61,11 +69,15 @@ impl Inbox {
         &self.address
     }
 
-    /// Registers a question. Returns `None` if the inbox is closed.
-    pub(crate) fn expect_reply(&self, job_id: Uuid) -> Option<ExpectedReply<'_>> {
-        let (sender, body) = oneshot::channel();
-        self.waiting.lock().as_mut()?.insert(job_id, sender);
-        Some(ExpectedReply { inbox: self, job_id, body })
+    /// Registers a question.
+    pub(crate) fn expect_reply(&self, job_id: Uuid) -> Result<ExpectedReply<'_>, Unexpectable> {
+        let ((sender, body), mut waiting) = (oneshot::channel(), self.waiting.lock());
+        let waiting = waiting.as_mut().ok_or(Unexpectable::Closed)?;
+        if waiting.contains_key(&job_id) {
+            return Err(Unexpectable::Duplicate);
+        }
+        waiting.insert(job_id, sender);
+        Ok(ExpectedReply { inbox: self, job_id, body })
     }
 
     fn remove(&self, job_id: Uuid) -> Option<oneshot::Sender<Vec<u8>>> {
@@ -88,6 +100,12 @@ impl Reply {
 
 impl Drop for ExpectedReply<'_> {
     fn drop(&mut self) {
-        self.inbox.remove(self.job_id);
+        // After the reply, the entry may belong to a new question with the same id.
+        self.body.close();
+        if let Some(waiting) = self.inbox.waiting.lock().as_mut()
+            && waiting.get(&self.job_id).is_some_and(oneshot::Sender::is_closed)
+        {
+            waiting.remove(&self.job_id);
+        }
     }
 }

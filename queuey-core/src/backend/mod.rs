@@ -44,7 +44,7 @@ pub use crate::{
 pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;
-pub(crate) use inbox::Reply;
+pub(crate) use inbox::{Reply, Unexpectable};
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
 pub use shards::{ShardConsumer, ShardMessage, ShardTransport};

@@ -6,8 +6,9 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::{
-    Backend, BoxFuture, Envelope, Error, Producer, Question, QueueSet, Result, SameSet, Unanswered,
-    backend::Reply,
+    Backend, BoxFuture, EnqueueOptions, Envelope, Error, Producer, Question, QueueSet, Result, SameSet,
+    Unanswered,
+    backend::{Reply, Unexpectable},
     clock,
     envelope::Asker,
     error::redact_values,
@@ -32,12 +33,36 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Question,
         J::Queue: SameSet<Q>,
     {
-        let (publisher, envelope) = (self.publisher.clone(), Envelope::new(job));
+        self.ask_with(job, limit, EnqueueOptions::now())
+    }
+
+    /// Asks like [`ask`](Self::ask), with options. An id or a tag lets the asker [cancel](Self::cancel) the
+    /// question while it waits. A delay counts towards `limit`.
+    ///
+    /// # Errors
+    ///
+    /// As [`ask`](Self::ask). [`Error::InvalidOption`] if the delay reaches `limit`, or if a question with the
+    /// same id is open on this backend.
+    ///
+    /// # Cancel safety
+    ///
+    /// See [`ask`](Self::ask).
+    pub fn ask_with<J>(
+        &self,
+        job: &J,
+        limit: Duration,
+        options: EnqueueOptions,
+    ) -> BoxFuture<'static, Result<J::Answer>>
+    where
+        J: Question,
+        J::Queue: SameSet<Q>,
+    {
+        let (publisher, (envelope, mode)) = (self.publisher.clone(), options.apply(job));
         Box::pin(async move {
             let envelope = envelope?;
             let job_id = envelope.job_id;
             let mut guard = AbandonGuard { publisher: &publisher, queue: Some(J::QUEUE.name()) };
-            let reply = request(&publisher, envelope, limit).await;
+            let reply = request(&publisher, envelope, mode, limit).await;
             guard.disarm();
             decode(&reply?).map_err(|why| Error::Unanswered { job_id, why })
         })
@@ -45,15 +70,30 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
 }
 
 /// Publishes the question, and returns the body of its reply.
-async fn request(publisher: &Arc<Publisher>, mut envelope: Envelope, limit: Duration) -> Result<Vec<u8>> {
+async fn request(
+    publisher: &Arc<Publisher>,
+    mut envelope: Envelope,
+    mode: PublishMode,
+    limit: Duration,
+) -> Result<Vec<u8>> {
+    let invalid = |job: &Envelope, why: &str| Error::InvalidOption {
+        job_type: job.job_type.clone(),
+        why: why.to_owned(),
+    };
+    if matches!(mode, PublishMode::After(delay) | PublishMode::Deferred(delay) if delay >= limit) {
+        return Err(invalid(&envelope, "its delay must be shorter than the time limit of the question"));
+    }
     let deadline_ms = clock::now_ms_floor() + clock::millis(limit.min(clock::FAR_FUTURE));
     let (job_id, deadline) = (envelope.job_id, clock::deadline_after(limit));
     let unanswered = |why| Error::Unanswered { job_id, why };
     let opened = timeout_at(deadline, publisher.backend.reply_inbox()).await;
     let inbox = opened.map_err(|_| unanswered(Unanswered::TimedOut))??;
-    let mut expected = inbox.expect_reply(job_id).ok_or(Error::NotConnected)?;
+    let mut expected = inbox.expect_reply(job_id).map_err(|refusal| match refusal {
+        Unexpectable::Closed => Error::NotConnected,
+        Unexpectable::Duplicate => invalid(&envelope, "a question with the same id waits for its answer"),
+    })?;
     envelope.set_asker(&Asker { reply_to: inbox.address().to_owned(), deadline_ms });
-    let mut publishing = publisher.clone().publish(Ok(envelope), PublishMode::Now);
+    let mut publishing = publisher.clone().publish(Ok(envelope), mode);
     let mut is_published = false;
     let refusal = async {
         let published = (&mut publishing).await;
