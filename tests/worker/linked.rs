@@ -90,3 +90,25 @@ async fn a_question_has_its_options_and_can_be_cancelled() {
     assert!(second.unwrap_err().to_string().contains("same id"));
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_that_json_changes_is_unusable() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, answer = Option<f64>)]
+    struct Invert(f64);
+    let backend = Arc::new(MemoryBackend::new());
+    let handler = FnHandler::answering(|job: Invert, _| async move { Ok(Some(1.0 / job.0)) });
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
+    let producer = Producer::<Set>::new(backend).await.unwrap();
+    assert_eq!(producer.ask(&Invert(2.0), SECOND).await.unwrap(), Some(0.5));
+    match producer.ask(&Invert(0.0), SECOND).await {
+        Err(Error::Unanswered { why: Unanswered::Unusable { reason }, .. }) => {
+            assert!(reason.contains("infinite"), "{reason}");
+        }
+        other => panic!("{other:?}"),
+    }
+    worker.until_ended(2).await;
+    assert_eq!(worker.stats().succeeded, 2);
+    worker.stop().await;
+}

@@ -14,6 +14,7 @@ mod order_key;
 mod link;
 
 pub(crate) use link::{Asker, ChainStep};
+pub(crate) use round_trip::find_change;
 
 /// Maximum size of a correlation id, which is sent as an AMQP 0-9-1 short string.
 const MAX_CORRELATION_ID_BYTES: usize = 255;

@@ -7,12 +7,14 @@ use serde_json::value::to_raw_value;
 
 use crate::{
     BoxError, BoxFuture, FnHandler, JobContext, JobError, JobResult, Question,
+    envelope::find_change,
     handler::{context::RunOutput, extract::IntoJobResult},
 };
 
 impl JobContext {
     /// Sets the answer to the running job of type `J`. The asker gets the last answer of the attempt that
-    /// succeeds. A `#[handler]` function returns its answer instead.
+    /// succeeds. A `#[handler]` function returns its answer instead. If [JSON would change](crate::Job#json-round-trip-check)
+    /// the answer, the asker gets [`Unanswered::Unusable`](crate::Unanswered::Unusable).
     ///
     /// # Errors
     ///
@@ -24,8 +26,9 @@ impl JobContext {
                 J::NAME
             )));
         }
-        let answer = to_raw_value(answer)
+        let text = to_raw_value(answer)
             .map_err(|error| JobError::fatal_msg(format!("the answer can't be serialized: {error}")))?;
+        let answer = find_change(answer, &text).map_or(Ok(text), Err);
         // A job in a chain has no asker, so its answer leaves a changed next job in place.
         self.access_output(|_, output| {
             if !matches!(output.as_deref(), Some(RunOutput::NextJob(_))) {
@@ -55,7 +58,8 @@ impl<J: Question> FnHandler<J, ()> {
 /// Returns the answer that a handler has set in a unit test, or `None` if it has set none.
 pub fn recorded_answer<J: Question>(ctx: &JobContext) -> Option<serde_json::Result<J::Answer>> {
     ctx.access_output(|_, output| match output.as_deref()? {
-        RunOutput::Answer(answer) => Some(serde_json::from_str(answer.get())),
+        RunOutput::Answer(Ok(answer)) => Some(serde_json::from_str(answer.get())),
+        RunOutput::Answer(Err(why)) => Some(Err(serde::de::Error::custom(why))),
         RunOutput::NextJob(_) => None,
     })?
 }

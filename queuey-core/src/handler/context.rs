@@ -117,7 +117,8 @@ pub(crate) trait CancelSource: Send + Sync {
 pub(crate) enum RunOutput {
     /// The changed next job of a chain.
     NextJob(Envelope),
-    Answer(Box<RawValue>),
+    /// An answer, or the description of a value that JSON would change.
+    Answer(Result<Box<RawValue>, String>),
 }
 
 /// Function that reads the envelope of a running job, and reads or replaces its output.

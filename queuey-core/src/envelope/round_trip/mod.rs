@@ -11,6 +11,7 @@ use std::{
 };
 
 use parking_lot::RwLock;
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::{Error, Job, Result};
@@ -43,13 +44,13 @@ struct VerifiedShapes {
 
 impl VerifiedShapes {
     /// Returns a snapshot of the cache for `J`, which is empty before the first check.
-    fn of<J: Job>() -> Arc<Self> {
+    fn of<J: 'static>() -> Arc<Self> {
         let known = VERIFIED_SHAPES.read();
         known.get(&TypeId::of::<J>()).cloned().unwrap_or_default()
     }
 
     /// Adds the fingerprints and the size of a payload that passed the check to the cache for `J`.
-    fn record<J: Job>(new: &[u64], verified_bytes: usize) {
+    fn record<J: 'static>(new: &[u64], verified_bytes: usize) {
         let mut known = VERIFIED_SHAPES.write();
         let known = Arc::make_mut(known.entry(TypeId::of::<J>()).or_default());
         known.verified_bytes = known.verified_bytes.saturating_add(verified_bytes);
@@ -71,12 +72,34 @@ impl VerifiedShapes {
 /// Serializes `job` and checks its round trip. Fails with [`Error::Serde`].
 pub(super) fn serialize<J: Job>(job: &J) -> Result<Box<RawValue>> {
     let text = to_raw_value(job).map_err(|error| refusal::<J>("it can't be serialized", Some(error)))?;
-    check(job, &text)?;
-    Ok(text)
+    match check(job, &text) {
+        Ok(()) => Ok(text),
+        Err(Flaw::Changed(why)) => Err(refusal::<J>(&why, None)),
+        Err(Flaw::Unreadable(why, source)) => Err(refusal::<J>(&why, source)),
+    }
+}
+
+/// Describes a value of `answer` that its JSON `text` changes, or returns `None`. An unreadable text is left to
+/// the asker, whose type may differ.
+pub(crate) fn find_change<A: Serialize + DeserializeOwned + 'static>(
+    answer: &A,
+    text: &RawValue,
+) -> Option<String> {
+    match check(answer, text) {
+        Err(Flaw::Changed(why)) => Some(why),
+        Ok(()) | Err(Flaw::Unreadable(..)) => None,
+    }
+}
+
+/// A failed round trip, with its description.
+#[derive(Debug)]
+enum Flaw {
+    Changed(String),
+    Unreadable(String, Option<serde_json::Error>),
 }
 
 /// Checks the round trip of `job`, whose JSON is `text`. `Ok` means that the check passed or was skipped.
-fn check<J: Job>(job: &J, text: &RawValue) -> Result<()> {
+fn check<J: Serialize + DeserializeOwned + 'static>(job: &J, text: &RawValue) -> Result<(), Flaw> {
     let known = VerifiedShapes::of::<J>();
     // A custom `Serialize` may unwrap results that never fail with serde_json, but do fail here.
     let scanned = catch_unwind(AssertUnwindSafe(|| new_fingerprints(job, &known.fingerprints)));
@@ -87,8 +110,9 @@ fn check<J: Job>(job: &J, text: &RawValue) -> Result<()> {
     // Otherwise `Arc::make_mut` in `record` would clone the fingerprints.
     drop(known);
     // A `Deserialize` that panics here would also panic in the worker on every attempt, so reject the job.
-    catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err())))
-        .map_err(|_| refusal::<J>("its type panics when it deserializes its own JSON", None))??;
+    catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err()))).map_err(|_| {
+        Flaw::Unreadable("its type panics when it deserializes its own JSON".to_owned(), None)
+    })??;
     if let Ok(new) = new {
         VerifiedShapes::record::<J>(&new, text.get().len());
     }
@@ -96,41 +120,42 @@ fn check<J: Job>(job: &J, text: &RawValue) -> Result<()> {
 }
 
 /// Deserializes `text` and serializes the result again. Fails if `text` is unreadable or a value changes.
-fn verify<J: Job>(job: &J, text: &RawValue, shape_error: Option<&ShapeError>) -> Result<()> {
-    let decoded: J =
-        serde_json::from_str(text.get()).map_err(|error| unreadable_error::<J>(text.get(), error))?;
+fn verify<J: Serialize + DeserializeOwned>(
+    job: &J,
+    text: &RawValue,
+    shape_error: Option<&ShapeError>,
+) -> Result<(), Flaw> {
+    let decoded: J = serde_json::from_str(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
     if let Some(ShapeError::NotFinite(path)) = shape_error
         && !matches!(new_fingerprints(&decoded, &[]), Err(ShapeError::NotFinite(_)))
     {
-        return Err(changed_error::<J>(path, "a float that is NaN or infinite is written as `null`"));
+        return Err(changed_error(path, "a float that is NaN or infinite is written as `null`"));
     }
     let reencoded = to_raw_value(&decoded).ok();
     match reencoded.and_then(|reencoded| first_difference(text.get(), reencoded.get())) {
         // A difference counts only if serialization is deterministic. It could write the current time, for
         // example.
-        Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => {
-            Err(changed_error::<J>(
-                &path,
-                "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
-            ))
-        }
+        Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => Err(changed_error(
+            &path,
+            "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
+        )),
         _ => Ok(()),
     }
 }
 
 /// Builds the error for a value at `path` that the round trip changed.
-fn changed_error<J: Job>(path: &JsonPath, advice: &str) -> Error {
-    refusal::<J>(&format!("{path} comes back as something else; {advice}"), None)
+fn changed_error(path: &JsonPath, advice: &str) -> Flaw {
+    Flaw::Changed(format!("{path} comes back as something else; {advice}"))
 }
 
 /// Builds the error for a payload that its own job type can't deserialize.
-fn unreadable_error<J: Job>(text: &str, error: serde_json::Error) -> Error {
+fn unreadable_error(text: &str, error: serde_json::Error) -> Flaw {
     let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     let offset = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
     let message = error.to_string();
     let advice = ADVICE.iter().find(|(part, _)| message.contains(part)).map_or("", |(_, advice)| advice);
     let path = JsonPath::at_offset(text, offset);
-    refusal::<J>(&format!("its own type can't read {path} back{advice}"), Some(error))
+    Flaw::Unreadable(format!("its own type can't read {path} back{advice}"), Some(error))
 }
 
 fn refusal<J: Job>(why: &str, source: Option<serde_json::Error>) -> Error {

@@ -22,8 +22,12 @@ pub(super) fn outlasts_question(envelope: &Envelope, settlement: &Settlement) ->
 }
 
 /// Returns the reply to a question that has succeeded.
-pub(super) fn success_reply(answer: Option<Box<RawValue>>) -> Reply {
-    answer.map_or_else(|| Reply::Unusable { reason: "its handler set no answer".to_owned() }, Reply::Answer)
+pub(super) fn success_reply(answer: Option<Result<Box<RawValue>, String>>) -> Reply {
+    match answer {
+        Some(Ok(answer)) => Reply::Answer(answer),
+        Some(Err(why)) => Reply::Unusable { reason: format!("its answer does not survive JSON: {why}") },
+        None => Reply::Unusable { reason: "its handler set no answer".to_owned() },
+    }
 }
 
 /// Returns the asker and the reply if the settlement ends a question as a failure within its time limit.
