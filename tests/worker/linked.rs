@@ -112,3 +112,23 @@ async fn an_answer_that_json_changes_is_unusable() {
     assert_eq!(worker.stats().succeeded, 2);
     worker.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_question_shortens_the_wait_of_its_batch() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, answer = usize)]
+    struct Size;
+    #[handler(batch = 10, within = "30s")]
+    async fn size(jobs: JobBatch<Size>) -> queuey::BatchResult {
+        (0..jobs.len()).try_for_each(|at| jobs.context(at).set_answer::<Size>(&jobs.len()))
+    }
+    let backend = Arc::new(MemoryBackend::new());
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).discover_handlers()).await;
+    let producer = Producer::<Set>::new(backend).await.unwrap();
+    assert_eq!(producer.ask(&Size, SECOND).await.unwrap(), 1);
+    producer.enqueue(&Size).await.unwrap();
+    sleep(SECOND).await;
+    assert_eq!(producer.ask(&Size, SECOND).await.unwrap(), 2, "behind an ordinary job");
+    worker.stop().await;
+}

@@ -126,6 +126,11 @@ impl<T> Backlog<T> {
         self.has_batches |= batch_role.is_some();
         let lane = queue.lane(Lane { limit_index, batch_role, rank: (goes_first, priority), poison_risk });
         if entry.sequence == self.next_sequence {
+            // The head of a lane decides when a batch is due, so a job with a shorter wait shortens all before it.
+            if let Some(Batching { due_at, .. }) = arrival.batching {
+                let earlier = lane.iter_mut().rev().filter_map(|other| other.arrival.batching.as_mut());
+                earlier.take_while(|other| other.due_at > due_at).for_each(|other| other.due_at = due_at);
+            }
             lane.push_back(entry);
         } else {
             lane.insert(lane.partition_point(|other| other.sequence < entry.sequence), entry);

@@ -8,7 +8,7 @@ use tokio::{
 };
 
 use crate::{
-    Delivery,
+    Delivery, clock,
     worker::{
         backlog::{
             batching::{BatchRole, Batching},
@@ -52,6 +52,10 @@ impl Arrival {
             PoisonRisk::Redelivered => (single, Duration::ZERO),
             PoisonRisk::Suspect => return,
         };
+        // A question keeps half of its time for the run and the answer.
+        let time_left =
+            delivery.envelope().asker().map(|asker| asker.time_left(clock::now_ms()).unwrap_or_default());
+        let wait = time_left.map_or(wait, |left| wait.min(left / 2));
         self.batching = Some(Batching { role, due_at: now + wait });
     }
 }
