@@ -66,6 +66,35 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded() {
+    let Some(node) = Node::start().await else { return };
+    let queue = QueueConfig::new(unique("permissions", "counts")).kind(QueueKind::Quorum);
+    let declare = async |url: &str, shards| {
+        let (backend, events) = connect(url, RabbitMqOptions::default()).await;
+        backend.declare(&[queue.clone().shards(shards)]).await.unwrap();
+        assert_eq!(events.lost(), 0);
+        backend
+    };
+    let counts = async |backend: &RabbitMqBackend| {
+        backend.shard_transport().unwrap().shard_counts(&queue.name).await.unwrap()
+    };
+    let all_but_the_record = "^(?!.*shard-counts$)";
+    let limited = user(&node, "no-record", [all_but_the_record; 3]).await;
+    assert_eq!(counts(&*declare(&limited, 1).await).await, [1]);
+    let first = declare(node.url(), 2).await;
+    // This user can still publish to the record.
+    declare(&limited, 1).await;
+    eventually("both are recorded", async || counts(&first).await == [2, 1]).await;
+
+    node.memory_alarm(true).await;
+    let blocked = declare(node.url(), 3).await;
+    assert!(blocked.health().await.blocked.is_none());
+    assert_eq!(counts(&blocked).await, [2, 1, 3]);
+    node.memory_alarm(false).await;
+    eventually("the count is recorded", async || counts(&blocked).await == counts(&first).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_forbidden_operation_returns_access_refused() {
     let Some(node) = Node::start().await else { return };
     let (work, other) =
