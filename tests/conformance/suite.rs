@@ -14,6 +14,9 @@ macro_rules! suite {
                 shard_counts_are_listed_in_the_order_of_their_first_declaration,
                 a_shard_puts_returned_jobs_behind_those_returned_earlier,
             }
+            backend::shards {
+                a_due_job_enters_only_the_shards_of_the_last_declare,
+            }
             backend::delays {
                 a_delayed_job_is_never_early_and_joins_the_back,
                 a_deferred_job_comes_back_ahead_of_the_backlog,
@@ -99,6 +102,8 @@ macro_rules! suite {
                 a_deferral_may_outlast_the_ack_timeout,
                 a_new_worker_gets_a_share_although_keys_wait,
                 pauses_keep_the_order_and_repeat_no_job,
+                a_delayed_job_joins_its_key_while_no_worker_runs,
+                jobs_with_equal_delays_keep_their_order_with_two_workers,
                 replayed_delayed_and_keyless_jobs_reach_the_shards,
                 new_shards_start_when_the_former_shards_are_empty,
                 a_job_that_no_shard_accepts_passes_the_dead_letter_hook,

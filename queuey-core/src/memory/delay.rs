@@ -1,6 +1,10 @@
 //! Storage and limits for delayed messages.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -8,9 +12,13 @@ use crate::{Error, MAX_DELAY, QueueKind, Result};
 
 /// Delayed messages of a queue, ordered by due time and then by insertion.
 pub(super) struct DelayQueue<T> {
-    delayed: BTreeMap<(Instant, u64), T>,
-    next_number: u64,
+    delayed: BTreeMap<Position, T>,
 }
+
+/// Due time and insertion number of a delayed message. Positions of different queues are comparable.
+pub(super) type Position = (Instant, u64);
+
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// Delay of a deferral that asks for zero.
 const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
@@ -38,14 +46,25 @@ pub(super) fn due_after(delay: Duration, kind: QueueKind) -> Result<Instant> {
 
 impl<T> Default for DelayQueue<T> {
     fn default() -> Self {
-        DelayQueue { delayed: BTreeMap::new(), next_number: 0 }
+        DelayQueue { delayed: BTreeMap::new() }
     }
 }
 
 impl<T> DelayQueue<T> {
     pub(super) fn insert(&mut self, due: Instant, item: T) {
-        self.delayed.insert((due, self.next_number), item);
-        self.next_number += 1;
+        self.delayed.insert((due, NEXT_NUMBER.fetch_add(1, Relaxed)), item);
+    }
+
+    /// Removes the items that `is_wanted` accepts, and returns them with their positions.
+    pub(super) fn extract(&mut self, is_wanted: impl Fn(&T) -> bool) -> Self {
+        let (delayed, kept) =
+            std::mem::take(&mut self.delayed).into_iter().partition(|(_, item)| is_wanted(item));
+        self.delayed = kept;
+        DelayQueue { delayed }
+    }
+
+    pub(super) fn merge(&mut self, other: Self) {
+        self.delayed.extend(other.delayed);
     }
 
     /// Removes the earliest item and returns it with its due time. Returns `None` if no item is due.
@@ -63,8 +82,8 @@ impl<T> DelayQueue<T> {
         self.delayed.is_empty()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.delayed.values()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Position, &T)> {
+        self.delayed.iter()
     }
 }
 

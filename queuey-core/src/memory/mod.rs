@@ -39,6 +39,7 @@ mod delivery;
 mod operate;
 mod shard;
 mod shard_transport;
+mod shard_routes;
 
 pub use history::AckKind;
 
@@ -90,6 +91,7 @@ struct Shared {
     inbox: Arc<Inbox>,
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     shard_counts: RwLock<BTreeMap<String, Vec<u16>>>,
+    shard_routes: shard_routes::ShardRoutes,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     cancel_streams: cancel::StreamMap,
@@ -135,7 +137,9 @@ impl MemoryBackend {
     /// Returns the delayed jobs of a queue, including retries, ordered by due time.
     #[track_caller]
     pub fn deferred(&self, queue: impl QueueName) -> Vec<Envelope> {
-        self.0.expect_queue(queue.queue_name()).delayed()
+        let queues = self.0.expect_with_shards(queue.queue_name());
+        let delayed: BTreeMap<_, _> = queues.iter().flat_map(|queue| queue.delayed()).collect();
+        delayed.into_values().collect()
     }
 
     /// Returns the dead-lettered jobs of a queue with their reasons, the oldest first.
@@ -243,7 +247,9 @@ impl Shared {
         for config in configs {
             self.declare_shards(config);
             self.record_shard_counts(config);
-            queues.entry(config.name.clone()).or_insert_with(|| Arc::new(MemoryQueue::new(config.clone())));
+            let new = || Arc::new(MemoryQueue::new(config.clone()));
+            let queue = queues.entry(config.name.clone()).or_insert_with(new);
+            self.shard_routes.switch(queue, self.shard_queues(config));
         }
         Ok(())
     }
@@ -273,7 +279,8 @@ impl Shared {
                 Some(_) => Error::UnknownQueue(queue),
             });
         };
-        queue.publish(envelope.clone(), delay.unwrap_or(Duration::ZERO))
+        let shard = self.shard_routes.find(envelope);
+        shard.as_ref().unwrap_or(queue).publish(envelope.clone(), delay.unwrap_or(Duration::ZERO))
     }
 }
 

@@ -182,7 +182,8 @@ impl Operate for MemoryBackend {
             if let Ok(ResolvedQueue::Jobs(found)) = self.0.find(queue) {
                 let is_empty =
                     found.activity_if_idle().is_some() && found.with_dead_letters(|dead| dead.len()) == 0;
-                if !is_empty || found.consumers() > 0 {
+                let has_delayed = self.0.shard_routes.has_delayed(queue);
+                if !is_empty || has_delayed || found.consumers() > 0 {
                     return Err(Error::InUse { queue: queue.to_owned() });
                 }
                 self.0.queues.write().remove(queue);

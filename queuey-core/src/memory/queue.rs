@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::{
     body::Body,
     dead_letters::DeadLetterQueue,
-    delay::{DelayQueue, due_after},
+    delay::{DelayQueue, Position, due_after},
     single_active::SingleActiveQueue,
 };
 use crate::{Envelope, Error, QueueConfig, QueueKind, Result, recurring::Received};
@@ -215,7 +215,11 @@ impl MemoryQueue {
             return state;
         }
         let now = Instant::now();
-        while let Some((due, message)) = state.delayed.pop_due(now) {
+        while let Some((due, mut message)) = state.delayed.pop_due(now) {
+            // All jobs of a shard have the top priority. A work queue may have the name of a shard.
+            if self.is_shard && message.envelope().is_some_and(|job| job.queue != self.config.name) {
+                message.meta.priority = u8::MAX;
+            }
             self.push_locked(&mut state, message, Some(due));
         }
         if self.config.message_ttl.is_some() {
@@ -264,8 +268,21 @@ impl MemoryQueue {
         self.current_state().ready.values().flatten().filter_map(Message::envelope).cloned().collect()
     }
 
-    pub(super) fn delayed(&self) -> Vec<Envelope> {
-        self.current_state().delayed.iter().filter_map(Message::envelope).cloned().collect()
+    pub(super) fn delayed(&self) -> Vec<(Position, Envelope)> {
+        let state = self.current_state();
+        state.delayed.iter().filter_map(|(at, message)| Some((*at, message.envelope()?.clone()))).collect()
+    }
+
+    /// Moves the delayed jobs that `is_wanted` accepts to the queue `to`. They keep their due times.
+    pub(super) fn move_delayed(&self, to: &MemoryQueue, is_wanted: impl Fn(&Envelope) -> bool) {
+        let moved =
+            self.current_state().delayed.extract(|message| message.envelope().is_some_and(&is_wanted));
+        if !moved.is_empty() {
+            let mut state = to.state.lock();
+            state.activity += 1;
+            state.delayed.merge(moved);
+            state.wake();
+        }
     }
 
     pub(super) fn add_consumer(&self, waker: Arc<AtomicWaker>) {

@@ -5,6 +5,7 @@ pub(crate) mod delays;
 pub(crate) mod errors;
 pub(crate) mod order;
 pub(crate) mod settling;
+pub(crate) mod shards;
 
 use std::time::Duration;
 

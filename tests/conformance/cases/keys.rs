@@ -176,6 +176,43 @@ pub(crate) async fn pauses_keep_the_order_and_repeat_no_job(world: World) {
     tokio::join!(worker.stop(), other.stop());
 }
 
+pub(crate) async fn a_delayed_job_joins_its_key_while_no_worker_runs(world: World) {
+    ordered!(Set, Book, |queue| queue.shards(1));
+    let (producer, runs) = (producer::<Set>(&world).await, Log::default());
+    producer.enqueue_after(&Book(0, 1), Duration::from_secs(1)).await.unwrap();
+    producer.enqueue_after(&Book(0, 2), Duration::from_secs(2)).await.unwrap();
+    let shard = &Set::Work.config().shard_names()[0];
+    queuey_tests::eventually("both are in the shard", async || {
+        world.operable.level(shard).await.unwrap().ready == 2
+    })
+    .await;
+    enqueue(&world, [Book(0, 3)]).await;
+    let worker = start::<Book>(&world, &runs, |_, _| Ok(())).await;
+    worker.until_ended(3).await;
+    worker.stop().await;
+    assert_eq!(numbers(&runs, 0), [1, 2, 3]);
+}
+
+pub(crate) async fn jobs_with_equal_delays_keep_their_order_with_two_workers(world: World) {
+    const DELAY: Duration = Duration::from_secs(3);
+    ordered!(Set, Book, |queue| queue.shards(2).prefetch(4));
+    let (producer, runs) = (producer::<Set>(&world).await, Log::default());
+    let first = start::<Book>(&world, &runs, |_, _| Ok(())).await;
+    let second = start::<Book>(&world, &runs, |_, _| Ok(())).await;
+    let began = Instant::now();
+    for number in 0..30 {
+        // A deferral has a higher priority, which must not count in a shard.
+        let options =
+            if number % 2 == 0 { EnqueueOptions::after(DELAY) } else { EnqueueOptions::deferred(DELAY) };
+        producer.enqueue_with(&Book(0, number), options).await.unwrap();
+    }
+    until("the first ran", || !noted(&runs).is_empty()).await;
+    assert!(began.elapsed() >= DELAY);
+    until("all ran", || noted(&runs).len() == 30).await;
+    tokio::join!(first.stop(), second.stop());
+    assert_eq!(numbers(&runs, 0), Vec::from_iter(0..30));
+}
+
 pub(crate) async fn replayed_delayed_and_keyless_jobs_reach_the_shards(world: World) {
     ordered!(Set, Book, |queue| queue.shards(2));
     let runs = Log::default();

@@ -1,0 +1,46 @@
+//! The ways of a job into its shard, other than a plain publish.
+
+use queuey::QueueKind;
+use queuey_tests::eventually;
+
+use super::*;
+
+pub(crate) fn ordered(case: &str, shards: u16) -> QueueConfig {
+    queue(case).kind(QueueKind::Quorum).shards(shards)
+}
+
+/// Builds an envelope with a key, for the number of shards of `config`.
+pub(crate) fn keyed(config: &QueueConfig, key: &str, label: &str) -> Envelope {
+    let mut fields: serde_json::Value = serde_json::from_slice(&job(config, label).to_bytes()).unwrap();
+    fields["order_key"] = serde_json::json!({ "key": key, "shards": config.shards });
+    Envelope::from_bytes(fields.to_string().as_bytes()).unwrap()
+}
+
+/// Waits until the queue itself and the key's shard in each of `configs` have these numbers of ready jobs.
+async fn until_ready(world: &World, configs: [&QueueConfig; 2], expected: [u64; 3]) {
+    let [one, other] = configs.map(|config| keyed(config, "k", "").shard().unwrap());
+    let ready = async |name: &str| world.operable.level(name).await.unwrap().ready;
+    eventually(&format!("{expected:?} jobs are ready"), async || {
+        [ready(&configs[0].name).await, ready(&one).await, ready(&other).await] == expected
+    })
+    .await;
+}
+
+pub(crate) async fn a_due_job_enters_only_the_shards_of_the_last_declare(world: World) {
+    const DELAY: Duration = Duration::from_secs(1);
+    let old = ordered("recounted", 1);
+    let new = old.clone().shards(2);
+    declared(&world, &old).await;
+    world.backend.publish(&keyed(&old, "k", "a"), Some(DELAY)).await.unwrap();
+    declared(&world, &old).await;
+    eventually("the job is in its shard", async || {
+        world.operable.level(&old.shard_names()[0]).await.unwrap().ready == 1
+    })
+    .await;
+    declared(&world, &new).await;
+    world.backend.publish(&keyed(&old, "k", "b"), Some(DELAY)).await.unwrap();
+    until_ready(&world, [&old, &new], [1, 1, 0]).await;
+    declared(&world, &old).await;
+    world.backend.publish(&keyed(&old, "k", "c"), Some(DELAY)).await.unwrap();
+    until_ready(&world, [&old, &new], [1, 2, 0]).await;
+}
