@@ -99,6 +99,7 @@ mod tests {
             ("app.mails.dead", Some(("app.mails", QueueRole::Dead))),
             ("app.mails.deferred.1000", Some(("app.mails", QueueRole::Hold))),
             ("app.mails.delay.07", Some(("app.mails", QueueRole::Hold))),
+            ("app.mails.delay.000", Some(("app.mails", QueueRole::Hold))),
             ("app.mails.cron", Some(("app.mails", QueueRole::Schedules))),
             ("app.mails.rate-permits", Some(("app.mails", QueueRole::Permits))),
             ("app.deferred.soon", None),

@@ -8,7 +8,10 @@ mod backend;
 mod cases;
 
 use futures_util::future::LocalBoxFuture;
-use queuey::{QueueKind, topology::delay_level_name};
+use queuey::{
+    QueueKind,
+    topology::{delay_level_name, keyed_level_name},
+};
 use queuey_broker_tests::{
     Admin, World, can_retry_in_place, clean_up, rabbit_world, set_default_kind, shared_broker,
 };
@@ -96,11 +99,12 @@ fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
         case(world.clone()).await;
         clean_up(&world, &url).await;
         // Most cases would also pass if the backend fell back to delay levels. Only the retry of a job from an
-        // old queue needs them.
+        // old queue and a delayed job with a key need them.
         for queue in world.operator.made() {
             if admin.exists(&delay_level_name(&queue, 0)).await {
-                admin.delete_levels(&queue, 24).await;
-                assert!(queue.contains("renaming_a_queue"), "{queue} has delay levels");
+                let is_ordered = admin.exists(&keyed_level_name(&queue)).await;
+                admin.delete_levels(&queue, if is_ordered { 2 } else { 24 }).await;
+                assert!(is_ordered || queue.contains("renaming_a_queue"), "{queue} has delay levels");
             }
         }
     });

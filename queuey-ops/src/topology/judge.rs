@@ -306,7 +306,8 @@ mod tests {
     #[test]
     fn only_delay_levels_known_to_be_empty_are_orphans() {
         let mine = || level("app.mails.delay.01", 2_000, Some(0));
-        assert_eq!(owners_of_orphans(&[mine()]), BTreeSet::from(["app.mails".to_owned()]));
+        let keyed = level("app.mails.delay.000", 1_000, Some(0));
+        assert_eq!(owners_of_orphans(&[mine(), keyed]), BTreeSet::from(["app.mails".to_owned()]));
         for other in [
             level("app.mails.delay.00", 1_000, Some(1)),
             // Its node is down.

@@ -45,7 +45,7 @@ use crate::{
     options::RabbitMqOptions,
     replies::Replies,
     schedules::{schedules, take_seat},
-    topology::Topology,
+    topology::{ShardRoute, Topology},
 };
 
 /// Time that `close` waits for pending acks to reach the broker.
@@ -205,13 +205,20 @@ impl Shared {
         envelope.check()?;
         let config = self.declared_config(&envelope.queue)?;
         let message = Message::job(envelope, &config.name, config.durable)?;
-        if self.context.options.retries_in_place(&config) {
+        let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
+        let SettleServices { delay_queues, connection, .. } = &*self.services;
+        if let Some(shard) = ShardRoute::of(envelope, &wait.config)
+            && Box::pin(delay_queues.publish_to_shard(&message, &wait, &shard, connection.caller_timeout()))
+                .await?
+        {
+            return Ok(());
+        }
+        if self.context.options.retries_in_place(&wait.config) {
             // The broker can delay only a returned message, so the first worker returns this job.
             let due = due_at_ms(if delay.is_zero() { granularity } else { delay })?;
             return self.services.publisher.publish(message.not_before(due)).await;
         }
-        let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
-        self.services.delay_queues.publish(&message, &wait, self.services.connection.caller_timeout()).await
+        delay_queues.publish(&message, &wait, connection.caller_timeout()).await
     }
 
     fn declared_config(&self, queue: &str) -> Result<Arc<QueueConfig>> {

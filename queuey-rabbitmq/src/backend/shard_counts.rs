@@ -75,7 +75,8 @@ enum Purpose {
 }
 
 impl RabbitMqBackend {
-    /// Adds the counts of the ordered queues to their records. A failure is only logged.
+    /// Adds the counts of the ordered queues to their records, and routes delayed jobs to their shards. A
+    /// failure is only logged.
     pub(super) async fn record_shard_counts(&self, configs: &[QueueConfig]) {
         let ordered: Vec<_> = configs.iter().filter(|config| config.shards.is_some()).cloned().collect();
         if ordered.is_empty() {
@@ -83,21 +84,30 @@ impl RabbitMqBackend {
         }
         let (backend, now) = (self.clone(), now_ms());
         let recording = tokio::spawn(async move {
-            let (link, declared) = &mut *backend.0.shard_counts.0.lock().await;
-            let was_connected = link.is_some();
+            let mut guard = backend.0.shard_counts.0.lock().await;
+            let (link, declared) = &mut *guard;
+            let (was_connected, mut switches) = (link.is_some(), Vec::new());
             for config in ordered {
                 let queue = config.name.clone();
                 let declared = declared.entry(queue.clone()).or_default();
                 if declared.pending.iter().all(|(_, pending)| *pending != config) {
-                    declared.pending.push((now, config));
+                    declared.pending.push((now, config.clone()));
                 }
                 if let Err(error) = backend.update(link, &queue, declared, Purpose::Declare).await {
                     let error = format_error_chain(&error);
                     warn!(queue, error, "cannot record the number of shards; workers will try again");
                 }
+                switches.push((config, declared.counts.in_order()));
             }
             if let Some(link) = link.take_if(|_| !was_connected) {
                 link.live.close().await;
+            }
+            // A switch waits for a connection, and must not keep the backend open meanwhile.
+            let services = backend.0.services.clone();
+            drop(guard);
+            drop(backend);
+            for (config, counts) in switches {
+                services.delay_queues.switch_shards(&config, counts).await;
             }
         });
         let _ = timeout(DECLARE_WAIT, recording).await;

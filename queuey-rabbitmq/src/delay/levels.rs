@@ -8,8 +8,8 @@ use std::{
 
 use lapin::types::ShortString;
 use parking_lot::Mutex;
-use queuey_core::{Error, Result, backend::now_ms};
-use tracing::debug;
+use queuey_core::{Error, QueueConfig, Result, backend::now_ms};
+use tracing::{debug, warn};
 use uuid::Uuid;
 
 use super::{
@@ -23,7 +23,7 @@ use crate::{
         publisher::Publisher,
     },
     error::describe,
-    topology::{DeclareError, LevelRoute, Levels, delay_level_name, warn_of_missing_levels},
+    topology::{DeclareError, LevelRoute, Levels, ShardRoute, delay_level_name, switch_shard_routes},
 };
 
 /// Publisher to the delay levels of all queues.
@@ -40,23 +40,25 @@ impl DelayLevels {
     }
 
     /// Publishes a message to the delay levels of its queue. A confirmed message is safe, because each level
-    /// is replicated and keeps the message until the next queue confirms it.
+    /// is replicated and keeps the message until the next queue confirms it. With `shard`, the levels end there.
     pub(super) async fn publish(
         &self,
         message: &Message,
         request: &DelayRequest,
+        shard: Option<&ShardRoute>,
         mut cancel: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
         let (route, queue) = (request.route()?, short_name(&request.config.name)?);
         let exchange = short_name(&delay_level_name(&request.config.name, route.highest()))?;
-        let mut vanished = 0;
+        let key = ShortString::from(shard.map_or_else(|| route.key(), |shard| shard.key(&route.key())));
+        let (ordered, mut vanished) = (shard.map(|_| &*request.config), 0);
         loop {
             tokio::select! {
-                made = self.ensure_declared(&queue, route, message.id) => made?,
+                made = self.ensure_declared(&queue, route, ordered, message.id) => made?,
                 reason = cancel.as_mut() => return Err(reason),
             }
             let due = now_ms().saturating_add(u64::from(route.seconds()) * 1_000);
-            let held = message.for_delay_levels(exchange.clone(), route.key().into(), due);
+            let held = message.for_delay_levels(exchange.clone(), key.clone(), due);
             match self.publisher.publish_until(held, cancel.as_mut()).await {
                 Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => {
                     vanished += 1;
@@ -67,26 +69,59 @@ impl DelayLevels {
         }
     }
 
-    /// Declares the levels of `route`, unless they were already declared on this connection.
-    async fn ensure_declared(&self, queue: &ShortString, route: LevelRoute, job_id: Uuid) -> Result<()> {
-        if self.known_levels(queue).covers(route) {
+    /// Routes due jobs to the shards of `config` instead of those of the `former` numbers. Tries again after a
+    /// lost connection, and logs a refusal.
+    pub(super) async fn switch_shards(&self, config: &QueueConfig, former: &[u16]) {
+        let switch = async |channel: &_, _: &_| switch_shard_routes(channel, config, former).await;
+        while let Ok(switched) = self.declarer.declare(&config.name, switch).await {
+            match switched {
+                Ok(Ok(())) => return,
+                Ok(Err(refused @ DeclareError::Refused { .. })) => {
+                    let (queue, error) = (&config.name, refused.why());
+                    warn!(
+                        queue,
+                        error,
+                        "cannot change the route of delayed jobs, so they may enter former shards; grant the permission to write to all shards"
+                    );
+                    return;
+                }
+                Ok(Err(DeclareError::Lost(_))) | Err(_) => tokio::time::sleep(DECLARE_RETRY_PAUSE).await,
+            }
+        }
+    }
+
+    /// Declares the levels of `route` and the route into the shards of `ordered`, unless they were already
+    /// declared on this connection.
+    async fn ensure_declared(
+        &self,
+        queue: &ShortString,
+        route: LevelRoute,
+        ordered: Option<&QueueConfig>,
+        job_id: Uuid,
+    ) -> Result<()> {
+        let is_complete =
+            |levels: Levels| levels.covers(route) && (ordered.is_none() || levels.has_shard_routes);
+        if is_complete(self.known_levels(queue)) {
             return Ok(());
         }
         let _name_guard = self.declarer.lock_name(queue).await;
         loop {
             // Another caller may have declared the levels in the meantime.
             let mut levels = self.known_levels(queue);
-            if levels.covers(route) {
+            if is_complete(levels) {
                 return Ok(());
             }
             let making = self.declarer.declare(queue.as_str(), async |channel, live| {
-                let made = levels.declare_for(channel, queue.as_str(), route).await;
+                let mut made = levels.declare_for(channel, queue.as_str(), route).await;
+                if let (Ok(()), Some(config)) = (&made, ordered) {
+                    made = levels.declare_for_shards(channel, config).await;
+                }
                 self.declared.lock().insert(queue.clone(), (levels, Arc::downgrade(live)));
                 made
             });
             match making.await? {
                 Ok(Ok(())) => return Ok(()),
-                // The work queue is missing, so the lowest level can't be bound to it.
+                // The work queue or a shard is missing, so the lowest level can't be bound to it.
                 Ok(Err(DeclareError::Refused { missing: true, .. })) => {
                     return Err(Error::Unroutable { job_id, queue: queue.to_string() });
                 }
@@ -118,12 +153,9 @@ impl ForbiddenLevels {
         self.0.lock().get(queue).is_some_and(is_up)
     }
 
-    /// Remembers a refusal, and logs a warning if it is the first one of the queue.
-    pub(super) fn record(&self, queue: &str, live: Option<&Arc<LiveConnection>>) {
+    /// Remembers a refusal for as long as `live` is up. Returns `true` if it is the first one of the queue.
+    pub(super) fn record(&self, queue: &str, live: Option<&Arc<LiveConnection>>) -> bool {
         let live = live.map(Arc::downgrade).unwrap_or_default();
-        let before = self.0.lock().insert(queue.to_owned(), live);
-        if before.is_none() {
-            warn_of_missing_levels(queue);
-        }
+        self.0.lock().insert(queue.to_owned(), live).is_none()
     }
 }

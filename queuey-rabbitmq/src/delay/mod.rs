@@ -13,7 +13,8 @@ use std::{
     task::{Poll, ready},
 };
 
-use queuey_core::{Error, Result};
+use queuey_core::{Error, QueueConfig, Result};
+use tracing::warn;
 
 mod declarer;
 mod request;
@@ -26,9 +27,9 @@ pub(crate) use request::{DelayRequest, due_at_ms};
 use crate::{
     amqp::{connection::ConnectionHandle, message::Message, publisher::Publisher},
     blocked_settlements::BlockedSettlements,
-    error::clone_reason,
+    error::{clone_reason, format_error_chain},
     options::RabbitMqOptions,
-    topology::{can_fall_back_to_hold_queues, has_levels},
+    topology::{ShardRoute, can_fall_back_to_hold_queues, has_levels, warn_of_missing_levels},
 };
 use declarer::Declarer;
 use hold_queues::HoldQueues;
@@ -40,6 +41,7 @@ pub(crate) struct DelayQueues {
     hold_queues: HoldQueues,
     levels: DelayLevels,
     forbidden_levels: ForbiddenLevels,
+    forbidden_shard_routes: ForbiddenLevels,
     declarer: Arc<Declarer>,
 }
 
@@ -53,7 +55,8 @@ impl DelayQueues {
         let declarer = Arc::new(Declarer::new(connection, blocked_settlements, options.publish_timeout));
         let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declarer.clone());
         let levels = DelayLevels::new(publisher, declarer.clone());
-        DelayQueues { options, hold_queues, levels, forbidden_levels: ForbiddenLevels::default(), declarer }
+        let (forbidden_levels, forbidden_shard_routes) = Default::default();
+        DelayQueues { options, hold_queues, levels, forbidden_levels, forbidden_shard_routes, declarer }
     }
 
     /// Publishes a message with a delay, or fails when `cancel` resolves. `Ok` means that the broker has
@@ -72,17 +75,65 @@ impl DelayQueues {
         let mut cancel = pin!(latch(cancel));
         if has_levels(&request.config, &self.options) && !self.forbidden_levels.contains(&request.config.name)
         {
-            match self.levels.publish(message, request, cancel.as_mut()).await {
+            match self.levels.publish(message, request, None, cancel.as_mut()).await {
                 Err(Error::AccessRefused { .. })
                     if can_fall_back_to_hold_queues(&request.config, &self.options) =>
                 {
-                    self.forbidden_levels
-                        .record(&request.config.name, self.declarer.connection.state().live.as_ref());
+                    let (queue, live) = (&request.config.name, self.declarer.connection.state().live);
+                    if self.forbidden_levels.record(queue, live.as_ref()) {
+                        warn_of_missing_levels(queue);
+                    }
                 }
                 held => return held,
             }
         }
         self.hold_queues.publish(message, request, cancel).await
+    }
+
+    /// Publishes a job that the broker moves into its shard when it is due. Returns `false` and publishes
+    /// nothing if the broker refuses that route. Fails otherwise as [`Self::publish`] does.
+    pub(crate) async fn publish_to_shard(
+        &self,
+        message: &Message,
+        request: &DelayRequest,
+        shard: &ShardRoute,
+        cancel: impl Future<Output = Error>,
+    ) -> Result<bool> {
+        let queue = &request.config.name;
+        if self.forbidden_shard_routes.contains(queue) {
+            return Ok(false);
+        }
+        // No job of a shard may overtake another.
+        let message = message.clone().with_priority(0);
+        let (error, live) =
+            match self.levels.publish(&message, request, Some(shard), pin!(latch(cancel))).await {
+                Err(
+                    error @ (Error::AccessRefused { .. }
+                    | Error::QueueMismatch { .. }
+                    | Error::InvalidQueue { .. }),
+                ) => (error, self.declarer.connection.state().live),
+                // A shard is missing or down, so the next job tries again.
+                Err(error @ (Error::Unroutable { .. } | Error::Unavailable { .. })) => (error, None),
+                published => return published.map(|()| true),
+            };
+        if self.forbidden_shard_routes.record(queue, live.as_ref()) {
+            let error = format_error_chain(&error);
+            warn!(
+                queue,
+                error,
+                "delayed jobs reach their shards through the workers, and can lose their order; the broker's user needs access to `{queue}.delay.*` and the permission to write to the shards"
+            );
+        }
+        Ok(false)
+    }
+
+    /// Routes due jobs to the shards of `config` instead of those of the other `counts`. Logs a refusal.
+    pub(crate) async fn switch_shards(&self, config: &QueueConfig, mut counts: Vec<u16>) {
+        counts.extend(config.drains_shards.filter(|former| !counts.contains(former)));
+        counts.retain(|count| Some(*count) != config.shards);
+        if !counts.is_empty() {
+            self.levels.switch_shards(config, &counts).await;
+        }
     }
 }
 

@@ -14,7 +14,9 @@ use queuey_core::{
     permits::PERMIT_QUEUE_SUFFIX,
 };
 
-use super::names::{dead_queue_name, deferred_queue_name, delay_level_name, schedule_queue_name};
+use super::names::{
+    dead_queue_name, deferred_queue_name, delay_level_name, keyed_level_name, schedule_queue_name,
+};
 use crate::{
     amqp::message::short_name,
     options::{DeadLetters, RabbitMqOptions},
@@ -303,14 +305,24 @@ pub(crate) fn cancel_stream_spec(stream: &str) -> Result<QueueSpec> {
 /// Returns the spec of a delay level's queue. It keeps a job until the next queue confirms it, and rejects
 /// publishes when it is full.
 pub(crate) fn level_queue_spec(queue: &str, level: u8) -> Result<QueueSpec> {
-    let spec = QueueSpec::new(&delay_level_name(queue, level), true, QueueKind::Quorum)?
-        .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(1_000 << level))
-        .with(ARG_OVERFLOW, text("reject-publish"))
-        .with(ARG_DEAD_LETTER_STRATEGY, text("at-least-once"));
+    let spec = level_without_route(&delay_level_name(queue, level), level)?;
     Ok(match level.checked_sub(1) {
         Some(next) => spec.with(ARG_DEAD_LETTER_EXCHANGE, text(&delay_level_name(queue, next))),
         None => spec.dead_lettering_to(queue),
     })
+}
+
+/// Returns the spec of level 0 for jobs with a key. It keeps their routing keys, which name their shards.
+pub(crate) fn keyed_level_spec(queue: &str) -> Result<QueueSpec> {
+    let name = keyed_level_name(queue);
+    Ok(level_without_route(&name, 0)?.with(ARG_DEAD_LETTER_EXCHANGE, text(&name)))
+}
+
+fn level_without_route(name: &str, level: u8) -> Result<QueueSpec> {
+    Ok(QueueSpec::new(name, true, QueueKind::Quorum)?
+        .with(ARG_MESSAGE_TTL, AMQPValue::LongLongInt(1_000 << level))
+        .with(ARG_OVERFLOW, text("reject-publish"))
+        .with(ARG_DEAD_LETTER_STRATEGY, text("at-least-once")))
 }
 
 /// Returns the spec of the hold queue for `ttl_ms`. The name determines the arguments, so all programs agree

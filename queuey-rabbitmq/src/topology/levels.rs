@@ -27,6 +27,7 @@ use super::{
     arguments::level_queue_spec,
     names::delay_level_name,
     queue_declare::{DeclareError, declare_queue, local_refusal},
+    shard_routes::declare_shard_routes,
 };
 use crate::{
     amqp::{channels::Channel, message::short_name},
@@ -110,6 +111,8 @@ pub(crate) struct Levels {
     exchanges: u8,
     /// Bit mask of the levels whose queue is declared.
     queues: u32,
+    /// True if the route into the shards is declared.
+    pub(crate) has_shard_routes: bool,
 }
 
 impl Levels {
@@ -139,6 +142,20 @@ impl Levels {
                 declare_level_queue(channel, queue, level).await?;
                 self.queues |= 1 << level;
             }
+        }
+        Ok(())
+    }
+
+    /// Declares the route into the shards of `config` if it is missing, and level 0, which that route needs.
+    pub(crate) async fn declare_for_shards(
+        &mut self,
+        channel: &Channel,
+        config: &QueueConfig,
+    ) -> Result<(), DeclareError> {
+        if !self.has_shard_routes {
+            self.declare_for(channel, &config.name, LevelRoute::SHORTEST).await?;
+            declare_shard_routes(channel, config).await?;
+            self.has_shard_routes = true;
         }
         Ok(())
     }
@@ -234,7 +251,7 @@ mod tests {
         for (exchanges, queues, open) in
             [(3, 0b101, true), (3, 0b111, true), (2, 0b101, false), (3, 0b100, false)]
         {
-            assert_eq!(Levels { exchanges, queues }.covers(route), open);
+            assert_eq!(Levels { exchanges, queues, ..Levels::default() }.covers(route), open);
         }
         assert!(!Levels::default().covers(LevelRoute(1)));
     }

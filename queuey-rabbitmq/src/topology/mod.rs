@@ -9,6 +9,7 @@
 //!   deletes it when it has been unused for twice as long.
 //! - `q.delay.{level}` replaces hold queues for a quorum queue, and with [`Holds::Replicated`](crate::Holds).
 //!   Each level is a permanent exchange and quorum queue that delay jobs by 2^level seconds.
+//! - `q.delay.000` is the last level for jobs with a key, and leads to their shards.
 //! - `q.cron` exists if `q` has schedules. It stores their last firings, which the leading worker holds
 //!   unacknowledged.
 //! - `q.rate-permits` exists if workers share a rate on `q`. It carries their requests to the leading worker.
@@ -23,6 +24,7 @@ pub(crate) mod headers;
 mod arguments;
 mod differences;
 mod queue_declare;
+mod shard_routes;
 mod levels;
 mod registry;
 mod declare;
@@ -43,7 +45,7 @@ pub use headers::{
 };
 pub use names::{
     MAX_DEFERRAL_MS, MAX_TTL_MS, dead_queue_name, deferred_queue_name, deferred_ttl_ms, delay_level_name,
-    pause_marker_name, schedule_queue_name,
+    keyed_level_name, pause_marker_name, schedule_queue_name,
 };
 
 pub(crate) use arguments::{
@@ -55,7 +57,8 @@ pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
     warn_of_missing_levels,
 };
-pub(crate) use names::is_delay_level;
+pub(crate) use names::{KEYED_LEVEL_SUFFIX, is_delay_level, unbound_shards_exchange_name};
 pub(crate) use queue_declare::{DeclareError, declare_queue};
 pub(crate) use registry::{Suspension, Topology};
+pub(crate) use shard_routes::{ShardRoute, switch_shard_routes};
 pub(crate) use startup::StartupDeclare;

@@ -64,6 +64,26 @@ pub fn delay_level_name(queue: &str, level: u8) -> String {
     format!("{queue}.delay.{level:02}")
 }
 
+/// Name suffix of the level for jobs with a key. It has the form of a level's name, so that tools of all
+/// versions count and move its jobs, and permissions for the levels cover it.
+pub(crate) const KEYED_LEVEL_SUFFIX: &str = ".delay.000";
+
+/// Returns the name of the queue in which delayed jobs with a key wait their last second, and of the exchange
+/// that routes them to the shards of `queue`.
+///
+/// ```
+/// assert_eq!(queuey_rabbitmq::topology::keyed_level_name("ledger"), "ledger.delay.000");
+/// ```
+#[must_use]
+pub fn keyed_level_name(queue: &str) -> String {
+    format!("{queue}{KEYED_LEVEL_SUFFIX}")
+}
+
+/// Returns the name of the alternate exchange of the exchange `keyed_level`.
+pub(crate) fn unbound_shards_exchange_name(keyed_level: &str) -> String {
+    format!("{keyed_level}.unbound")
+}
+
 /// Returns `true` if `name` ends in `.delay.` and two digits.
 pub(crate) fn is_delay_level(name: &str) -> bool {
     let level = name.rsplit_once('.').filter(|(rest, _)| rest.ends_with(".delay"));

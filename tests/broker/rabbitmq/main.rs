@@ -28,6 +28,7 @@ mod mixed;
 mod older;
 mod operators;
 mod ordered;
+mod ordered_delays;
 mod ordered_fleet;
 mod permissions;
 mod policies;

@@ -185,6 +185,10 @@ impl Admin {
             self.delete(&level).await;
             self.delete_exchange(&level).await;
         }
+        let keyed = topology::keyed_level_name(queue);
+        self.delete(&keyed).await;
+        self.delete_exchange(&format!("{keyed}.unbound")).await;
+        self.delete_exchange(&keyed).await;
     }
 
     async fn get_all(&self, queue: &str, no_ack: bool) -> Vec<Message> {
@@ -214,7 +218,7 @@ impl Admin {
     }
 
     /// Opens a channel for one operation. Channels are not reused, because a refusal closes them.
-    async fn channel(&self) -> Channel {
+    pub async fn channel(&self) -> Channel {
         let mut connection = self.connection.lock().await;
         if let Some(live) = &*connection
             && let Ok(channel) = live.create_channel().await

@@ -15,7 +15,7 @@ use crate::{
     amqp::connection::{Dialler, LiveConnection},
     browse::{level, operator_error},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
-    topology::is_delay_level,
+    topology::{KEYED_LEVEL_SUFFIX, is_delay_level, unbound_shards_exchange_name},
 };
 
 /// Deletes an empty, unused queue, and its exchange if it is a delay level. A missing queue is `Ok`.
@@ -59,8 +59,13 @@ async fn try_delete(
     let channel = live.channel().await?;
     channel.queue_delete(queue.clone(), options).await?;
     // Only delay levels have an exchange that belongs to queuey.
-    if is_delay_level(queue.as_str()) {
+    let is_keyed_level = queue.as_str().ends_with(KEYED_LEVEL_SUFFIX);
+    if is_keyed_level || is_delay_level(queue.as_str()) {
         channel.exchange_delete(queue.clone(), ExchangeDeleteOptions::default()).await?;
+    }
+    if is_keyed_level && let Ok(unbound) = ShortString::try_new(unbound_shards_exchange_name(queue.as_str()))
+    {
+        channel.exchange_delete(unbound, ExchangeDeleteOptions::default()).await?;
     }
     channel.close().await;
     Ok(())

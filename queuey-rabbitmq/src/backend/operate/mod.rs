@@ -17,7 +17,9 @@ use crate::{
     browse::{level, message, operator_error},
     delay::DelayRequest,
     error::failure,
-    topology::{DeclareError, LEVEL_COUNT, dead_queue_name, delay_level_name, schedule_queue_name},
+    topology::{
+        DeclareError, LEVEL_COUNT, dead_queue_name, delay_level_name, keyed_level_name, schedule_queue_name,
+    },
 };
 use delete::delete;
 
@@ -99,7 +101,7 @@ impl Operate for RabbitMqBackend {
 
     fn companions(&self, queue: &str) -> Vec<String> {
         let levels = (0..LEVEL_COUNT).map(|level| delay_level_name(queue, level));
-        levels.chain([schedule_queue_name(queue)]).collect()
+        levels.chain([keyed_level_name(queue), schedule_queue_name(queue)]).collect()
     }
 
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
