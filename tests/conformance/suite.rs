@@ -16,6 +16,7 @@ macro_rules! suite {
             }
             backend::shards {
                 a_due_job_enters_only_the_shards_of_the_last_declare,
+                a_scheduled_run_with_a_key_goes_straight_to_its_shard,
             }
             backend::delays {
                 a_delayed_job_is_never_early_and_joins_the_back,

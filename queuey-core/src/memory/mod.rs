@@ -326,9 +326,10 @@ impl Backend for MemoryBackend {
     }
 
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
-        Box::pin(
-            async move { Ok(schedules::subscribe(self.0.get_queue(&queue.name)?, self.0.closed.clone())) },
-        )
+        Box::pin(async move {
+            let (declared, shards) = (self.0.get_queue(&queue.name)?, self.0.shard_queues(queue));
+            Ok(schedules::subscribe(declared, shards, self.0.closed.clone()))
+        })
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {

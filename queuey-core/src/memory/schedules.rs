@@ -4,7 +4,7 @@ use std::{sync::Arc, task::Poll, time::Duration};
 
 use futures_util::stream;
 
-use super::queue::MemoryQueue;
+use super::{queue::MemoryQueue, shard_routes::ShardQueues};
 use crate::{
     BoxFuture, Envelope,
     recurring::{Firing, Listing, Notice, Seat, Seated, Told},
@@ -18,6 +18,8 @@ const LEADER_NAME: &str = "this process";
 struct ScheduleSubscription {
     id: u64,
     queue: Arc<MemoryQueue>,
+    /// The shards of the subscriber's configuration.
+    shards: ShardQueues,
     closed: Arc<Signal>,
 }
 
@@ -32,9 +34,9 @@ pub(super) fn listing(queue: &MemoryQueue) -> Listing {
 }
 
 /// Subscribes to the schedule queue of `queue`.
-pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Signal>) -> Seated {
+pub(super) fn subscribe(queue: Arc<MemoryQueue>, shards: ShardQueues, closed: Arc<Signal>) -> Seated {
     let (id, mut receiver) = queue.schedules.lock().subscribe();
-    let subscription = ScheduleSubscription { id, queue: queue.clone(), closed: closed.clone() };
+    let subscription = ScheduleSubscription { id, queue: queue.clone(), shards, closed: closed.clone() };
     let notices = stream::poll_fn(move |context| {
         // The channel may still have notices that now belong to the next subscriber.
         let has_ended = closed.is_cancelled() || !queue.schedules.lock().is_subscribed(id);
@@ -44,7 +46,7 @@ pub(super) fn subscribe(queue: Arc<MemoryQueue>, closed: Arc<Signal>) -> Seated 
 }
 
 impl ScheduleSubscription {
-    /// Publishes `notice` to the schedule queue and then `job` to its queue. Returns `InDoubt` without
+    /// Publishes `notice` to the schedule queue and then `job` to its shard or queue. Returns `InDoubt` without
     /// publishing if the subscription has ended.
     fn publish(&self, job: Option<&Envelope>, notice: Option<Notice>) -> Told {
         let mut schedules = self.queue.schedules.lock();
@@ -55,7 +57,10 @@ impl ScheduleSubscription {
             schedules.publish(|tag| (tag, notice));
         }
         drop(schedules);
-        let published = job.map_or(Ok(()), |job| self.queue.publish(job.clone(), Duration::ZERO));
+        let published = job.map_or(Ok(()), |job| match job.shard().and_then(|name| self.shards.get(&name)) {
+            Some(shard) => shard.publish_at_top_priority(job.clone()),
+            None => self.queue.publish(job.clone(), Duration::ZERO),
+        });
         published.map_or_else(Told::Refused, |()| Told::Kept)
     }
 }

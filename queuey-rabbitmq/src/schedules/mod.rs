@@ -52,6 +52,8 @@ struct ScheduleSubscription {
     program: String,
     /// Name of the work queue.
     queue: ShortString,
+    /// Names of the shards of the subscriber's configuration.
+    shards: Vec<String>,
     /// Name of the schedule queue.
     schedules: String,
 }
@@ -78,6 +80,7 @@ pub(crate) async fn take_seat(
         check_channel: Mutex::default(),
         program: context.options.connection_name.clone(),
         queue: short_name(&config.name)?,
+        shards: config.shard_names(),
         schedules: schedule_queue_name(&config.name),
         live,
     };
@@ -100,9 +103,18 @@ impl ScheduleSubscription {
         self.channel.consume(&self.schedules, &tag, u16::MAX, schedule_consumer_arguments(config)).await
     }
 
-    /// Publishes the message of a scheduled job, unless the work queue is missing.
+    /// Publishes the message of a scheduled job to its shard. A job without one of `shards`, or whose shard is
+    /// missing, goes to the work queue, unless that is missing too.
     async fn publish_job(&self, job: &Envelope, message: Result<Message>) -> Told {
-        self.publish(self.check_queue_exists(job).await.and(message)).await
+        if let Some(shard) = job.shard().filter(|shard| self.shards.contains(shard)) {
+            match self.check_queue_exists(job, &shard).await {
+                Err(Error::Unroutable { .. }) => {}
+                found => {
+                    return self.publish(found.and(message).and_then(|it| it.routed_to_shard(job))).await;
+                }
+            }
+        }
+        self.publish(self.check_queue_exists(job, self.queue.as_str()).await.and(message)).await
     }
 
     /// Publishes a message and waits for the confirm. There is no timeout, because a blocked broker still
@@ -122,18 +134,18 @@ impl ScheduleSubscription {
         }
     }
 
-    /// Fails if the work queue is missing. The broker would confirm a job that only the schedule queue got.
-    async fn check_queue_exists(&self, job: &Envelope) -> Result<()> {
+    /// Fails if `queue` is missing. The broker would confirm a job that only the schedule queue got.
+    async fn check_queue_exists(&self, job: &Envelope, queue: &str) -> Result<()> {
         let mut check_channel = self.check_channel.lock().await;
         let lost = |error| failure(describe(&error));
         let channel = self.live.reuse_channel(check_channel.take()).await.map_err(lost)?;
-        match channel.declare_passive(self.queue.clone()).await {
+        match channel.declare_passive(short_name(queue)?).await {
             Ok(_) => {
                 *check_channel = Some(channel);
                 Ok(())
             }
             Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_missing()) => {
-                Err(Error::Unroutable { job_id: job.job_id, queue: self.queue.to_string() })
+                Err(Error::Unroutable { job_id: job.job_id, queue: queue.to_owned() })
             }
             // RabbitMQ 4.3 hides from a user without permissions whether a queue exists. This worker consumes
             // the queue, so the queue most likely exists.

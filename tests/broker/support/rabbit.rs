@@ -47,7 +47,9 @@ pub async fn clean_up(world: &World, url: &str) {
         let channel = connection.create_channel().await.expect("a channel");
         let holds = HOLDS.iter().map(|ms| topology::deferred_queue_name(&queue, ".deferred", *ms));
         let dead = topology::dead_queue_name(&queue, ".dead");
-        for name in holds.chain([dead, format!("{queue}.rate-permits"), queue.clone()]) {
+        for name in
+            holds.chain([dead, format!("{queue}.rate-permits"), format!("{queue}.cron"), queue.clone()])
+        {
             let _ = channel.queue_delete(name.into(), QueueDeleteOptions::default()).await;
         }
         // A dropped channel closes in the background, which would race with the close of its connection.

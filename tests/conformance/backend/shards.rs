@@ -44,3 +44,27 @@ pub(crate) async fn a_due_job_enters_only_the_shards_of_the_last_declare(world: 
     world.backend.publish(&keyed(&old, "k", "c"), Some(DELAY)).await.unwrap();
     until_ready(&world, [&old, &new], [1, 2, 0]).await;
 }
+
+pub(crate) async fn a_scheduled_run_with_a_key_goes_straight_to_its_shard(world: World) {
+    let old = ordered("scheduled", 1);
+    let new = old.clone().shards(2);
+    declared(&world, &old).await;
+    declared(&world, &new).await;
+    let (seat, _notices) = world.backend.take_seat(&new).await.unwrap();
+    let (schedule, rule, by) = ("s".to_owned(), "every 1s".to_owned(), String::new());
+    let firing = queuey::backend::recurring::Firing {
+        schedule,
+        tick: 1,
+        generation: 1,
+        rule,
+        by,
+        unknown_since: None,
+    };
+    seat.fire(&keyed(&new, "k", "a"), &firing).await;
+    seat.repeat(&keyed(&new, "k", "b")).await;
+    // An earlier leader may leave a job with its own number of shards.
+    seat.repeat(&keyed(&old, "k", "c")).await;
+    seat.fire(&job(&new, "d"), &firing).await;
+    until_ready(&world, [&old, &new], [2, 0, 2]).await;
+    seat.leave().await;
+}

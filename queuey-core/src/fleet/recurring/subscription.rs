@@ -29,13 +29,14 @@ pub trait Seat: Send + Sync {
     fn name(&self) -> &str;
 
     /// Publishes a job to its queue and the record of this run to the schedule queue in one step. If the
-    /// worker crashes, both arrive or neither does.
+    /// worker crashes, both arrive or neither does. A job with a key goes to its shard, if that is one of the
+    /// subscriber's shards.
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told>;
 
     /// Publishes a notice to the schedule queue.
     fn tell<'a>(&'a self, notice: &'a Notice) -> BoxFuture<'a, Told>;
 
-    /// Republishes a job to its queue, and leaves the schedule queue unchanged.
+    /// Republishes a job to its shard or queue, and leaves the schedule queue unchanged.
     fn repeat<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, Told>;
 
     /// Replies to a [request for the list of schedules](Notice::Question).
