@@ -2,13 +2,15 @@
 //! The crate `queuey-ops` builds on it.
 
 use std::{
+    collections::HashMap,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
+use queuey_syntax::queue::shard_name;
 use serde_json::{Map, Value};
 
-use crate::{Backend, BoxFuture, Envelope, Error, QueueConfig, Result};
+use crate::{Backend, BoxFuture, Envelope, Error, QueueConfig, Result, backend::ShardTransport};
 
 pub use crate::error::Difference;
 
@@ -229,6 +231,58 @@ impl Replayed {
     /// Creates a replay of `envelope` from the dead-letter queue `from`.
     pub fn new(envelope: Envelope, from: impl Into<String>) -> Self {
         Replayed { envelope, from: from.into() }
+    }
+}
+
+/// Addresses replayed jobs to the current shards of their queues, for an implementation of
+/// [`Operate::replay`]. Returns one item for each job. `None` means that the job goes to its queue unchanged,
+/// because it has no key or only the workers know the current shards.
+pub async fn address_to_shards(
+    backend: &(impl Operate + ShardTransport),
+    jobs: &[Replayed],
+) -> Vec<Option<Replayed>> {
+    let (mut current, mut addressed) = (HashMap::new(), Vec::with_capacity(jobs.len()));
+    for job in jobs {
+        let (queue, own) = (job.envelope.queue.as_str(), job.envelope.shard_count());
+        if let Some(own) = own
+            && !current.contains_key(&(queue, own))
+        {
+            let count = current_shard_count(backend, queue, own).await;
+            current.insert((queue, own), count);
+        }
+        addressed.push(own.and_then(|own| current[&(queue, own)]).map(|count| {
+            let mut job = job.clone();
+            job.envelope.set_order_key(job.envelope.order_key_or_id(), count);
+            job
+        }));
+    }
+    addressed
+}
+
+/// Returns the number of shards that the workers of `queue` use, or `None` if it is uncertain. `own` is the
+/// number in the job's envelope.
+async fn current_shard_count(
+    backend: &(impl Operate + ShardTransport),
+    queue: &str,
+    own: u16,
+) -> Option<u16> {
+    let mut counts = backend.shard_counts(queue).await.ok()?;
+    if !counts.contains(&own) {
+        counts.insert(0, own);
+    }
+    let mut existing = Vec::new();
+    for count in &counts {
+        match backend.level(&shard_name(queue, *count, 0)).await {
+            Ok(level) => existing.push((*count, level.consumers)),
+            Err(Error::NoQueue(_)) => {}
+            Err(_) => return (counts == [own]).then_some(own),
+        }
+    }
+    match existing[..] {
+        [.., (newest, 1..)] => Some(newest),
+        // Workers that consume only the queue itself may have no shards any more.
+        [(only, 0)] => (!backend.level(queue).await.is_ok_and(|level| level.consumers > 0)).then_some(only),
+        _ => None,
     }
 }
 

@@ -17,6 +17,8 @@ macro_rules! suite {
             backend::shards {
                 a_due_job_enters_only_the_shards_of_the_last_declare,
                 a_scheduled_run_with_a_key_goes_straight_to_its_shard,
+                a_replay_never_enters_former_shards,
+                a_replay_goes_to_a_queue_whose_workers_have_no_shards,
             }
             backend::delays {
                 a_delayed_job_is_never_early_and_joins_the_back,

@@ -32,6 +32,11 @@ impl Envelope {
         Some(shard_name(&self.queue, shards.get(), shard_index(&key, shards)))
     }
 
+    /// Returns the number of shards that the job was enqueued for, or `None` if the job has no key.
+    pub(crate) fn shard_count(&self) -> Option<u16> {
+        Some(self.read_order_key()?.shards.get())
+    }
+
     /// Stores the key of `job`, if it has one. Fails if the job's queue has no shards.
     pub(crate) fn set_order_key_of<J: Job>(&mut self, job: &J) -> Result<()> {
         let Some(key) = J::order_key(job) else { return Ok(()) };

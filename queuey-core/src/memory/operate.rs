@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     BoxFuture, Envelope, Error, QueueConfig, Result,
-    operate::{Death, Inspected, Level, Message, Operate, Read, Reading, Replayed},
+    operate::{Death, Inspected, Level, Message, Operate, Read, Reading, Replayed, address_to_shards},
     queue::{QueueSuffixes, validate_queues},
 };
 
@@ -96,6 +96,14 @@ impl Shared {
         }
     }
 
+    /// Appends a job to its queue itself, even if the job has a key.
+    fn publish_to_queue(&self, job: &Envelope) -> Result<()> {
+        self.ensure_open()?;
+        job.check()?;
+        let missing = |_| Error::Unroutable { job_id: job.job_id, queue: job.queue.clone() };
+        self.get_queue(&job.queue).map_err(missing)?.publish(job.clone(), Duration::ZERO)
+    }
+
     /// Appends a raw message to the job queue or dead-letter queue `name`.
     fn put(&self, name: &str, message: &Message) -> Result<()> {
         check_size(message.body.len())?;
@@ -137,7 +145,13 @@ impl Operate for MemoryBackend {
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {
-        Box::pin(async move { jobs.iter().map(|job| self.0.replay(&job.envelope)).collect() })
+        Box::pin(async move {
+            let replay = |(job, for_shard): (&Replayed, Option<Replayed>)| match for_shard {
+                Some(job) => self.0.publish(&job.envelope, None),
+                None => self.0.publish_to_queue(&job.envelope),
+            };
+            jobs.iter().zip(address_to_shards(self, jobs).await).map(replay).collect()
+        })
     }
 
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>> {

@@ -55,14 +55,6 @@ impl Shared {
             Err(_) => Err(Error::Unroutable { job_id: envelope.job_id, queue: name }),
         }
     }
-
-    /// Publishes a replayed job. A job whose shard is missing goes to its queue.
-    pub(super) fn replay(&self, envelope: &Envelope) -> Result<()> {
-        self.publish(envelope, None).or_else(|error| match (&error, self.get_queue(&envelope.queue)) {
-            (Error::Unroutable { .. }, Ok(queue)) => queue.publish(envelope.clone(), Default::default()),
-            _ => Err(error),
-        })
-    }
 }
 
 impl ShardTransport for MemoryBackend {

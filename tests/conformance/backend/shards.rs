@@ -68,3 +68,40 @@ pub(crate) async fn a_scheduled_run_with_a_key_goes_straight_to_its_shard(world:
     until_ready(&world, [&old, &new], [2, 0, 2]).await;
     seat.leave().await;
 }
+
+async fn replay(world: &World, config: &QueueConfig, labels: &[&str]) {
+    let jobs: Vec<_> = labels
+        .iter()
+        .map(|label| queuey::operate::Replayed::new(keyed(config, "k", label), "dead"))
+        .collect();
+    assert!(world.operable.replay(&jobs).await.iter().all(Result::is_ok));
+}
+
+pub(crate) async fn a_replay_never_enters_former_shards(world: World) {
+    let old = ordered("replayed", 1);
+    let new = old.clone().shards(2);
+    declared(&world, &old).await;
+    replay(&world, &old, &["a"]).await;
+    declared(&world, &new).await;
+    replay(&world, &old, &["b"]).await;
+    until_ready(&world, [&old, &new], [1, 1, 0]).await;
+    let mut consumer = world.backend.shard_transport().unwrap().subscribe_shards(&new).await.unwrap();
+    replay(&world, &old, &["c", "d", "e"]).await;
+    until_ready(&world, [&old, &old], [1, 1, 1]).await;
+    for expected in ["c", "d", "e"] {
+        let delivery = std::future::poll_fn(|cx| consumer.poll_message(cx)).await.unwrap().1.unwrap();
+        assert_eq!(label(&*delivery), expected);
+        assert_eq!(delivery.envelope().shard(), keyed(&new, "k", "").shard());
+        delivery.ack().await.unwrap();
+    }
+}
+
+pub(crate) async fn a_replay_goes_to_a_queue_whose_workers_have_no_shards(world: World) {
+    let old = ordered("unordered", 1);
+    let mut plain = old.clone();
+    plain.shards = None;
+    declared(&world, &old).await;
+    let mut stream = consumer(&world, &plain).await;
+    replay(&world, &old, &["a"]).await;
+    assert_eq!(drain(&mut stream, 1).await, ["a"]);
+}

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use lapin::options::QueuePurgeOptions;
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
-    operate::{Inspected, Level, Message, Operate, Reading, Replayed},
+    operate::{Inspected, Level, Message, Operate, Reading, Replayed, address_to_shards},
 };
 
 mod republish;
@@ -44,11 +44,15 @@ impl Operate for RabbitMqBackend {
         let encode =
             |job: &Replayed| message::replayed(job, context.topology.is_durable(&job.envelope.queue));
         Box::pin(async move {
-            let to_shard = |job: &Replayed| encode(job)?.routed_to_shard(&job.envelope);
-            let mut results = services.publisher.publish_many(jobs, to_shard).await;
-            for (job, result) in jobs.iter().zip(&mut results) {
-                // The queue has other shards or none by now. Its workers know where the job belongs.
-                if matches!(result, Err(Error::Unroutable { .. })) && job.envelope.shard().is_some() {
+            let jobs: Vec<_> = address_to_shards(self, jobs).await.into_iter().zip(jobs).collect();
+            let route = |(for_shard, job): &(Option<Replayed>, &Replayed)| match for_shard {
+                Some(job) => encode(job)?.routed_to_shard(&job.envelope),
+                None => encode(job),
+            };
+            let mut results = services.publisher.publish_many(&jobs, route).await;
+            for ((for_shard, job), result) in jobs.iter().zip(&mut results) {
+                // The shard was deleted. The queue's workers know where the job belongs.
+                if matches!(result, Err(Error::Unroutable { .. })) && for_shard.is_some() {
                     *result = async { services.publisher.publish(encode(job)?).await }.await;
                 }
             }
