@@ -42,6 +42,7 @@ macro_rules! suite {
                 successors_stay_on_the_queue_they_were_consumed_from,
                 unknown_fields_and_every_digit_survive_all_hops,
                 a_quorum_queue_counts_its_deliveries,
+                a_delivery_past_the_ack_timeout_is_lost_and_redelivered_uncounted,
                 expired_jobs_are_dropped_or_kept,
             }
             backend::errors {

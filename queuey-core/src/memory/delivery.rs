@@ -17,6 +17,7 @@ use parking_lot::RwLock;
 use tokio::time::{Sleep, sleep_until};
 
 use super::{
+    ack_timer::AckTimer,
     body::Body,
     delay::deferral_delay,
     history::{AckHistory, AckKind},
@@ -43,6 +44,8 @@ pub(super) struct Consumer {
     /// Fires when the backend is closed.
     closed: Arc<Signal>,
     prefetch: usize,
+    /// Time after which an unsettled delivery is requeued. `None` for a shard, whose worker applies the limit.
+    ack_timeout: Option<Duration>,
     unsettled: AtomicUsize,
     waker: Arc<AtomicWaker>,
 }
@@ -58,7 +61,9 @@ impl Consumer {
         let (unsettled, waker) = (AtomicUsize::new(0), Arc::<AtomicWaker>::default());
         queue.add_consumer(waker.clone());
         let (history, closed, prefetch) = (history.clone(), closed.clone(), prefetch.into());
+        let has_timeout = queue.config().kind == QueueKind::Quorum && !queue.is_shard;
         let consumer = Consumer {
+            ack_timeout: successor_queue.config().ack_timeout.filter(|_| has_timeout),
             queue,
             successor_queue,
             all_queues: all_queues.clone(),
@@ -81,7 +86,8 @@ impl Consumer {
         match body {
             Body::Job(envelope) => {
                 self.unsettled.fetch_add(1, SeqCst);
-                Ok(Box::new(MemoryDelivery { consumer: self.clone(), envelope: Some(envelope), meta }))
+                let timer = self.ack_timeout.and_then(|timeout| self.start_timer(timeout, &envelope, meta));
+                Ok(Box::new(MemoryDelivery { consumer: self.clone(), envelope: Some(envelope), meta, timer }))
             }
             Body::Malformed(malformed) => {
                 self.queue.unsettled.fetch_sub(1, SeqCst);
@@ -93,6 +99,20 @@ impl Consumer {
                 Err(Error::Malformed { queue, reason, body: error::Body(reported) })
             }
         }
+    }
+
+    /// Starts the timer that requeues a delivery. As on RabbitMQ 4.3, this redelivery isn't counted.
+    fn start_timer(
+        self: &Arc<Self>,
+        timeout: Duration,
+        job: &Envelope,
+        meta: MessageMeta,
+    ) -> Option<AckTimer> {
+        let (consumer, message) = (self.clone(), Message { body: Body::Job(Box::new(job.clone())), meta });
+        AckTimer::start(timeout, move || {
+            consumer.queue.requeue(message, true);
+            consumer.release_prefetch();
+        })
     }
 
     /// Publishes the next job of a chain to its own queue.
@@ -154,9 +174,19 @@ struct MemoryDelivery {
     /// `None` once the delivery is settled.
     envelope: Option<Box<Envelope>>,
     meta: MessageMeta,
+    /// `None` if the queue has no acknowledgement timeout.
+    timer: Option<AckTimer>,
 }
 
 impl MemoryDelivery {
+    /// Calls `settle` unless the acknowledgement timeout has requeued the message, and then returns `None`.
+    fn unless_timed_out(&mut self, settle: impl FnOnce(&mut Self) -> Result<()>) -> Option<Result<()>> {
+        let Some(timer) = self.timer.take() else { return Some(settle(self)) };
+        let settled = timer.settle(|| settle(self));
+        self.timer = Some(timer);
+        settled
+    }
+
     fn settle_now(&mut self, settlement: Settlement) -> Result<()> {
         if self.consumer.closed.is_cancelled() {
             return Err(Error::ShutDown);
@@ -226,7 +256,11 @@ impl Delivery for MemoryDelivery {
 
     fn settle(mut self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
         Box::pin(async move {
-            match self.settle_now(settlement) {
+            let Some(settled) = self.unless_timed_out(|delivery| delivery.settle_now(settlement)) else {
+                let error = Error::backend("the delivery has exceeded the `ack_timeout` of its queue");
+                return Err(SettleError { error, delivery: None });
+            };
+            match settled {
                 Ok(()) => Ok(()),
                 // No settlement can succeed on a closed backend, so the delivery is lost.
                 Err(error @ Error::ShutDown) => Err(SettleError { error, delivery: None }),
@@ -249,15 +283,29 @@ impl Delivery for MemoryDelivery {
 
     fn is_lost(&self) -> bool {
         self.consumer.closed.is_cancelled()
+            || self.timer.as_ref().is_some_and(|it| it.expired().is_cancelled())
     }
 
     fn lost(&self) -> BoxFuture<'static, ()> {
-        Box::pin(self.consumer.closed.cancelled())
+        let closed = self.consumer.closed.cancelled();
+        let Some(expired) = self.timer.as_ref().map(|timer| timer.expired().cancelled()) else {
+            return Box::pin(closed);
+        };
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                () = closed => {}
+                () = expired => {}
+            }
+        })
     }
 }
 
 impl Drop for MemoryDelivery {
     fn drop(&mut self) {
-        self.requeue_unsettled(false);
+        self.unless_timed_out(|delivery| {
+            delivery.requeue_unsettled(false);
+            Ok(())
+        });
     }
 }

@@ -25,6 +25,7 @@ use crate::{
 };
 
 mod delay;
+mod ack_timer;
 mod single_active;
 mod control;
 mod cancel;

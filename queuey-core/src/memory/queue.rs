@@ -34,7 +34,7 @@ pub(super) struct MemoryQueue {
     /// Number that is unique in this process.
     pub(super) id: usize,
     config: QueueConfig,
-    is_shard: bool,
+    pub(super) is_shard: bool,
     /// Number of unsettled deliveries over all consumers.
     pub(super) unsettled: AtomicUsize,
     /// The schedule queue, which stores the last run of each schedule.

@@ -231,3 +231,28 @@ pub(crate) async fn expired_jobs_are_dropped_or_kept(world: World) {
     assert_eq!(world.operator.dead(&dropping.name).await.len(), usize::from(world.in_place));
     assert_eq!(world.operator.dead(&keeping.name).await.len(), 1);
 }
+
+pub(crate) async fn a_delivery_past_the_ack_timeout_is_lost_and_redelivered_uncounted(world: World) {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    // Before 4.3, RabbitMQ checks the timeout once a minute, and counts the redelivery.
+    let is_older = std::env::var("QUEUEY_BROKER_VERSION").as_deref() != Ok("4.3");
+    if is_older && !world.slack.is_zero() {
+        return;
+    }
+    let config = queue("late").kind(queuey::QueueKind::Quorum).ack_timeout(TIMEOUT).prefetch(1);
+    declared(&world, &config).await;
+    let (mut stream, began) = (consumer(&world, &config).await, tokio::time::Instant::now());
+    publish(&world, &job(&config, "a")).await;
+    let late = next(&mut stream).await;
+    let again = next(&mut stream).await;
+    assert!(began.elapsed() >= TIMEOUT);
+    assert_eq!((label(&*again), again.redelivered(), again.delivery_count()), ("a".into(), true, Some(0)));
+    settle(again, Settlement::Ack).await;
+    late.lost().await;
+    assert!(late.is_lost());
+    let retry = Settlement::Retry { next: late.envelope().clone(), delay: Duration::ZERO };
+    assert!(late.settle(retry).await.unwrap_err().delivery.is_none());
+    // Neither the late retry nor the timeout of the acknowledged delivery brings the job back.
+    let wait = if world.slack.is_zero() { 2 * TIMEOUT } else { TIMEOUT / 4 };
+    assert!(tokio::time::timeout(wait, stream.next()).await.is_err());
+}
