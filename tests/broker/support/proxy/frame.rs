@@ -88,6 +88,12 @@ const END: u8 = 0xCE;
 /// Maximum payload size in bytes, far above any negotiated limit. A larger size means another protocol.
 const LONGEST: usize = 16 << 20;
 
+/// Returns the frame `connection.blocked` or `connection.unblocked`.
+pub(super) fn blocked_notice(is_blocked: bool) -> Vec<u8> {
+    let method: &[u8] = if is_blocked { b"\0\x0a\0\x3c\x0dlow on memory" } else { b"\0\x0a\0\x3d" };
+    [&[1, 0, 0, 0, 0, 0, method.len() as u8], method, &[END]].concat()
+}
+
 /// Parses the first frame in `bytes`.
 pub(super) fn head(bytes: &[u8]) -> Head {
     if bytes.first() == Some(&b'A') {

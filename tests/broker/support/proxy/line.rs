@@ -10,7 +10,7 @@ use std::{
 };
 
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::AsyncWriteExt,
     net::{
         TcpStream,
         tcp::{ReadHalf, WriteHalf},
@@ -20,7 +20,8 @@ use tokio::{
 
 use super::{
     Shared,
-    frame::{Direction, Head, head},
+    frame::{Direction, Head, blocked_notice, head},
+    inflow::Inflow,
     record::Fault,
 };
 
@@ -29,6 +30,9 @@ pub(super) struct Line {
     shared: Arc<Shared>,
     number: usize,
     cuts: watch::Receiver<()>,
+    broker_cuts: watch::Receiver<()>,
+    /// True while a publish waits for the end of an imitated alarm.
+    blocked: watch::Sender<bool>,
     /// Set after the last frame before a cut. Stops forwarding in both directions.
     sealed: AtomicBool,
 }
@@ -37,22 +41,26 @@ impl Line {
     pub(super) fn new(shared: Arc<Shared>, number: usize) -> Self {
         shared.open.fetch_add(1, Ordering::SeqCst);
         // Subscribe now, to catch a cut that happens before the task first runs.
-        let cuts = shared.cuts.subscribe();
-        Line { shared, number, cuts, sealed: AtomicBool::new(false) }
+        let (cuts, broker_cuts) = (shared.cuts.subscribe(), shared.broker_cuts.subscribe());
+        let (blocked, sealed) = Default::default();
+        Line { shared, number, cuts, broker_cuts, blocked, sealed }
     }
 
     /// Forwards between the client and the broker until both close, an I/O error occurs or the proxy cuts.
-    pub(super) async fn run(self, client: TcpStream) {
-        let mut cuts = self.cuts.clone();
+    pub(super) async fn run(self, mut client: TcpStream) {
+        let (mut cuts, mut broker_cuts) = (self.cuts.clone(), self.broker_cuts.clone());
         tokio::select! {
+            biased;
+            _ = cuts.changed() => return,
+            _ = broker_cuts.changed() => {}
             // Ignore I/O errors: both peers see the reset.
-            _ = self.join(client) => {}
-            _ = cuts.changed() => {}
+            _ = self.join(&mut client) => return,
         }
+        let _ = cuts.changed().await;
     }
 
-    async fn join(&self, mut client: TcpStream) -> io::Result<()> {
-        prepare(&client)?;
+    async fn join(&self, client: &mut TcpStream) -> io::Result<()> {
+        prepare(client)?;
         let mut broker = TcpStream::connect(&self.shared.broker).await?;
         prepare(&broker)?;
         let (from_client, to_client) = client.split();
@@ -64,12 +72,21 @@ impl Line {
         Ok(())
     }
 
-    async fn pass(&self, direction: Direction, mut from: ReadHalf<'_>, to: WriteHalf<'_>) -> io::Result<()> {
+    async fn pass(&self, direction: Direction, from: ReadHalf<'_>, to: WriteHalf<'_>) -> io::Result<()> {
         let mut stalled = self.shared.stalled.subscribe();
         let mut way = Way { line: self, direction, to, bytes: Vec::new(), foreign: false };
+        let mut from = Inflow::new(from, self.shared.latencies[direction as usize].subscribe());
+        let mut blocked = self.blocked.subscribe();
         loop {
-            way.bytes.reserve(64 << 10);
-            let read = from.read_buf(&mut way.bytes).await?;
+            let read = tokio::select! {
+                read = from.read(&mut way.bytes) => read?,
+                _ = blocked.changed(), if direction == Direction::ToClient => {
+                    let _ = stalled.wait_for(|stalled| !stalled).await;
+                    let notice = blocked_notice(*blocked.borrow_and_update());
+                    way.to.write_all(&notice).await?;
+                    continue;
+                }
+            };
             // During a stall, data waits here and the kernel's buffers fill up, as in a network outage.
             let _ = stalled.wait_for(|stalled| !stalled).await;
             if read == 0 {
@@ -80,6 +97,12 @@ impl Line {
             }
             way.pass_frames().await?;
         }
+    }
+
+    async fn block_until_alarm_ends(&self) {
+        self.blocked.send_replace(true);
+        let _ = self.shared.alarm.subscribe().wait_for(|is_on| !is_on).await;
+        self.blocked.send_replace(false);
     }
 
     /// Stops forwarding and gives the receiver time to handle the last frame. A reset makes a client discard
@@ -129,6 +152,11 @@ impl Way<'_> {
                     {
                         self.write(whole).await?;
                         self.strike(fault, length).await?;
+                        whole = 0;
+                    }
+                    if name == "basic.publish" && *self.line.shared.alarm.borrow() {
+                        self.write(whole).await?;
+                        self.line.block_until_alarm_ends().await;
                         whole = 0;
                     }
                     whole += length;

@@ -2,6 +2,7 @@
 
 mod frame;
 mod record;
+mod inflow;
 mod line;
 
 use std::{
@@ -10,6 +11,7 @@ use std::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
@@ -38,7 +40,13 @@ struct Shared {
     broker: String,
     record: Record,
     cuts: watch::Sender<()>,
+    /// Resets that only the broker sees.
+    broker_cuts: watch::Sender<()>,
     stalled: watch::Sender<bool>,
+    /// True during an imitated alarm.
+    alarm: watch::Sender<bool>,
+    /// Latency of each [`Direction`].
+    latencies: [watch::Sender<Duration>; 2],
     /// True while new connections are closed right after they are accepted.
     closing: AtomicBool,
     taken: AtomicUsize,
@@ -53,7 +61,10 @@ impl Proxy {
             broker: address,
             record: Record::default(),
             cuts: watch::Sender::default(),
+            broker_cuts: watch::Sender::default(),
             stalled: watch::Sender::default(),
+            alarm: watch::Sender::default(),
+            latencies: Default::default(),
             closing: AtomicBool::new(false),
             taken: AtomicUsize::new(0),
             open: AtomicUsize::new(0),
@@ -82,6 +93,23 @@ impl Proxy {
     /// Resets all open connections on both sides. Later connections are unaffected.
     pub fn cut(&self) {
         self.shared.cuts.send_replace(());
+    }
+
+    /// Resets all open connections on the broker's side only. Their clients hear nothing until the next
+    /// [`cut`](Self::cut). Later connections are unaffected.
+    pub fn cut_at_broker(&self) {
+        self.shared.broker_cuts.send_replace(());
+    }
+
+    /// Delays all later traffic in one direction, on all connections. The throughput stays the same.
+    pub fn set_latency(&self, direction: Direction, latency: Duration) {
+        self.shared.latencies[direction as usize].send_replace(latency);
+    }
+
+    /// Begins or ends the imitation of a broker's alarm. During the alarm, an AMQP 0-9-1 connection that
+    /// publishes receives `connection.blocked`, and the proxy stops reading from it.
+    pub fn set_alarm(&self, on: bool) {
+        self.shared.alarm.send_replace(on);
     }
 
     /// Stops forwarding in both directions but keeps the connections open, like a network outage. New
