@@ -25,6 +25,20 @@ pub(crate) struct History {
     pub(crate) jobs: Vec<JobPlan>,
     /// Events with their times, in the order in which they happened.
     pub(crate) events: Vec<(u64, Event)>,
+    pub(crate) tolerance: Tolerance,
+}
+
+/// Effects of real time on a history. All values are zero on the paused clock.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub(crate) struct Tolerance {
+    /// Precision of the clocks.
+    pub(crate) clock_ms: u64,
+    /// Longest measured time for which the workers' thread may have stood still.
+    pub(crate) pause_ms: u64,
+    /// Time that a message or a fault may need, beyond the round trip, to take effect.
+    pub(crate) lag_ms: u64,
+    /// Number of delayed jobs that were published again, because the broker was slow to confirm them.
+    pub(crate) republishes: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -3,7 +3,7 @@
 use std::{env, fmt::Write, ops::Range};
 
 use crate::{
-    checker::Violation,
+    checker::{Rule, Violation},
     history::{Event, History},
     scenario::Scenario,
 };
@@ -28,8 +28,11 @@ pub(crate) fn describe(scenario: &Scenario, history: &History, violation: &Viola
     let Scenario { queue, release, workers, steps, .. } = scenario;
     let mut text = format!("{}\n{queue:?}\n{release:?}\nround trips {workers:?}\n", violation.text);
     steps.iter().for_each(|(ms, step)| writeln!(text, "  after {ms} ms: {step:?}").unwrap());
+    let shows_health = matches!(violation.rule, Rule::SilentStall | Rule::Recovery);
     let is_shown = |(at, event): &&(u64, Event)| {
-        *at <= violation.at && event.concerns(|job| violation.jobs.contains(&job))
+        *at <= violation.at
+            && (shows_health || !matches!(event, Event::Health { .. }))
+            && event.concerns(|job| violation.jobs.contains(&job))
     };
     let events: Vec<_> = history.events.iter().filter(is_shown).collect();
     for (at, event) in &events[events.len().saturating_sub(TIMELINE_EVENTS)..] {

@@ -29,6 +29,15 @@ impl Cluster {
     ///
     /// Panics if the start fails, or instead of skipping if `QUEUEY_NODE_REQUIRED` is set.
     pub async fn start() -> Option<Self> {
+        Self::launch(true).await
+    }
+
+    /// Starts a cluster like [`start`](Self::start), but keeps the broker's default timeouts.
+    pub async fn start_with_defaults() -> Option<Self> {
+        Self::launch(false).await
+    }
+
+    async fn launch(has_short_timeouts: bool) -> Option<Self> {
         let version = installed_version().await?;
         let (name, folder) = new_place();
         // Create the `Node`s first, so that their `Drop` cleans up after a failed start.
@@ -40,8 +49,10 @@ impl Cluster {
         let mut members: Vec<_> = (1..=MEMBERS).map(member).collect();
         let folder = folder.to_str().expect("a folder's name is text");
         let mut start = script(&["cluster", &MEMBERS.to_string(), &version, &name, folder]);
-        start.env("ADVANCED_CONF", PATIENCE);
-        if version != "4.3" {
+        if has_short_timeouts {
+            start.env("ADVANCED_CONF", PATIENCE);
+        }
+        if has_short_timeouts && version != "4.3" {
             start.env("EXTRA_CONF", TICK);
         }
         let urls = started(start).await;

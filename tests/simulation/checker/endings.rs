@@ -2,10 +2,10 @@
 
 use super::{
     Report, Rule,
-    timeline::{JobLine, NEVER, Timeline},
+    timeline::{JobLine, Moment, NEVER, Timeline},
 };
 use crate::{
-    history::{Ending, Event},
+    history::{Ending, Event, WorkerId},
     scenario::Shape,
 };
 
@@ -86,11 +86,18 @@ fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) 
         && (matches!(job.plan.shape, Shape::Delayed { .. }) || job.plan.after.is_some());
     let faults = timeline.workers.iter().flat_map(|worker| &worker.faults);
     let faults_during_move = faults.filter(|(time, _)| is_moved && job.due <= Some(time.end)).count();
+    // A pause, a rate or a redelivery republishes a job without a run, and a fault may come before the ack.
+    let is_copied = |&&(at, worker, _): &&(Moment, WorkerId, &str)| {
+        !timeline.scenario.is_ordered()
+            && timeline.workers[worker].faults.iter().any(|(time, _)| time.contains(&at.ms))
+            && !job.runs.iter().any(|run| run.worker == worker && timeline.is_result_lost(job, run))
+    };
+    let copies = job.settlements.iter().filter(is_copied).count() + timeline.tolerance.republishes;
     for (index, run) in job.runs.iter().enumerate() {
         let twins: Vec<_> = job.runs[..=index].iter().filter(|other| other.turn == run.turn).collect();
         // A run whose result is lost can repeat all later turns too.
         let causes = job.runs[..=index].iter().filter(|other| timeline.is_result_lost(job, other)).count();
-        if twins.len() > causes + 1 + faults_during_move {
+        if twins.len() > causes + 1 + faults_during_move + copies {
             let text =
                 format!("job {} runs again on worker {} without a cause: {:?}", job.id, run.worker, run.turn);
             report(Rule::Duplicate, run.start.ms, &[job.id], text);
@@ -103,7 +110,7 @@ fn check_schedule(timeline: &Timeline<'_>, report: Report<'_>) {
     for (at, event) in timeline.events {
         let Event::Scheduled { period, .. } = *event else { continue };
         // The wall clock differs from the clock of the history by less than a millisecond.
-        if at + 1 < period * period_ms {
+        if at + 1 + timeline.tolerance.clock_ms < period * period_ms {
             report(Rule::Early, *at, &[], format!("scheduled run {period} starts early"));
         }
         if seen.contains(&period) && timeline.workers.iter().all(|worker| worker.faults.is_empty()) {

@@ -25,11 +25,12 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     }
     let mut starts = Vec::from_iter(timeline.runs().map(|(_, run)| run.start.ms).chain([0, timeline.end]));
     starts.sort_unstable();
+    let max_silence_ms = MAX_SILENCE_MS + timeline.tolerance.lag_ms;
     for gap in starts.windows(2).filter(|gap| gap[1] - gap[0] > MAX_SILENCE_MS) {
         let mut silent_since = gap[0];
         for now in (gap[0]..gap[1]).step_by(STEP_MS as usize) {
             match timeline.jobs.iter().find(|job| could_start(timeline, job, now)) {
-                Some(job) if !is_explained(timeline, now) && now - silent_since >= MAX_SILENCE_MS => {
+                Some(job) if !is_explained(timeline, now) && now - silent_since >= max_silence_ms => {
                     let text = format!(
                         "job {} could run since {silent_since} ms, and health names no reason",
                         job.id

@@ -15,7 +15,9 @@ const JOIN_MS: u64 = 1_000;
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     for (job, run) in timeline.runs() {
         let (at, id) = (run.start.ms, job.id);
-        if earliest_start(timeline, job, run).is_none_or(|earliest| at < earliest) {
+        if earliest_start(timeline, job, run)
+            .is_none_or(|earliest| at + timeline.tolerance.clock_ms < earliest)
+        {
             report(Rule::Early, at, &[id], format!("job {id} starts early: {:?}", run.turn));
         }
         if run.start > job.cancelled
@@ -59,12 +61,16 @@ fn earliest_start(timeline: &Timeline<'_>, job: &JobLine, run: &Run) -> Option<u
 
 fn check_rates(timeline: &Timeline<'_>, report: Report<'_>) {
     let queue = &timeline.scenario.queue;
+    // A pause between the product's decision and the handler moves a start towards the next starts.
+    let second_ms = 1_000u64.saturating_sub(timeline.tolerance.pause_ms);
     let mut check = |what: String, limit: usize, selects: &dyn Fn(&JobLine, &Run) -> bool| {
         let mut starts = Vec::from_iter(
             timeline.runs().filter(|(job, run)| selects(job, run)).map(|(job, run)| (run.start.ms, job.id)),
         );
         starts.sort_unstable();
-        if let Some(window) = starts.windows(limit + 1).find(|window| window[limit].0 - window[0].0 < 1_000) {
+        if let Some(window) =
+            starts.windows(limit + 1).find(|window| window[limit].0 - window[0].0 < second_ms)
+        {
             let text = format!("{what} starts more than {limit} jobs in a second");
             report(Rule::Rate, window[limit].0, &Vec::from_iter(window.iter().map(|(_, job)| *job)), text);
         }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::{
-    history::{Ending, Event, History, JobId, JobPlan, Turn, WorkerId},
+    history::{Ending, Event, History, JobId, JobPlan, Tolerance, Turn, WorkerId},
     scenario::{Fault, Release, Scenario, Shape},
 };
 
@@ -24,6 +24,7 @@ pub(super) struct Timeline<'a> {
     pub(super) alarms: Vec<Range<u64>>,
     /// Time of [`Event::Finished`].
     pub(super) end: u64,
+    pub(super) tolerance: Tolerance,
 }
 
 pub(super) struct JobLine {
@@ -80,7 +81,8 @@ impl<'a> Timeline<'a> {
             is_replayed: false,
         });
         let (events, workers, alarms) = (&history.events[..], Vec::new(), Vec::new());
-        let mut timeline = Timeline { scenario, events, jobs: jobs.collect(), workers, alarms, end: 0 };
+        let (jobs, tolerance) = (jobs.collect(), history.tolerance);
+        let mut timeline = Timeline { scenario, events, jobs, workers, alarms, end: 0, tolerance };
         for (position, (ms, event)) in events.iter().enumerate() {
             timeline.add(Moment { ms: *ms, position }, event);
         }
@@ -120,7 +122,8 @@ impl<'a> Timeline<'a> {
             Event::Fault { worker, fault } => {
                 let worker = &mut self.workers[worker];
                 let ms = if let Fault::HalfOpen { ms } | Fault::Freeze { ms } = fault { ms } else { 0 };
-                worker.faults.push((now.ms..now.ms + ms, fault));
+                let lag_ms = self.tolerance.lag_ms;
+                worker.faults.push((now.ms.saturating_sub(lag_ms)..now.ms + ms + lag_ms, fault));
                 if fault == Fault::Kill {
                     (worker.leaving, worker.left) = (now.ms, now.ms);
                 }
