@@ -1,0 +1,86 @@
+//! Builds `program.rs` against an earlier commit.
+
+use std::{
+    env, fs,
+    io::{Write, stderr},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const MANIFEST: &str = r#"
+[package]
+name = "release-program"
+version.workspace = true
+edition.workspace = true
+
+[dependencies]
+queuey.workspace = true
+serde.workspace = true
+tokio.workspace = true
+tracing-subscriber.workspace = true
+"#;
+
+/// Returns the path of the program. If the clone lacks the commit, reports the test as skipped and returns `None`.
+///
+/// The build shares this checkout's target folder, so it reuses the third-party dependencies.
+pub(crate) fn build_against(commit: &str) -> Option<PathBuf> {
+    let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let (sources, target) = (scratch.join(format!("release-{commit}")), scratch.parent().unwrap());
+    if !sources.exists() {
+        if !git().args(["cat-file", "-e", commit]).output().is_ok_and(|output| output.status.success()) {
+            // The test harness captures `eprintln!`.
+            let _ = writeln!(stderr(), "SKIPPED: releases: this clone lacks the commit {commit}");
+            return None;
+        }
+        unpack(commit, &sources);
+    }
+    let name = format!("program_{commit}");
+    write_if_changed(&sources.join("program/Cargo.toml"), MANIFEST);
+    write_if_changed(&sources.join(format!("program/examples/{name}.rs")), include_str!("program.rs"));
+    // With these options, an example has the same dependencies and features as the tests of `scripts/test`.
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["build", "--workspace", "--all-features", "--profile", "test", "--example", &name]);
+    // Cargo sets these variables for a test. Build scripts that watch them would run again.
+    let is_of_test = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for variable in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_of_test) {
+        cargo.env_remove(variable);
+    }
+    run(cargo.arg("--target-dir").arg(target).current_dir(sources));
+    Some(target.join("debug/examples").join(name))
+}
+
+/// Writes the files of a commit to `sources`, and adds the package of the program to their workspace.
+fn unpack(commit: &str, sources: &Path) {
+    let (partial, archive) = (sources.with_extension("partial"), sources.with_extension("tar"));
+    fs::create_dir_all(partial.join("program/examples")).unwrap();
+    run(git().args(["archive", commit, "--output"]).arg(&archive));
+    run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&partial));
+    fs::remove_file(archive).unwrap();
+    let manifest = fs::read_to_string(partial.join("Cargo.toml")).unwrap();
+    // With equal versions, the crates of both checkouts would overwrite each other in the target folder.
+    let version = manifest.split("\nversion = \"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
+    let manifest = manifest
+        .replace(&format!("\nversion = \"{version}\""), &format!("\nversion = \"{version}-{commit}\""))
+        .replace(&format!("\"={version}\""), &format!("\"={version}-{commit}\""))
+        .replace("\nmembers = [", "\nmembers = [\"program\", ");
+    fs::write(partial.join("Cargo.toml"), manifest).unwrap();
+    fs::rename(partial, sources).unwrap();
+}
+
+/// Keeps the time of an unchanged file, so that cargo doesn't compile it again.
+fn write_if_changed(path: &Path, text: &str) {
+    if fs::read_to_string(path).ok().as_deref() != Some(text) {
+        fs::write(path, text).unwrap();
+    }
+}
+
+fn git() -> Command {
+    let mut git = Command::new("git");
+    git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+    git
+}
+
+fn run(command: &mut Command) {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+}

@@ -1,0 +1,188 @@
+//! Processes of an earlier release and of this checkout share a queue. These tests run only if `is_long()`.
+
+#![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
+
+mod program;
+mod earlier;
+mod ledger;
+
+use std::{
+    cell::{Cell, RefCell},
+    env,
+    fs::{self, File},
+    io::Write,
+    mem,
+    panic::{AssertUnwindSafe, resume_unwind},
+    path::PathBuf,
+    process::{Child, Command, Stdio},
+    sync::LazyLock,
+};
+
+use futures_util::FutureExt;
+use queuey_broker_tests::{Admin, is_long, shared_broker, unique, until};
+
+use crate::ledger::Ledger;
+
+/// The program of the earlier release. `None` if the clone lacks its commit.
+static OLD_PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(|| earlier::build_against("c9ca557"));
+
+const WORKERS: usize = 3;
+
+/// Number of jobs that succeed between two changes of the workers.
+const JOBS_PER_STEP: usize = 60;
+
+#[derive(Debug, Clone, Copy)]
+enum Release {
+    Old,
+    New,
+}
+
+/// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
+#[test]
+fn new_program() {
+    if env::var_os(program::PROCESS).is_some() {
+        program::main();
+    }
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_keep_the_order_and_repeat_nothing() {
+    with_fleet("orderly", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
+    with_fleet("kills", async |fleet| deploy_and_roll_back(fleet, true).await).await;
+}
+
+async fn deploy_and_roll_back(fleet: &Fleet, kills: bool) {
+    let mut producer = fleet.spawn(Release::Old, Some(0));
+    let mut workers = [(); WORKERS].map(|()| fleet.spawn(Release::Old, None));
+    for release in [Release::New, Release::Old] {
+        fleet.wait_for_progress().await;
+        fleet.stop(producer).await;
+        producer = fleet.spawn(release, Some(fleet.read(|ledger| ledger.enqueued)));
+        for worker in &mut workers {
+            let replaced = mem::replace(worker, fleet.spawn(release, None));
+            until("a new worker gets a shard", || {
+                fleet.read(|ledger| ledger.has_started_a_job(&worker.name))
+            })
+            .await;
+            if kills {
+                fleet.kill(replaced);
+            } else {
+                fleet.stop(replaced).await;
+            }
+            fleet.wait_for_progress().await;
+        }
+    }
+    fleet.stop(producer).await;
+    until("all jobs succeed", || fleet.read(|ledger| ledger.succeeded.len() == ledger.enqueued)).await;
+    for worker in workers {
+        fleet.stop(worker).await;
+    }
+    fleet.read(|ledger| {
+        assert_eq!(ledger.find_late_repetition(), None);
+        for (from, to) in [("Old", "New"), ("New", "Old")] {
+            let is_wanted = |(one, other): &(&str, &str)| one.starts_with(from) && other.starts_with(to);
+            assert!(ledger.handovers.iter().any(is_wanted), "no waiting job went from {from} to {to}");
+        }
+    });
+}
+
+/// Runs a test on a new queue, and deletes the queue. The ledger and the logs of a failed test are kept.
+async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
+    let Some(url) = is_long().then(shared_broker).flatten() else { return };
+    let Some(old_program) = OLD_PROGRAM.clone() else { return };
+    let queue = unique("releases", name);
+    let folder = env::temp_dir().join(&queue);
+    let ledger = folder.join("ledger");
+    fs::create_dir(&folder).unwrap();
+    File::create(&ledger).unwrap();
+    println!("ledger and logs: {}", folder.display());
+    let fleet = Fleet { queue, folder, ledger, old_program, processes: Cell::new(0) };
+    let result = AssertUnwindSafe(test(&fleet)).catch_unwind().await;
+    let admin = Admin::new(&url);
+    for shard in program::config(&fleet.queue).shard_names() {
+        admin.delete(&format!("{shard}.state")).await;
+        admin.delete(&shard).await;
+    }
+    admin.delete(&queuey::backend::shard_counts_name(&fleet.queue)).await;
+    admin.delete_all(&fleet.queue, &[]).await;
+    admin.delete_levels(&fleet.queue, 0).await;
+    result.unwrap_or_else(|panic| resume_unwind(panic));
+    fs::remove_dir_all(&fleet.folder).unwrap();
+}
+
+/// An ordered queue, and the ledger of its processes.
+struct Fleet {
+    queue: String,
+    folder: PathBuf,
+    ledger: PathBuf,
+    old_program: PathBuf,
+    /// Number of processes so far.
+    processes: Cell<usize>,
+}
+
+/// A running program. Dropping it kills the process.
+struct Process {
+    /// The release and a number.
+    name: String,
+    child: RefCell<Child>,
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.get_mut().kill();
+        let _ = self.child.get_mut().wait();
+    }
+}
+
+impl Fleet {
+    /// Starts a producer if it has a first job, and otherwise a worker.
+    fn spawn(&self, release: Release, first_job: Option<usize>) -> Process {
+        let name = format!("{release:?}-{}", self.processes.replace(self.processes.get() + 1));
+        let mut command = Command::new(match release {
+            Release::Old => self.old_program.clone(),
+            Release::New => env::current_exe().unwrap(),
+        });
+        // The old program ignores its arguments.
+        command.args(["--exact", "new_program", "--nocapture"]);
+        command
+            .env(program::QUEUE, &self.queue)
+            .env(program::LEDGER, &self.ledger)
+            .env(program::PROCESS, &name);
+        command.envs(first_job.map(|job| (program::FIRST_JOB, job.to_string())));
+        command.stderr(File::create(self.folder.join(format!("{name}.log"))).unwrap());
+        Process { name, child: command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap().into() }
+    }
+
+    async fn stop(&self, process: Process) {
+        self.record(&process, "stopping");
+        process.child.borrow_mut().stdin.take();
+        let status = || process.child.borrow_mut().try_wait().unwrap();
+        until("a process exits", || status().is_some()).await;
+        assert!(status().unwrap().success(), "{} fails", process.name);
+    }
+
+    fn kill(&self, process: Process) {
+        self.record(&process, "killed");
+        drop(process);
+    }
+
+    async fn wait_for_progress(&self) {
+        let succeeded = || self.read(|ledger| ledger.succeeded.len());
+        let goal = succeeded() + JOBS_PER_STEP;
+        until("jobs succeed", || succeeded() >= goal).await;
+    }
+
+    fn record(&self, process: &Process, event: &str) {
+        let mut file = File::options().append(true).open(&self.ledger).unwrap();
+        file.write_all(format!("{} 0 {event}\n", process.name).as_bytes()).unwrap();
+    }
+
+    /// Checks the ledger so far, and passes it to `look`.
+    fn read<T>(&self, look: impl FnOnce(&Ledger<'_>) -> T) -> T {
+        look(&Ledger::check(&fs::read_to_string(&self.ledger).unwrap()))
+    }
+}

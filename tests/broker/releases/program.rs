@@ -1,0 +1,118 @@
+//! A worker or a producer of an ordered queue. It runs until its standard input closes, and appends one line per
+//! event to a ledger. It logs to its standard error.
+//!
+//! This file is also compiled against an earlier release, so it uses only the items of that release.
+
+use std::{
+    env,
+    fs::File,
+    io::{self, Write},
+    sync::LazyLock,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use queuey::prelude::*;
+use tokio::{runtime::Builder, task::spawn_blocking, time::sleep};
+
+/// Environment variables: the queue, the path of the ledger, and the name of this process.
+pub(crate) const QUEUE: &str = "QUEUEY_TEST_QUEUE";
+pub(crate) const LEDGER: &str = "QUEUEY_TEST_LEDGER";
+pub(crate) const PROCESS: &str = "QUEUEY_TEST_PROCESS";
+
+/// Environment variable that makes the process a producer, with the number of its first job.
+pub(crate) const FIRST_JOB: &str = "QUEUEY_TEST_FIRST_JOB";
+
+/// Number of keys. The key of a job is its number modulo this.
+pub(crate) const KEYS: u32 = 24;
+
+const RETRY_DELAY: Duration = Duration::from_millis(700);
+const DEFERRAL: Duration = Duration::from_millis(1_000);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Shop {
+    Orders,
+}
+
+impl QueueSet for Shop {
+    fn all() -> &'static [Self] {
+        &[Shop::Orders]
+    }
+
+    fn name(&self) -> &'static str {
+        static NAME: LazyLock<String> = LazyLock::new(|| variable(QUEUE));
+        &NAME
+    }
+
+    fn config(&self) -> QueueConfig {
+        config(self.name())
+    }
+
+    fn from_name(name: &str) -> Option<Self> {
+        (name == Shop::Orders.name()).then_some(Shop::Orders)
+    }
+}
+
+pub(crate) fn config(name: &str) -> QueueConfig {
+    let config = QueueConfig::new(name).kind(QueueKind::Quorum).shards(8).prefetch(16);
+    config.redelivery_limit(20).retry(RetryPolicy::fixed(3, RETRY_DELAY))
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, name = "book", key = key)]
+struct Book {
+    key: u32,
+    number: u32,
+}
+
+fn variable(name: &str) -> String {
+    env::var(name).expect(name)
+}
+
+/// Appends the process, the Unix time in microseconds and an event to the ledger, with one write.
+fn record(event: &str) {
+    static FILE: LazyLock<File> =
+        LazyLock::new(|| File::options().append(true).open(variable(LEDGER)).expect("the ledger exists"));
+    let micros = UNIX_EPOCH.elapsed().expect("the clock is set").as_micros();
+    let line = format!("{} {micros} {event}\n", variable(PROCESS));
+    (&*FILE).write_all(line.as_bytes()).expect("the ledger is written");
+}
+
+async fn book(Book { number, .. }: Book, ctx: JobContext) -> JobResult {
+    let turn = format!("{number} {} {}", ctx.attempt, ctx.deferrals);
+    record(&format!("started {turn}"));
+    sleep(Duration::from_millis(u64::from(number % 7) * 10)).await;
+    // 13 and the number of keys have no common factor, so each key gets each behavior.
+    let (event, delay, result) = match (number % 13, ctx.attempt, ctx.deferrals) {
+        (0, 1 | 2, _) | (5, 1, 1) => ("failed", RETRY_DELAY, Err(JobError::retryable_msg("as planned"))),
+        (5, _, 0) => ("deferred", DEFERRAL, Err(JobError::deferred(DEFERRAL))),
+        _ => ("succeeded", Duration::ZERO, Ok(())),
+    };
+    record(&format!("{event} {turn} {}", delay.as_micros()));
+    result
+}
+
+async fn run() -> queuey::Result<()> {
+    let backend = queuey::connect(&variable("AMQP_URL")).await?;
+    let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
+    let Ok(first) = env::var(FIRST_JOB) else {
+        let worker =
+            Worker::<Shop>::builder(backend).handler(FnHandler::<Book, _>::new(book)).build().await?;
+        return worker.run_until(async { drop(closed.await) }).await.map(drop);
+    };
+    let producer = Producer::<Shop>::new(backend).await?;
+    for number in (first.parse().expect("a number")..).take_while(|_| !closed.is_finished()) {
+        producer.enqueue(&Book { key: number % KEYS, number }).await?;
+        record(&format!("enqueued {number}"));
+        sleep(Duration::from_millis(20)).await;
+    }
+    Ok(())
+}
+
+pub(crate) fn main() {
+    tracing_subscriber::fmt().with_ansi(false).with_writer(io::stderr).init();
+    let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let result = runtime.block_on(run());
+    // After an error, a thread still waits for the standard input.
+    runtime.shutdown_background();
+    result.expect("the program runs to its end");
+}
