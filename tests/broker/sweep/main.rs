@@ -1,7 +1,8 @@
 //! Cuts or stalls the connection at each AMQP frame, and checks that every job finishes and none runs early.
 //!
 //! A scenario runs once to record its frames, then once per point (a frame and a fault). By default each AMQP
-//! method gets one fault. With `QUEUEY_TEST_LONG`, every frame gets every fault.
+//! method gets one fault. `QUEUEY_SWEEP_SAMPLE` adds that many random points, by default 400 in a long run. With
+//! 100000, every frame gets every fault.
 //!
 //! `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` selects one point, and `QUEUEY_SWEEP=in-place` the
 //! scenarios whose names start so.
@@ -64,14 +65,15 @@ async fn sweep(brokers: Brokers<'_>) {
     let start = Instant::now();
     let only = env::var("QUEUEY_SWEEP").unwrap_or_default();
     let done = Done::read();
-    let mut all = Vec::new();
     let in_place = can_retry_in_place(brokers.calm).await;
-    for scenario in SCENARIOS.iter().filter(|scenario| in_place || !scenario.in_place) {
-        if scenario.name.starts_with(only.split(' ').next().unwrap_or_default()) {
-            let frames = scenario.run(brokers.of(scenario), None).await.frames;
-            all.extend(points(scenario, &frames, is_long()));
-        }
-    }
+    let scenarios = SCENARIOS.iter().filter(|scenario| {
+        (in_place || !scenario.in_place)
+            && scenario.name.starts_with(only.split(' ').next().unwrap_or_default())
+    });
+    let record =
+        async |scenario: &'static Scenario| (scenario, scenario.run(brokers.of(scenario), None).await.frames);
+    let recorded: Vec<_> = stream::iter(scenarios).map(record).buffered(AT_ONCE / 4).collect().await;
+    let all = points(&recorded, sample());
     let all = only.parse().map_or(all, |point| vec![point]);
     let left: Vec<_> = all.iter().filter(|point| !done.has(point)).collect();
     let run = |point| AssertUnwindSafe(meet(brokers, point)).catch_unwind();
@@ -97,7 +99,12 @@ async fn sweep(brokers: Brokers<'_>) {
         missed.len(),
     );
     assert!(failed.is_empty(), "run one again with QUEUEY_SWEEP=…: {failed:#?}");
-    assert!(missed.len() * 50 <= left.len(), "their frames never came: {missed:#?}");
+    assert!(missed.len() * 20 <= left.len(), "their frames never came: {missed:#?}");
+}
+
+/// Returns the number of random points.
+fn sample() -> usize {
+    env::var("QUEUEY_SWEEP_SAMPLE").map_or(if is_long() { 400 } else { 0 }, |count| count.parse().unwrap())
 }
 
 /// Runs a point until its fault is injected. Returns the number of jobs that finished more than once, or

@@ -14,28 +14,42 @@ pub(crate) struct Point {
     pub(crate) fault: Fault,
 }
 
-/// Returns the points of a scenario. With `all`, each frame except heartbeats gets three cuts and two stalls,
-/// one shorter and one longer than `WAIT`. Otherwise the first frame of each name, connection and direction
-/// gets one of these faults, in rotation; with `retry_in_place` only the frames of AMQP 1.0 and of the class
-/// `basic`, because other scenarios cover the rest.
-pub(crate) fn points(scenario: &Scenario, frames: &[Frame], all: bool) -> Vec<Point> {
-    let cuts = [Fault::CutAfter, Fault::CutBefore, Fault::CutWithin];
-    let stalls = [Fault::Stall(WAIT * 3 / 5), Fault::Stall(WAIT * 13 / 10)];
-    let point = |frame: &Frame, fault| Point { scenario: scenario.name.to_owned(), frame: *frame, fault };
-    let frames = frames.iter().filter(|frame| frame.name != "heartbeat");
-    if all {
-        let faults = |frame| cuts.into_iter().chain(stalls).map(move |fault| point(frame, fault));
-        return frames.flat_map(faults).collect();
+/// Three cuts and two stalls, one shorter and one longer than `WAIT`.
+const FAULTS: [Fault; 5] = [
+    Fault::CutAfter,
+    Fault::CutBefore,
+    Fault::CutWithin,
+    Fault::Stall(Duration::from_millis(WAIT.as_millis() as u64 * 3 / 5)),
+    Fault::Stall(Duration::from_millis(WAIT.as_millis() as u64 * 13 / 10)),
+];
+
+/// Returns the points for the recorded frames of each scenario: the fixed points, and `sample` of the others at
+/// random. Heartbeats get no fault.
+///
+/// The first frame of each name, connection and direction is a fixed point, with one fault in rotation. A frame
+/// that only sets up a connection, a channel or a queue is a fixed point in just one scenario.
+pub(crate) fn points(recorded: &[(&Scenario, Vec<Frame>)], sample: usize) -> Vec<Point> {
+    let (mut fixed, mut others, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+    for (scenario, frames) in recorded {
+        for frame in frames.iter().filter(|frame| frame.name != "heartbeat") {
+            let scope = concerns_a_job(frame).then_some(scenario.name);
+            let is_first = seen.insert((scope, frame.connection, frame.direction, frame.name));
+            let turn = is_first.then(|| FAULTS[fixed.len() % FAULTS.len()]);
+            for fault in FAULTS {
+                let point = Point { scenario: scenario.name.to_owned(), frame: *frame, fault };
+                if turn == Some(fault) { fixed.push(point) } else { others.push(point) }
+            }
+        }
     }
-    let frames = frames.filter(|frame| {
-        !scenario.in_place || frame.name.starts_with("amqp1.") || frame.name.starts_with("basic.")
-    });
-    let mut seen = HashSet::new();
-    let first = frames.filter(|frame| seen.insert((frame.connection, frame.direction, frame.name)));
-    let faults = cuts.into_iter().chain(stalls).cycle();
-    // Scenarios begin with the same frames, so each starts the rotation elsewhere.
-    let faults = faults.skip(if scenario.in_place { scenario.name.len() } else { 0 });
-    first.zip(faults).map(|(frame, fault)| point(frame, fault)).collect()
+    fastrand::shuffle(&mut others);
+    fixed.extend(others.into_iter().take(sample));
+    fixed
+}
+
+/// Returns true if the frame belongs to AMQP 1.0, or carries, confirms or settles a job.
+fn concerns_a_job(frame: &Frame) -> bool {
+    let is_setup = ["basic.qos", "basic.consume"].iter().any(|name| frame.name.starts_with(name));
+    frame.name.starts_with("amqp1.") || (frame.name.starts_with("basic.") && !is_setup)
 }
 
 impl fmt::Display for Point {

@@ -77,7 +77,7 @@ enum Beside {
 use Beside::{Alarms, Loss, NoJob, NoPlace, Nothing, OneCall, Redelivered, Replayed, Stop};
 use QueueKind::{Classic, Quorum};
 
-pub(crate) const SCENARIOS: [Scenario; 26] = [
+pub(crate) static SCENARIOS: [Scenario; 26] = [
     scenario("success", Classic, &[How::Succeeds, How::Succeeds], Nothing),
     scenario("one-call", Classic, &[How::Succeeds; 5], OneCall),
     scenario("a-delay", Classic, &[How::IsDelayed], Nothing),
