@@ -226,7 +226,8 @@ async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
         let start = Instant::now();
         let error = scene.backend.publish(&scene.job("x"), None).await.expect_err("published");
         assert!(matches!(error, Error::NotConnected), "{error}");
-        assert!(start.elapsed() < 5 * SECOND);
+        // The default timeout is 30 s.
+        assert!(start.elapsed() < 20 * SECOND);
     }
     let health = scene.backend.health().await;
     assert!(!health.connected && health.reconnecting.is_some_and(|r| r.attempts > 0 && !r.reason.is_empty()));

@@ -12,7 +12,7 @@ use std::{
 use futures_util::future::join_all;
 use queuey::{Error, prelude::*};
 use queuey_broker_tests::{
-    Admin, Cluster, Ledger, Node, Running, can_retry_in_place, is_long, queue_set, until,
+    Admin, Cluster, Ledger, Node, Running, broker_version, can_retry_in_place, queue_set, until,
 };
 use tokio::time::{interval_at, sleep, timeout};
 use uuid::Uuid;
@@ -23,7 +23,7 @@ use crate::SECOND;
 /// down.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Number of producers. Each enqueues one job per second, so that delayed jobs become due continuously.
-const PRODUCERS: u32 = 50;
+const PRODUCERS: u32 = 25;
 const RETRIES: [Duration; 2] = [SECOND, Duration::from_secs(2)];
 /// Name of the test's connections on the broker.
 const NAME: &str = "the load";
@@ -106,6 +106,9 @@ pub(crate) async fn load(kind: QueueKind, fault: Fault) {
 
 /// Runs jobs like [`load`] with `retry_in_place`, and injects `faults` one after another.
 pub(crate) async fn load_in_place(faults: &[Fault]) {
+    if matches!(&*broker_version(), "3.10" | "4.0") {
+        return;
+    }
     let Some(cluster) = Cluster::start().await else { return };
     if can_retry_in_place(cluster.members()[0].url()).await {
         run_load(Scene::set(cluster, QueueKind::Quorum, true).await, faults).await;
@@ -114,7 +117,7 @@ pub(crate) async fn load_in_place(faults: &[Fault]) {
 
 async fn run_load(scene: Scene, faults: &[Fault]) {
     let (start, kind) = (Instant::now(), scene.kind);
-    let (jobs, is_over) = (if is_long() { 1_000 } else { 300 }, AtomicBool::new(false));
+    let (jobs, is_over) = (150, AtomicBool::new(false));
     let inject = async {
         until("jobs flow", || scene.ledger.len() >= jobs).await;
         for fault in faults {

@@ -21,26 +21,38 @@ use crate::load::{Fault, Which, load, load_in_place};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// The broker replies differently about a node's queues once the node has been down for a minute.
+const LONG_OUTAGE: Duration = Duration::from_secs(70);
+
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_finish_when_the_queue_leader_fails() {
-    for crash in crashes(Which::Leader) {
-        load(Quorum, crash).await;
-    }
-    if is_long() {
-        load(Quorum, Fault::Freeze(Which::Leader, 40 * SECOND)).await;
-        load(Classic, Fault::Crash(Which::Leader, 30 * SECOND)).await;
-    }
+    load(Quorum, Fault::Crash(Which::Leader, 10 * SECOND)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_finish_when_the_connected_node_fails() {
-    for crash in crashes(Which::Ours) {
-        load(Quorum, crash).await;
-    }
-    if is_long() {
-        load(Quorum, Fault::Freeze(Which::Ours, 40 * SECOND)).await;
-        load(Quorum, Fault::RestartEach).await;
-    }
+    load(Quorum, Fault::Crash(Which::Ours, 10 * SECOND)).await;
+}
+
+/// Declares tests that run [`load`] only in a long run.
+macro_rules! long_loads {
+    ($($name:ident: $kind:expr, $fault:expr;)+) => {$(
+        #[tokio::test(flavor = "multi_thread")]
+        async fn $name() {
+            if is_long() {
+                load($kind, $fault).await;
+            }
+        }
+    )+};
+}
+
+long_loads! {
+    jobs_finish_when_the_queue_leader_stays_down: Quorum, Fault::Crash(Which::Leader, LONG_OUTAGE);
+    jobs_finish_when_the_queue_leader_freezes: Quorum, Fault::Freeze(Which::Leader, 40 * SECOND);
+    jobs_finish_when_the_connected_node_stays_down: Quorum, Fault::Crash(Which::Ours, LONG_OUTAGE);
+    jobs_finish_when_the_connected_node_freezes: Quorum, Fault::Freeze(Which::Ours, 40 * SECOND);
+    jobs_finish_when_each_node_restarts: Quorum, Fault::RestartEach;
+    jobs_finish_when_the_node_of_a_classic_queue_fails: Classic, Fault::Crash(Which::Leader, 15 * SECOND);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,11 +122,4 @@ async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
     worker.until_ended(2).await;
     worker.stop().await;
     backend.close().await.unwrap();
-}
-
-/// Returns crashes with different downtimes. The broker replies differently about a node's queues once the
-/// node has been down for a minute.
-fn crashes(which: Which) -> Vec<Fault> {
-    let away: &[u32] = if is_long() { &[30, 100] } else { &[10] };
-    away.iter().map(|seconds| Fault::Crash(which, *seconds * SECOND)).collect()
 }

@@ -15,7 +15,7 @@ const TWICE: usize = 256;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_during_a_node_crash_loses_no_job() {
     let Some(cluster) = Cluster::start().await else { return };
-    let count = if is_long() { 100_000 } else { 10_000 };
+    let count = if is_long() { 10_000 } else { 6_000 };
     let [first, others @ ..] = cluster.members() else { panic!("three members") };
     let options =
         RabbitMqOptions::default().with_addresses(others.iter().map(|member| member.url().to_owned()));
@@ -27,12 +27,14 @@ async fn a_replay_during_a_node_crash_loses_no_job() {
         let letters = letters.clone();
         async move {
             let mut failed = 0;
-            // An error from the lost node's queue ends the replay. A new replay continues with the rest.
-            while let Err(error) = letters.replay(Replay::of(Filter::new())).await {
-                (failed, _) = (failed + 1, eprintln!("{error}"));
+            // The lost node can end a replay with an error, or with dead letters left. A new replay continues.
+            loop {
+                match letters.replay(Replay::of(Filter::new())).await {
+                    Ok(_) if letters.count().await.is_ok_and(|left| left == 0) => return failed,
+                    ended => (failed, _) = (failed + 1, eprintln!("{ended:?}")),
+                }
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
-            failed
         }
     });
     until("it replays", || letters.progress().done() > 1_000).await;

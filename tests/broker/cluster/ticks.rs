@@ -20,7 +20,7 @@ async fn a_node_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
         scene.url = member.url().to_owned();
         keepers.push(scene.start("never"));
     }
-    let kills: u32 = if is_long() { 10 } else { 2 };
+    let kills: u32 = if is_long() { 4 } else { 2 };
     for kill in 1..=kills {
         scene.until_fired(kill * 10).await;
         // Alternate between the queue's node and the schedule leader's node.
@@ -33,7 +33,7 @@ async fn a_node_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
         tokio::time::sleep(AWAY).await;
         node.restart().await;
     }
-    scene.until_fired(kills * 10 + 20).await;
+    scene.until_fired(kills * 10 + 10).await;
     drop(keepers);
     let fired = scene.end().await;
     println!("{kills} nodes killed: {fired:?}");

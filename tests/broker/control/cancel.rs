@@ -45,7 +45,7 @@ async fn no_cancelled_job_starts_and_no_other_is_lost_despite_restarts() {
     tasks!();
     let Some(node) = Node::start().await else { return };
     let (url, starts) = (node.url(), Starts::default());
-    let (jobs, seconds) = if is_long() { (10_000, 40) } else { (600, 6) };
+    let (jobs, seconds) = if is_long() { (3_000, 20) } else { (600, 6) };
     let mut workers = vec![worker::<Task>(url, &starts).await, worker::<Task>(url, &starts).await];
     let producer = &producer::<Set>(url).await;
     let options = |job: u32| EnqueueOptions::after(fastrand::u32(1..=seconds) * SECOND).tag(job.to_string());

@@ -87,7 +87,8 @@ async fn a_member_that_joins_late_receives_a_drain_request(place: Place) {
     let mut operator = tool::<Set>(&place).await;
     operator.request(Request::Drain("4f0c9a1e".to_owned())).await.unwrap();
     let mut late = tool::<Set>(&place).await;
-    let heard = tokio::time::timeout(Duration::from_secs(20), late.next()).await.expect("something is heard");
+    let heard =
+        tokio::time::timeout(Duration::from_secs(120), late.next()).await.expect("something is heard");
     assert_eq!(heard, Some(Event::Asked(Request::Drain("4f0c9a1e".to_owned()), None)));
     place.clear::<Set>().await;
 }
@@ -242,6 +243,8 @@ async fn workers_report_and_one_of_them_shuts_down(place: Place) {
     }
     Producer::<Set>::new(place.backend().await).await.unwrap().enqueue(&Task).await.unwrap();
     until("it runs", || workers.iter().any(|worker| worker.stats().in_flight == 1)).await;
+    // A worker answers only the requests that follow its start.
+    until("both are ready", || workers.iter().all(|worker| worker.handle.health().ready)).await;
     let mut tool = tool::<Set>(&place).await;
     let reports: Vec<WorkerReport> = answers(&mut tool, 2).await;
     assert_eq!(reports.iter().map(|report| report.running).sum::<u64>(), 1);

@@ -58,7 +58,7 @@ async fn fill<J: Job + Default>(url: &str, jobs: usize) -> World {
 /// Goes from one worker to eight and back, and kills the leader once. Prints the share of the limit in use.
 async fn check_changing_fleet<J: Job + Default>(limit: usize) {
     let Some(url) = shared_broker() else { return };
-    let seconds = if is_long() { 48 } else { 4 };
+    let seconds = if is_long() { 16 } else { 4 };
     let world = fill::<J>(&url, limit * (seconds as usize + 15)).await;
     let (starts, mut members, began) = (Starts::default(), VecDeque::new(), Instant::now());
     for step in 0..16 {

@@ -71,6 +71,6 @@ pub(crate) async fn change(tool: &mut Member, change: Change) -> queuey::Result<
 /// Requests worker reports and waits for `workers` replies.
 pub(crate) async fn answers(tool: &mut Member, workers: usize) -> Vec<WorkerReport> {
     let answers = tool.ask().await.unwrap().take(workers).collect::<Vec<_>>();
-    let answers = tokio::time::timeout(Duration::from_secs(20), answers).await.expect("all answer");
+    let answers = tokio::time::timeout(Duration::from_secs(120), answers).await.expect("all answer");
     answers.iter().map(|answer| WorkerReport::from_bytes(answer).unwrap()).collect()
 }

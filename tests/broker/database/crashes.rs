@@ -50,8 +50,8 @@ async fn crashes_lose_no_committed_job_and_run_no_rolled_back_job<DB: Db>(store:
         node.flush().await;
     }
     let (proxy, faults) = (Proxy::start(&url).await, faults());
-    let each = if is_long() { 10_000_usize.div_ceil(faults.len()) } else { 30 };
-    let random_pause = || sleep(Duration::from_millis(fastrand::u64(0..if is_long() { 2_000 } else { 300 })));
+    let each = if is_long() { 1_000_usize.div_ceil(faults.len()) } else { 30 };
+    let random_pause = || sleep(Duration::from_millis(fastrand::u64(0..if is_long() { 1_000 } else { 300 })));
     for (round, &(victim, step)) in faults.iter().enumerate() {
         println!("killing {victim:?} at {step:?}");
         let strike = async {
@@ -97,7 +97,7 @@ async fn place_orders<DB: Db>(store: &Store<DB>, orders: Range<usize>) {
 
 async fn duplicates_and_killed_workers_leave_each_effect_once<DB: Db>(store: Store<DB>) {
     let Some(url) = shared_broker() else { return };
-    let jobs: Vec<_> = (0..if is_long() { 10_000 } else { 150 }).map(envelope).collect();
+    let jobs: Vec<_> = (0..if is_long() { 400 } else { 150 }).map(envelope).collect();
     let mut copies: Vec<_> = jobs.iter().flat_map(|job| vec![job.clone(); fastrand::usize(1..=4)]).collect();
     // Some copies run at the same time, and others after their job has finished.
     copies.chunks_mut(100).for_each(fastrand::shuffle);
@@ -113,7 +113,7 @@ async fn duplicates_and_killed_workers_leave_each_effect_once<DB: Db>(store: Sto
             sleep(Duration::from_millis(if is_long() { 1_000 } else { 300 })).await;
         }
     };
-    let limit = Duration::from_secs(if is_long() { 1_200 } else { 120 });
+    let limit = Duration::from_secs(if is_long() { 600 } else { 120 });
     timeout(limit, async { tokio::join!(kill(), kill()) }).await.unwrap();
 
     let mut expected: Vec<_> = jobs.iter().map(|job| format!("{} {}", job.payload, job.job_id)).collect();

@@ -36,7 +36,7 @@ async fn enqueue<DB: Db>(store: &Store<DB>, order: usize, unique: Unique) -> Res
 }
 
 async fn competing_tasks_get_one_job_per_key_at_a_time<DB: Db>(store: Store<DB>) {
-    let keys = if is_long() { 1_000 } else { 8 };
+    let keys = if is_long() { 40 } else { 8 };
     // Each key has the id of its latest job, and `true` once that job has run.
     let (backend, latest) = (memory().await, Arc::new(Mutex::new(HashMap::new())));
     let shared = latest.clone();

@@ -74,7 +74,7 @@ async fn is_lost(url: &str, index: usize, kind: QueueKind) -> Option<String> {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let is_lost = timeout(Duration::from_secs(10), is_there).await.is_err();
+    let is_lost = timeout(Duration::from_secs(60), is_there).await.is_err();
     admin.delete_all(&queue, &[Duration::from_secs(1)]).await;
     is_lost.then(|| format!("{name} on a {kind:?} queue"))
 }

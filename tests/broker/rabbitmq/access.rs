@@ -68,12 +68,12 @@ fn the_first_minute_has_no_more_than_twenty_attempts() {
 }
 
 fn members() -> usize {
-    if is_long() { 20 } else { 5 }
+    if is_long() { 10 } else { 5 }
 }
 
 /// Returns the duration of the outage.
 fn trouble() -> Duration {
-    if is_long() { 60 * SECOND } else { 5 * SECOND }
+    if is_long() { 30 * SECOND } else { 5 * SECOND }
 }
 
 async fn fleet(url: &str, label: &str) -> Vec<Member> {

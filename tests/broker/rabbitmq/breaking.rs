@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Instant};
 
 use lapin::types::{AMQPValue, FieldTable};
 use queuey::{Backend, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
-use queuey_broker_tests::{Admin, Fault, Node, Proxy, shared_broker, unique};
+use queuey_broker_tests::{Admin, Fault, Node, Proxy, eventually, shared_broker, unique};
 use serde_json::value::to_raw_value;
 
 use crate::scene::{SECOND, clear, connect, table};
@@ -45,7 +45,7 @@ async fn a_sent_publish_is_unconfirmed_when_reconnecting_is_off() {
     declare(&admin, &queue, &[]).await;
     let (_proxy, backend) = cut_after_the_first(&url, RabbitMqOptions::default().reconnect(None)).await;
     let result = backend.publish(&job(&queue, "there"), None).await;
-    assert_eq!(admin.ready(&queue).await, 1);
+    eventually("it has arrived", async || admin.ready(&queue).await == 1).await;
     assert!(matches!(result, Err(Error::Unconfirmed { .. })), "{result:?}");
     // This publish is never sent.
     let result = backend.publish(&job(&queue, "later"), None).await;
@@ -66,7 +66,7 @@ async fn a_nack_of_a_republished_message_is_reported_as_unconfirmed() {
     declare(&admin, &queue, &full).await;
     let (_proxy, backend) = cut_after_the_first(&url, RabbitMqOptions::default()).await;
     let result = backend.publish(&job(&queue, "there"), None).await;
-    assert_eq!(admin.ready(&queue).await, 1);
+    eventually("it has arrived", async || admin.ready(&queue).await == 1).await;
     assert!(matches!(result, Err(Error::Unconfirmed { .. })), "{result:?}");
     let result = backend.publish(&job(&queue, "too many"), None).await;
     assert!(matches!(result, Err(Error::Refused { .. })), "{result:?}");

@@ -1,12 +1,14 @@
 //! Tests of channel limits: each refusal closes a channel, but must not exhaust the connection.
 
-use std::time::{Duration, Instant};
+use std::{fmt::Debug, time::Duration};
 
 use queuey::{Error, operate::Operate as _, prelude::*};
-use queuey_broker_tests::{Admin, Fault, Node, Proxy, Running, eventually, queue_set, shared_broker, unique};
+use queuey_broker_tests::{
+    Admin, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
+};
 use tokio::task::JoinSet;
 
-use crate::scene::{SECOND, clear, connect, drain, is_long, job};
+use crate::scene::{SECOND, SLACK, clear, connect, drain, is_long, job};
 
 /// Counts the open channels of `user`.
 async fn channels(node: &Node, user: &str) -> usize {
@@ -38,11 +40,7 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
     assert!(channels(&node, "mute").await <= 10);
     node.ctl(&["set_permissions", "mute", ".*", ".*", ".*"]).await;
     // The backend caches a refusal for half a second.
-    let start = Instant::now();
-    while backend.publish(&job(&work, "b"), None).await.is_err() {
-        assert!(start.elapsed() < 10 * SECOND, "it is allowed, and refused");
-        tokio::time::sleep(SECOND / 20).await;
-    }
+    eventually("it is allowed", async || backend.publish(&job(&work, "b"), None).await.is_ok()).await;
     assert_eq!(events.lost(), 0);
     backend.close().await.unwrap();
 }
@@ -50,7 +48,7 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
     // Each refusal uses up a channel, here on a backend that also consumes.
-    let (most, times) = if is_long() { (2047, 5_000) } else { (128, 400) };
+    let (most, times) = if is_long() { (2047, 2_200) } else { (128, 200) };
     let Some(node) = Node::options().conf(&format!("channel_max = {most}")).start().await else { return };
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     let (work, other) =
@@ -103,16 +101,24 @@ async fn a_cancelled_request_keeps_the_connection() {
     for number in 1..=5 {
         // The broker replies by closing the channel, while the client also closes it.
         let answer = format!("2<channel.close#{number}").parse().unwrap();
-        proxy.plan(answer, Fault::Stall(SECOND / 2));
-        let asked = tokio::time::timeout(SECOND / 5, backend.level("missing")).await;
-        assert!(asked.is_err(), "{asked:?}");
+        cancel_at(&proxy, answer, backend.level("missing")).await;
         backend.publish(&job(&work, "a"), None).await.unwrap();
-        // Wait for the end of the stall.
-        tokio::time::sleep(SECOND / 2).await;
-        assert_eq!(proxy.struck().len(), number);
+        // This request ends after the stall. It uses an existing queue, so the broker closes no channel.
+        backend.level(&work.name).await.unwrap();
     }
     assert_eq!(events.lost(), 0);
     clear(&backend, &Admin::new(&url), &[&work.name], &[]).await;
+}
+
+/// Drops `request` while the proxy stalls `answer`.
+async fn cancel_at(proxy: &Proxy, answer: Frame, request: impl Future<Output: Debug>) {
+    let struck = proxy.struck().len();
+    proxy.plan(answer, Fault::Stall(SECOND / 2));
+    tokio::select! {
+        biased;
+        () = until("the answer is stalled", || proxy.struck().len() > struck) => {}
+        result = request => panic!("it ended before the stall: {result:?}"),
+    }
 }
 
 /// The broker's late reply to the cancelled declare closes its channel.
@@ -123,10 +129,8 @@ async fn a_cancelled_declare_does_not_fail_the_next_declare() {
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let [work, other] = ["refused", "next"].map(|name| QueueConfig::new(unique("channels", name)));
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
-    proxy.plan("1<channel.close#1".parse().unwrap(), Fault::Stall(SECOND / 2));
     let foreign = [work.clone().max_priority(3)];
-    let asked = tokio::time::timeout(SECOND / 5, backend.declare(&foreign)).await;
-    assert!(asked.is_err(), "{asked:?}");
+    cancel_at(&proxy, "1<channel.close#1".parse().unwrap(), backend.declare(&foreign)).await;
     backend.declare(std::slice::from_ref(&other)).await.unwrap();
     assert_eq!(proxy.struck().len(), 1);
     clear(&backend, &Admin::new(&url), &[&work.name, &other.name], &[]).await;
@@ -213,7 +217,7 @@ fn a_backend_whose_runtime_has_ended_returns_errors_without_hanging() {
             assert!(!backend.health().await.connected);
             backend.close().await.unwrap();
         };
-        tokio::time::timeout(10 * SECOND, all).await.expect("every call is bounded");
+        tokio::time::timeout(SLACK, all).await.expect("every call is bounded");
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
         clear(&backend, &Admin::new(&url), &[&work.name], &[]).await;
     });

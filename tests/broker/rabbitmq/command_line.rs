@@ -267,7 +267,7 @@ async fn stats_reports_rates_and_queue_wait_waits_for_running_jobs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_that_is_killed_loses_none() {
     let Some(url) = shared_broker() else { return };
-    let (count, kills) = if is_long() { (100_000, 50) } else { (5_000, 5) };
+    let (count, kills) = if is_long() { (8_000, 8) } else { (3_000, 4) };
     let yard = Graveyard::dig(&url, "killed", QueueKind::Classic, count).await;
     let arguments = ["dead", "replay", &yard.queue, "--cause", "fatal", "--yes"];
     let admin = Admin::new(&url);
@@ -301,7 +301,7 @@ async fn a_replay_that_is_killed_loses_none() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_that_is_killed_while_it_removes_loses_none() {
     let Some(url) = shared_broker() else { return };
-    let (count, kills) = if is_long() { (100_000, 20) } else { (5_000, 4) };
+    let (count, kills) = if is_long() { (8_000, 8) } else { (3_000, 4) };
     let yard = Graveyard::dig(&url, "exported", QueueKind::Quorum, count).await;
     let path = std::env::temp_dir().join(format!("{}.jsonl", yard.queue));
     let file = || std::fs::File::options().create(true).append(true).open(&path).unwrap();
@@ -332,7 +332,7 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
 async fn listing_dead_letters_uses_bounded_memory() {
     let Some(url) = shared_broker() else { return };
     // A scan buffers a few megabytes. Either many small or few large messages fill that buffer.
-    let (few, many, size) = if is_long() { (150_000, 1_000_000, 10) } else { (270, 540, 200_000) };
+    let (few, many, size) = if is_long() { (10_000, 40_000, 2_000) } else { (270, 540, 200_000) };
     let yard = Graveyard::dig(&url, "memory", QueueKind::Classic, 0).await;
     let mut peaks = Vec::new();
     for (more, letters) in [(few, few), (many - few, many)] {
@@ -350,8 +350,14 @@ async fn bury(yard: &Graveyard, letters: usize, size: usize) {
     let mut left = letters;
     while left > 0 {
         let row = vec![message.clone(); left.min(1_000)];
-        left -= row.len();
-        yard.backend.put(&yard.dead_queue(), &row).await.into_iter().for_each(|put| put.unwrap());
+        for put in yard.backend.put(&yard.dead_queue(), &row).await {
+            match put {
+                Ok(()) => left -= 1,
+                // A busy broker may confirm too late. An extra dead letter does no harm.
+                Err(queuey::Error::Unconfirmed { .. }) => {}
+                Err(error) => panic!("{error}"),
+            }
+        }
     }
 }
 

@@ -95,7 +95,7 @@ async fn metrics_match_the_statistics_and_the_ledger_despite_connection_cuts() {
     let strange = Envelope::raw("nobody.knows", Set::Mixed.name(), Default::default());
     let unreadable = Envelope::raw(Task::NAME, Set::Mixed.name(), Default::default());
     backend.publish_many(&[strange, unreadable]).await;
-    let jobs = if is_long() { 20_000 } else { 1_000 };
+    let jobs = if is_long() { 5_000 } else { 1_000 };
     for part in 0..=CUTS {
         let numbers = (part * jobs / (CUTS + 1))..((part + 1) * jobs / (CUTS + 1));
         let enqueues = numbers.map(async |number| {

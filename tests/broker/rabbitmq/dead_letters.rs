@@ -27,7 +27,7 @@ use crate::command_line::run;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dropped_or_finished_scan_keeps_the_order() {
     let Some(url) = shared_broker() else { return };
-    let count = if is_long() { 100_000 } else { 3_000 };
+    let count = if is_long() { 8_000 } else { 3_000 };
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
         let yard = Graveyard::dig(&url, "look", kind, count).await;
         let letters = yard.letters().await;
@@ -124,7 +124,7 @@ async fn a_dead_letter_has_no_priority_though_its_job_has_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_over_cut_connections_loses_none_and_keeps_the_order_of_the_rest() {
     let Some(url) = shared_broker() else { return };
-    let (count, most) = if is_long() { (100_000, 60) } else { (5_000, 12) };
+    let (count, most) = if is_long() { (10_000, 20) } else { (5_000, 12) };
     let proxy = Proxy::start(&url).await;
     let yard = Graveyard::dig(&url, "cut", QueueKind::Classic, count).await;
     let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();
@@ -176,7 +176,8 @@ async fn operations_time_out_when_the_broker_does_not_reply() {
     let (proxy, config) = (Proxy::start(&url).await, QueueConfig::new(unique("dead_letters", "silent")));
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(1));
     let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
-    backend.declare(std::slice::from_ref(&config)).await.unwrap();
+    // On a busy machine, a declare can take longer than this timeout.
+    eventually("it is declared", async || backend.declare(std::slice::from_ref(&config)).await.is_ok()).await;
     proxy.stall();
     let asked = async {
         [

@@ -10,10 +10,10 @@ use queuey::{ConnectionEvent, ops, ops::Probed, prelude::*};
 use queuey_broker_tests::{Admin, Node, Proxy, Running, eventually, get, queue_set, shared_broker, until};
 use tokio::sync::Semaphore;
 
-use crate::scene::{Events, SECOND, clear, connect, is_long, table};
+use crate::scene::{Events, SECOND, SLACK, clear, connect, is_long, table};
 
 /// Maximum lag of a status code: the documented second, plus slack for a busy machine.
-const LATE: Duration = Duration::from_secs(3);
+const LATE: Duration = SECOND.saturating_add(SLACK);
 
 /// Probe servers for a worker and for a producer.
 struct Prober {
@@ -69,7 +69,7 @@ impl Prober {
 
 /// Returns the duration of each alarm or outage.
 fn trouble() -> Duration {
-    if is_long() { 60 * SECOND } else { 8 * SECOND }
+    if is_long() { 35 * SECOND } else { 8 * SECOND }
 }
 
 mod outage {

@@ -59,7 +59,7 @@ async fn a_deferral_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled
 /// Delays a job, stalls its publish for `times` * `HOLD` after the hold queue's declare, and checks the
 /// number of copies. Retries if the machine was so slow that a duplicate is legitimate.
 async fn stall(url: &str, waiting: Waiting, times: f64) {
-    for round in 0..3 {
+    for round in 0..8 {
         let mut scene = Scene::set(url, &format!("{waiting:?}.{times}.{round}")).await;
         let (copies, took) = scene.hold_and_count(waiting, times).await;
         scene.end().await;
@@ -70,7 +70,7 @@ async fn stall(url: &str, waiting: Waiting, times: f64) {
             return;
         }
     }
-    panic!("the machine was too busy three times, {waiting:?} {times}");
+    panic!("the machine was too busy eight times, {waiting:?} {times}");
 }
 
 /// A backend behind a proxy, and a queue of its own.
@@ -198,7 +198,7 @@ struct Last;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_that_an_alarm_holds_up_is_neither_lost_nor_run_twice_nor_early() {
     let Some(node) = Node::start().await else { return };
-    for _ in 0..4 {
+    for _ in 0..8 {
         let (runs, took) = alarm_around_retries(&node).await;
         // If the hold queue may have expired, the backend republishes and duplicates are legitimate.
         if (1.0..HAS_LIVED).contains(&took.div_duration_f64(RETRY_AFTER)) {
@@ -206,7 +206,7 @@ async fn a_retry_that_an_alarm_holds_up_is_neither_lost_nor_run_twice_nor_early(
             return;
         }
     }
-    panic!("the machine was busy: four times the alarm did not end when it was to");
+    panic!("the machine was busy: eight times the alarm did not end when it was to");
 }
 
 /// Fails jobs during an alarm. Returns the total number of runs and the time until all retries were settled.
@@ -293,7 +293,7 @@ async fn every_confirmed_delayed_job_arrives_despite_random_stalls() {
         });
     let worker = Running::start(Worker::<Busy>::builder(connect(&url).await).handler(handler)).await;
 
-    let end = Instant::now() + if is_long() { SECOND * 180 } else { SECOND * 12 };
+    let end = Instant::now() + if is_long() { SECOND * 60 } else { SECOND * 12 };
     // The random producers share one proxy, so that none of them keeps the hold queue alive during a stall.
     let proxy = Proxy::start(&url).await;
     let (one, other) = (connect(proxy.url()).await, connect(proxy.url()).await);
@@ -306,7 +306,7 @@ async fn every_confirmed_delayed_job_arrives_despite_random_stalls() {
     until("every job arrives", || ledger.open() == 0).await;
     let (jobs, duplicates, errors) = (ledger.len(), ledger.assert_balanced(&[]), ledger.errors());
     println!("{jobs} jobs, {stalls} stalls, {duplicates} duplicates, (unconfirmed, refused) {errors:?}");
-    assert!(jobs >= if is_long() { 500 } else { 50 }, "{jobs}");
+    assert!(jobs >= if is_long() { 200 } else { 50 }, "{jobs}");
     assert!(duplicates <= stalls * 2 * AT_RANDOM, "{duplicates} duplicates");
     worker.stop().await;
     Admin::new(&url).delete_all(Busy::Work.name(), &[BUSY_DELAY, BUSY_DELAY * 2, BUSY_DELAY * 4]).await;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey::{ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind, prelude::*, topology::delay_level_name};
-use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique};
+use queuey_broker_tests::{Admin, Node, broker_version, eventually, shared_broker, unique};
 
 use crate::scene::{SECOND, connect, dead, drain, job, label, next};
 
@@ -107,7 +107,10 @@ async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_lette
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
-    let Some(node) = Node::start().await else { return };
+    // RabbitMQ 3.x repeats an unconfirmed dead-lettering only after this timeout, by default three minutes.
+    let timeout = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
+    let options = Node::options().advanced(if broker_version() == "3.10" { timeout } else { "" });
+    let Some(node) = options.start().await else { return };
     let (admin, config) = (Admin::new(node.url()), quorum("restarted"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -118,7 +121,6 @@ async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
     node.stop().await;
     tokio::time::sleep(5 * SECOND).await;
     node.restart().await;
-    // RabbitMQ 3.x retries dead-lettering only after minutes.
     let (start, mut there) = (Instant::now(), 0);
     while there < 200 && start.elapsed() < 400 * SECOND {
         tokio::time::sleep(SECOND / 2).await;

@@ -106,13 +106,13 @@ async fn jobs_of_every_kind_finish_across_a_broker_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_of_every_kind_finish_across_broker_crashes() {
-    run_with_restarts(if is_long() { 20 } else { 2 }, Node::kill9).await;
+    run_with_restarts(if is_long() { 8 } else { 2 }, Node::kill9).await;
 }
 
 /// Runs the workload while the broker is taken down with `end` and restarted, `ends` times.
 async fn run_with_restarts(ends: usize, end: impl AsyncFn(&Node)) {
     let Some(node) = Node::start().await else { return };
-    let (jobs, start) = (if is_long() { 20_000 } else { 2_000 }, Instant::now());
+    let (jobs, start) = (if is_long() { 6_000 } else { 2_000 }, Instant::now());
     let (book, admin) = (Book::default(), Admin::new(node.url()));
     let worker = start_worker(&node, &book).await;
     node.flush().await;

@@ -168,7 +168,7 @@ async fn workers_that_retry_in_place_and_are_killed_lose_no_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn chains_stay_complete_and_in_order_despite_kills() {
     // Only the long variant kills the broker, because a restart takes long.
-    let (count, kills, node) = if is_long() { (10_000, 20, Node::start().await) } else { (200, 4, None) };
+    let (count, kills, node) = if is_long() { (1_500, 16, Node::start().await) } else { (200, 4, None) };
     let Some(url) = node.as_ref().map(|node| node.url().to_owned()).or_else(shared_broker) else { return };
     let scene = Scene::on(&url, "chains", None).await;
     let (_, lines) = Process::start(&scene, &["chain", &count.to_string()], &scene.ledger).end().await;
@@ -212,7 +212,7 @@ async fn chains_stay_complete_and_in_order_despite_kills() {
 }
 
 async fn kill_workers_under_load(scene: Scene) {
-    let kills = if is_long() { 100 } else { 6 };
+    let kills = if is_long() { 25 } else { 6 };
     // Enough jobs to keep every worker busy until its kill. 30 % fail on the first attempt.
     let jobs = kills * 60;
     scene
@@ -268,7 +268,7 @@ async fn deploy_repeatedly(scene: Scene) {
         let (status, lines) = worker.end().await;
         // The shutdown timeout is 25 s, and every job takes less than a second.
         assert!(
-            status.success() && told.elapsed() < Duration::from_secs(10),
+            status.success() && told.elapsed() < Duration::from_secs(24),
             "{status} {:?}",
             told.elapsed()
         );
@@ -355,7 +355,7 @@ async fn workers_that_are_killed_while_they_retry_in_place_leave_no_duplicate() 
         return;
     }
     let scene = Scene::on(node.url(), "retrying", Some(1_000)).await;
-    let (jobs, kills) = (100, if is_long() { 100 } else { 6 });
+    let (jobs, kills) = (100, if is_long() { 25 } else { 6 });
     scene.enqueue(jobs, |_| "Succeeds".into()).await;
     let (mut attempts, mut repeated) = (HashMap::new(), 0);
     for kill in 0..kills {
@@ -421,7 +421,7 @@ async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
     let Some(node) = Node::start().await else { return };
     let (scene, admin) = (Scene::on(node.url(), "shared", None).await, Admin::new(node.url()));
     // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.
-    let (jobs, ms, share) = if is_long() { (100_000, 50, 20_000) } else { (5_000, 1_000, 100) };
+    let (jobs, ms, share) = if is_long() { (20_000, 100, 1_500) } else { (5_000, 1_000, 100) };
     let idle = Member::join(&scene);
     eventually("it consumes", async || admin.queue(&scene.queue).await.unwrap().consumers == 1).await;
     let at_rest = idle.process.memory();
@@ -449,6 +449,7 @@ async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
         if done()[2] >= share {
             break;
         }
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let shares: Vec<_> = done().iter().zip(before).map(|(now, before)| now - before).collect();
     println!(

@@ -10,13 +10,9 @@ use std::{
 };
 
 use queuey::{Backend, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
-use queuey_broker_tests::{Admin, Fault, Node, Proxy, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, Fault, Node, Proxy, is_long, shared_broker, unique, until};
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;
-
-fn is_long() -> bool {
-    std::env::var_os("QUEUEY_TEST_LONG").is_some()
-}
 
 fn job(queue: &str, payload: &str) -> Envelope {
     Envelope::raw("job", queue, to_raw_value(payload).unwrap())
@@ -60,7 +56,7 @@ impl Setting {
 async fn exactly_those_fail(tasks: usize, name: &str) {
     let Some(setting) = Setting::on_shared(name).await else { return };
     let missing = format!("{}.missing", setting.queue);
-    let rounds = if is_long() { 20 } else { 3 };
+    let rounds = if is_long() { 4 } else { 1 };
     for percent in [1, 10, 50] {
         for round in 0..rounds {
             let mut publishing = JoinSet::new();

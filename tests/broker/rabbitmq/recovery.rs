@@ -1,8 +1,7 @@
 //! Tests that the backend recovers from repeated network and broker failures without leaking resources.
 
 use std::{
-    env, fs,
-    process::{Command, Stdio},
+    fs,
     sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
@@ -48,7 +47,7 @@ async fn after_every_cut_each_queue_has_one_consumer_and_its_jobs_run() {
     let Some(url) = shared_broker() else { return };
     let scene =
         Scene::set(&url, Backoff::Exponential { base: SECOND / 10, factor: 2.0, max: CAP }, 100).await;
-    let (cuts, over) = (if is_long() { 20 } else { 5 }, AtomicBool::new(false));
+    let (cuts, over) = (if is_long() { 12 } else { 5 }, AtomicBool::new(false));
     let cut_and_probe = async {
         let mut slowest = Duration::ZERO;
         for round in 0..cuts {
@@ -248,20 +247,9 @@ async fn jobs_due_during_an_outage_run_once_and_not_early() {
     worker.stop().await;
 }
 
-/// Runs in a child process, because files and threads are counted per process.
 #[test]
 fn many_reconnects_leave_nothing_behind() {
-    const ALONE: &str = "QUEUEY_TEST_ALONE";
-    if env::var_os(ALONE).is_some() {
-        tokio::runtime::Runtime::new().unwrap().block_on(reconnect_many_times());
-        return;
-    }
-    let mut test = Command::new(env::current_exe().unwrap());
-    test.args(["--exact", "recovery::many_reconnects_leave_nothing_behind", "--nocapture"]).env(ALONE, "1");
-    let output = test.stderr(Stdio::inherit()).output().unwrap();
-    let printed = String::from_utf8_lossy(&output.stdout);
-    println!("{printed}");
-    assert!(output.status.success() && printed.contains("1 passed"));
+    crate::scene::in_own_process(reconnect_many_times());
 }
 
 /// Counts of open resources in the process, the runtime and the broker.
@@ -326,7 +314,7 @@ async fn reconnect_many_times() {
     for round in 0..3 {
         scene.reconnect(round).await;
     }
-    let (before, rounds) = (Open::settled(&node).await, if is_long() { 300 } else { 20 });
+    let (before, rounds) = (Open::settled(&node).await, if is_long() { 100 } else { 20 });
     for round in 0..rounds {
         scene.reconnect(round).await;
     }

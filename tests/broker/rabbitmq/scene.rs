@@ -1,9 +1,12 @@
 //! Shared fixtures: a backend that records its events, labelled jobs, and cleanup.
 
 use std::{
+    env,
     fmt::Display,
     fs,
+    process::{Command, Stdio},
     sync::{Arc, Mutex},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -14,6 +17,7 @@ use queuey::{
     RabbitMqOptions, topology,
 };
 use queuey_broker_tests::Admin;
+pub(crate) use queuey_broker_tests::is_long;
 use serde_json::value::to_raw_value;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -28,9 +32,19 @@ pub(crate) fn memory(process: impl Display, what: &str) -> Option<usize> {
     Some(line.trim().strip_suffix(" kB")?.parse::<usize>().ok()? / 1024)
 }
 
-/// Returns true if the long variants of the tests are enabled.
-pub(crate) fn is_long() -> bool {
-    std::env::var_os("QUEUEY_TEST_LONG").is_some()
+/// Runs the current test again in a child process, which awaits `test`. Memory, files and threads are counted
+/// per process.
+pub(crate) fn in_own_process(test: impl Future<Output = ()>) {
+    const ALONE: &str = "QUEUEY_TEST_ALONE";
+    if env::var_os(ALONE).is_some() {
+        return tokio::runtime::Runtime::new().unwrap().block_on(test);
+    }
+    let mut child = Command::new(env::current_exe().unwrap());
+    child.args(["--exact", thread::current().name().unwrap(), "--nocapture"]).env(ALONE, "1");
+    let output = child.stderr(Stdio::inherit()).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    println!("{printed}");
+    assert!(output.status.success() && printed.contains("1 passed"));
 }
 
 /// Connection events of a backend, with their times.

@@ -29,7 +29,7 @@ type Runs = Arc<Mutex<HashMap<usize, Vec<Instant>>>>;
 async fn a_storm_of_retries_makes_a_few_declares_and_loses_none() {
     let Some(url) = shared_broker() else { return };
     let proxy = Proxy::start(&url).await;
-    let jobs = if is_long() { 20_000 } else { 2_000 };
+    let jobs = if is_long() { 8_000 } else { 2_000 };
     let runs = Runs::default();
     let handler = FnHandler::<Task, _>::with(runs.clone(), async |runs: Runs, job: Task, ctx: JobContext| {
         runs.lock().unwrap().entry(job.number).or_default().push(Instant::now());

@@ -6,7 +6,7 @@ use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
 
-use crate::scene::{SECOND, clear, connect, job, next};
+use crate::scene::{SECOND, clear, connect, drain, job, next};
 
 /// Number of times that the connection is cut in a row.
 const CUTS: usize = 3;
@@ -45,7 +45,7 @@ async fn copy_and_cut(url: &str, enqueues: usize) {
         join_all(settling).await;
         eventually("the connection is cut", async || events.lost() > cuts).await;
     }
-    let mut copies = 0;
+    let mut copies = drain(&mut stream, enqueues).await.len();
     while let Ok(delivery) = tokio::time::timeout(2 * SECOND, stream.next()).await {
         let delivery = delivery.unwrap().unwrap();
         copies += 1;

@@ -97,7 +97,7 @@ async fn every_publish_returns_when_the_broker_fails_with_confirms_outstanding()
     node.flush().await;
     backend.publish(&job(&queue, "first"), None).await.unwrap();
     copies(&admin, &queue).await;
-    for round in 0..if is_long() { 50 } else { 5 } {
+    for round in 0..if is_long() { 15 } else { 5 } {
         let jobs: Vec<_> = (0..50).map(|_| job_of(&queue, 100_000)).collect();
         let struck = proxy.struck().len();
         proxy.plan(next_confirm(&proxy), Fault::Stall(5 * SECOND));
@@ -184,7 +184,7 @@ async fn only_the_oversized_message_of_a_batch_fails() {
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "large"));
     backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
-    for round in 0..if is_long() { 20 } else { 5 } {
+    for round in 0..if is_long() { 10 } else { 2 } {
         let mut jobs: Vec<_> = (0..50).map(|nr| job(&queue, &format!("{round}/{nr}"))).collect();
         jobs.extend([131_063, 131_064, 131_072, 200_000, MIB].map(|size| job_of(&queue, size)));
         let large = job_of(&queue, 5 * MIB);

@@ -266,7 +266,7 @@ mod told {
         let (log, _guard) = captured_at("trace,lapin=off,amq_protocol=off,hyper=off");
         let (admin, proxy) = (Admin::new(node.url()), Proxy::start(node.url()).await);
         let url = proxy.url().replace("guest:guest", "mailer:hunter2-pass");
-        let options = RabbitMqOptions::default().blocked_timeout(SECOND).publish_timeout(2 * SECOND);
+        let options = RabbitMqOptions::default().blocked_timeout(SECOND).publish_timeout(6 * SECOND);
         let (backend, _) = connect(&url, options).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let gate = Arc::new(tokio::sync::Semaphore::new(0));

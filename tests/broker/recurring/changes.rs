@@ -1,9 +1,13 @@
 //! Tests of schedules during operator actions and deploys.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Mutex,
+    time::{Duration, UNIX_EPOCH},
+};
 
-use queuey::{Envelope, prelude::*, recurring::JobSchedule, topology};
-use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker};
+use queuey::{prelude::*, topology};
+use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker, until};
 
 use crate::scene::{Scene, for_each_kind};
 
@@ -20,7 +24,7 @@ async fn a_full_queue_gets_every_scheduled_run_once_it_has_room() {
         scene.until_fired(6).await;
         tokio::time::sleep(Duration::from_secs(5)).await;
         node.ctl(&["clear_policy", kind]).await;
-        scene.until_fired(20).await;
+        scene.until_fired(15).await;
         drop(keepers);
         let fired = scene.end().await;
         println!("{kind}: {fired:?}");
@@ -33,13 +37,13 @@ async fn a_full_queue_gets_every_scheduled_run_once_it_has_room() {
 async fn a_deleted_schedule_queue_is_recreated_and_the_schedule_continues() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
-        let scene = Scene::new(&url, "deleted", kind, 100);
+        let scene = Scene::new(&url, "deleted", kind, 300);
         let keepers = [scene.start("never"), scene.start("never"), scene.start("never")];
-        for round in 1..=5 {
-            scene.until_fired(round * 20).await;
+        for round in 1..=3 {
+            scene.until_fired(round * 10).await;
             scene.admin.delete(&topology::schedule_queue_name(&scene.queue)).await;
         }
-        scene.until_fired(120).await;
+        scene.until_fired(40).await;
         drop(keepers);
         let fired = scene.end().await;
         println!("{kind}: {fired:?}");
@@ -52,11 +56,11 @@ async fn a_deleted_schedule_queue_is_recreated_and_the_schedule_continues() {
 async fn a_deleted_queue_gets_its_scheduled_runs_once_it_is_recreated() {
     let Some(url) = shared_broker() else { return };
     for_each_kind(async |kind| {
-        let scene = Scene::new(&url, "missing", kind, 100);
+        let scene = Scene::new(&url, "missing", kind, 300);
         let keepers = [scene.start("never"), scene.start("never")];
-        scene.until_fired(10).await;
+        scene.until_fired(4).await;
         scene.admin.delete(&scene.queue).await;
-        scene.until_fired(50).await;
+        scene.until_fired(20).await;
         drop(keepers);
         let fired = scene.end().await;
         println!("{kind}: {fired:?}");
@@ -92,66 +96,103 @@ async fn schedules_are_listed_with_and_without_a_worker() {
     .await;
 }
 
-queue_set!(Deploy { Work: |queue| queue.prefetch(1).max_priority(0).redelivery_limit(0) });
+queue_set!(Deploy { Work });
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Deploy::Work, name = "deployed")]
 struct Deployed {
     schedule: String,
+    due: u64,
 }
 
-fn schedule(name: &'static str, every: u64) -> JobSchedule<Deployed> {
-    let schedule = Schedule::every(Duration::from_millis(every)).missed(Missed::All).named(name);
-    schedule.job(|_| Deployed { schedule: name.to_owned() })
+/// Intervals of the deployed schedules in milliseconds.
+const FAST: u64 = 300;
+const SLOW: u64 = 900;
+
+/// The due times of the jobs that have run, by schedule.
+#[derive(Clone, Default)]
+struct Runs(Arc<Mutex<BTreeMap<String, Vec<u64>>>>);
+
+impl Runs {
+    fn of(&self, schedule: &str) -> Vec<u64> {
+        let mut runs = self.0.lock().unwrap().get(schedule).cloned().unwrap_or_default();
+        runs.sort_unstable();
+        runs
+    }
+
+    /// Waits until each of `schedules` has had `count` runs that were due after this call.
+    async fn until_more(&self, schedules: &[&str], count: usize) {
+        let now = now_ms();
+        let has_run = |name: &&str| self.of(name).iter().filter(|due| **due > now).count() >= count;
+        until("the schedules fire", || schedules.iter().all(has_run)).await;
+    }
 }
 
-async fn worker(url: &str, schedules: Vec<JobSchedule<Deployed>>) -> Running {
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
+}
+
+async fn worker(url: &str, runs: &Runs, schedules: [(&'static str, u64); 3]) -> Running {
     let backend = Arc::new(RabbitMqBackend::connect(url).await.unwrap());
-    let builder = Worker::<Deploy>::builder(backend).shutdown_timeout(Duration::from_millis(50));
-    let builder = builder.handler(FnHandler::<Deployed, _>::new(async |_, _| std::future::pending().await));
-    Running::start(schedules.into_iter().fold(builder, WorkerBuilder::schedule)).await
+    let handler = FnHandler::<Deployed, _>::with(runs.clone(), async |runs: Runs, job: Deployed, _| {
+        runs.0.lock().unwrap().entry(job.schedule).or_default().push(job.due);
+        Ok(())
+    });
+    let mut builder = Worker::<Deploy>::builder(backend).handler(handler);
+    for (name, every) in schedules {
+        let schedule = Schedule::every(Duration::from_millis(every)).missed(Missed::All).named(name);
+        builder =
+            builder.schedule(schedule.job(|tick| Deployed { schedule: name.to_owned(), due: tick.at_ms() }));
+    }
+    Running::start(builder).await
 }
 
 #[tokio::test]
 async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
     let Some(url) = shared_broker() else { return };
-    let (admin, queue) = (Admin::new(&url), Deploy::Work.name());
-    let old = || vec![schedule("kept", 100), schedule("changed", 100), schedule("removed", 100)];
-    let new = || vec![schedule("kept", 100), schedule("changed", 500), schedule("added", 100)];
-    let mut workers = Vec::new();
+    let (runs, mut workers) = (Runs::default(), Vec::new());
     for _ in 0..3 {
-        workers.push(worker(&url, old()).await);
+        workers.push(worker(&url, &runs, [("kept", FAST), ("changed", FAST), ("removed", FAST)]).await);
+        // The workers become leader in the order in which they subscribe.
+        until_subscribed(&url, workers.len()).await;
     }
-    eventually("the old ones fire", async || admin.ready(queue).await >= 60).await;
+    runs.until_more(&["kept", "changed", "removed"], 3).await;
     for _ in 0..3 {
-        workers.push(worker(&url, new()).await);
+        workers.push(worker(&url, &runs, [("kept", FAST), ("changed", SLOW), ("added", FAST)]).await);
         workers.remove(0).stop().await;
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        runs.until_more(&["kept"], 2).await;
     }
-    let before = admin.ready(queue).await;
-    eventually("the new ones fire", async || admin.ready(queue).await >= before + 80).await;
+    let deployed = now_ms();
+    runs.until_more(&["kept", "changed", "added"], 3).await;
+    // The shutdown may leave the latest jobs on the queue, so only the jobs before this time count.
+    let end = now_ms();
+    runs.until_more(&["kept", "changed", "added"], 1).await;
     for worker in workers {
         worker.stop().await;
     }
-    let mut fired = BTreeMap::<String, Vec<u64>>::new();
-    for message in admin.take_all(queue).await {
-        let job = Envelope::from_bytes(&message.body).unwrap();
-        let name = job.decode::<Deployed>().unwrap().schedule;
-        fired.entry(name).or_default().push(job.due_at_ms.unwrap());
-    }
-    fired.values_mut().for_each(|ticks| ticks.sort_unstable());
-    let gaps = |name: &str| -> Vec<u64> { fired[name].windows(2).map(|two| two[1] - two[0]).collect() };
-    assert!(gaps("kept").iter().all(|gap| *gap == 100), "{:?}", gaps("kept"));
-    assert!(gaps("added").iter().all(|gap| *gap == 100), "{:?}", gaps("added"));
+
+    let gaps = |name: &str| -> Vec<u64> {
+        runs.of(name).windows(2).filter(|two| two[1] <= end).map(|two| two[1] - two[0]).collect()
+    };
+    assert!(gaps("kept").iter().all(|gap| *gap == FAST), "{:?}", gaps("kept"));
+    assert!(gaps("added").iter().all(|gap| *gap == FAST), "{:?}", gaps("added"));
     // The old interval applies first, then the new interval. Runs that are due during the switch may be
     // skipped.
     let changed = gaps("changed");
-    assert!(changed.first() == Some(&100) && changed.last() == Some(&500), "{changed:?}");
-    let others = changed.iter().filter(|gap| ![100, 500].contains(*gap)).count();
-    assert!(others <= 1 && changed.is_sorted_by_key(|gap| *gap > 100), "{changed:?}");
-    assert!(fired["removed"].last() < fired["kept"].last());
+    assert!(changed.first() == Some(&FAST) && changed.last() == Some(&SLOW), "{changed:?}");
+    let others = changed.iter().filter(|gap| ![FAST, SLOW].contains(*gap)).count();
+    assert!(others <= 1 && changed.is_sorted_by_key(|gap| *gap > FAST), "{changed:?}");
+    assert!(runs.of("removed").last() <= Some(&deployed));
+    let (admin, queue) = (Admin::new(&url), Deploy::Work.name());
     admin.delete_all(queue, &[]).await;
     admin.delete(&topology::schedule_queue_name(queue)).await;
+}
+
+async fn until_subscribed(url: &str, workers: usize) {
+    let (admin, queue) = (Admin::new(url), topology::schedule_queue_name(Deploy::Work.name()));
+    let are_subscribed =
+        async || admin.queue(&queue).await.is_some_and(|queue| queue.consumers as usize == workers);
+    eventually("the workers have subscribed", are_subscribed).await;
 }
 
 #[tokio::test]
@@ -163,7 +204,7 @@ async fn a_schedule_interval_may_exceed_the_ack_timeout() {
         .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
     let Some(node) = options.start().await else { return };
     for_each_kind(async |kind| {
-        let scene = Scene::new(node.url(), "silence", kind, 20_000);
+        let scene = Scene::new(node.url(), "silence", kind, 12_000);
         let keepers = [scene.start("never"), scene.start("never")];
         scene.until_fired(2).await;
         drop(keepers);

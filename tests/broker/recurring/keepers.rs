@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use queuey_broker_tests::{Node, shared_broker};
+use queuey_broker_tests::{Node, is_long, shared_broker};
 
 use crate::scene::{KINDS, Keeper, Scene, for_each_kind};
 
@@ -26,8 +26,8 @@ async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
         let (mut keepers, mut killed, start) = (vec![scene.start("never")], 0, Instant::now());
         // A new schedule starts only after a leader has lived for two seconds.
         scene.until_fired(1).await;
-        let mut next_kill = 1;
-        while scene.admin.queue(&scene.queue).await.is_none_or(|queue| queue.ready < 300) {
+        let (runs, mut next_kill) = (if is_long() { 300 } else { 100 }, 1);
+        while scene.admin.queue(&scene.queue).await.is_none_or(|queue| queue.ready < runs) {
             killed += fill(&scene, &mut keepers, &["never", "leading", "firing", "fired"]);
             tokio::time::sleep(Duration::from_millis(20)).await;
             // Kill the leader only after some progress, because workers catch up on at most 100 missed runs.
@@ -56,13 +56,13 @@ async fn a_broker_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
     let until_fired = async |ticks| {
         join_all(scenes.iter().map(|scene| scene.until_fired(ticks))).await;
     };
-    let crashes = 3;
+    let crashes = if is_long() { 3 } else { 1 };
     for crash in 1..=crashes {
         until_fired(crash * 4).await;
         node.kill9().await;
         node.restart().await;
     }
-    until_fired((crashes + 1) * 4 + 6).await;
+    until_fired((crashes + 1) * 4 + 1).await;
     drop(keepers);
     for (kind, scene) in KINDS.into_iter().zip(scenes) {
         let fired = scene.end().await;
@@ -80,7 +80,7 @@ async fn a_frozen_leader_is_replaced_and_enqueues_nothing_when_it_wakes() {
         let scene = Scene::new(&url, "frozen", kind, 500);
         let mut keepers = vec![];
         fill(&scene, &mut keepers, &["never"]);
-        let freezes = 2;
+        let freezes = if is_long() { 2 } else { 1 };
         for round in 1..=freezes {
             scene.until_fired(round * 20).await;
             let frozen = keepers.iter().position(Keeper::leads).expect("somebody leads");
@@ -88,7 +88,7 @@ async fn a_frozen_leader_is_replaced_and_enqueues_nothing_when_it_wakes() {
             scene.until_fired(round * 20 + 15).await;
             keepers[frozen].signal("-CONT");
         }
-        scene.until_fired(70).await;
+        scene.until_fired(freezes * 20 + 25).await;
         drop(keepers);
         let fired = scene.end().await;
         println!("{kind}: {fired:?}");
@@ -104,7 +104,7 @@ async fn a_leader_that_stops_gracefully_hands_over() {
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "orderly", kind, 200);
         let mut keepers = vec![];
-        for round in 1..=10 {
+        for round in 1..=if is_long() { 10 } else { 6 } {
             fill(&scene, &mut keepers, &["never"]);
             scene.until_fired(round * 10).await;
             keepers.iter().filter(|keeper| keeper.leads()).for_each(|keeper| keeper.signal("-TERM"));

@@ -10,7 +10,7 @@ use lapin::{
         QueueDeclareOptions, QueueDeleteOptions,
     },
     protocol::{AMQPErrorKind, AMQPSoftError},
-    types::{AMQPValue, FieldTable},
+    types::FieldTable,
 };
 use queuey::{Envelope, topology};
 use tokio::sync::Mutex;
@@ -144,10 +144,13 @@ impl Admin {
         let messages = self.take_all(&topology::dead_queue_name(queue, ".dead")).await;
         let cause_of = |message: Message| {
             let headers = message.properties.headers().clone().unwrap_or_default();
-            let Some(AMQPValue::LongString(cause)) = headers.inner().get(topology::HEADER_DEATH_CAUSE) else {
-                panic!("a dead letter without a cause: {headers:?}");
-            };
-            (Envelope::from_bytes(&message.body).expect("it is a job").job_id, cause.to_string())
+            let text = |name| Some(headers.inner().get(name)?.as_long_string()?.to_string());
+            // The broker itself dead-letters a job at the delivery limit of a quorum queue.
+            let is_over_limit = text("x-first-death-reason").is_some_and(|reason| reason == "delivery_limit");
+            let cause =
+                text(topology::HEADER_DEATH_CAUSE).or(is_over_limit.then(|| "redelivered".to_owned()));
+            let cause = cause.unwrap_or_else(|| panic!("a dead letter without a cause: {headers:?}"));
+            (Envelope::from_bytes(&message.body).expect("it is a job").job_id, cause)
         };
         messages.into_iter().map(cause_of).collect()
     }

@@ -20,7 +20,7 @@ use queuey::{
     topology,
 };
 
-use queuey_tests::{DeadBody, Operator, World};
+use queuey_tests::{DeadBody, Operator, World, eventually};
 use uuid::Uuid;
 
 /// Delays of all hold queues that the suite may use, in milliseconds. AMQP cannot list queues.
@@ -249,6 +249,8 @@ impl Operator for RabbitOperator {
                 dead.push(DeadBody { body: got.data.clone(), reason });
             }
             let _ = channel.close(200, "seen".into()).await;
+            // A quorum queue requeues them only after the broker has answered the close.
+            eventually("the dead letters are back", || async { self.count(&name).await >= dead.len() }).await;
             dead
         })
     }

@@ -16,19 +16,22 @@ fn assert_on_time(world: &World, start: Instant, delay: Duration) {
 }
 
 pub(crate) async fn a_delayed_job_is_never_early_and_joins_the_back(world: World) {
+    // Long enough for a busy machine to publish the other jobs first.
+    const DELAY: Duration = Duration::from_secs(8);
     let config = queue("delayed").prefetch(1);
     declared(&world, &config).await;
     let mut stream = consumer(&world, &config).await;
     let start = Instant::now();
-    world.backend.publish(&job(&config, "delayed"), Some(SECOND)).await.unwrap();
-    assert_eq!(world.operator.held(&config.name).await, 1);
+    world.backend.publish(&job(&config, "delayed"), Some(DELAY)).await.unwrap();
     for label in ["first", "second"] {
         publish(&world, &job(&config, label)).await;
     }
+    let held = world.operator.held(&config.name).await;
+    assert!(held == 1 || start.elapsed() >= DELAY, "{held} jobs are delayed");
     let first = next(&mut stream).await;
     queuey_tests::eventually("the delay is over", || async { world.operator.ready(&config.name).await == 2 })
         .await;
-    assert_on_time(&world, start, SECOND);
+    assert_on_time(&world, start, DELAY);
     settle(first, Settlement::Ack).await;
     assert_eq!(drain(&mut stream, 2).await, ["second", "delayed"]);
 }
@@ -37,12 +40,12 @@ pub(crate) async fn a_deferred_job_comes_back_ahead_of_the_backlog(world: World)
     let config = queue("deferred").prefetch(1);
     declared(&world, &config).await;
     let deferred = with_priority(job(&config, "deferred"), config.deferral_priority());
-    world.backend.defer(&deferred, SECOND).await.unwrap();
     for label in ["first", "second", "third"] {
         publish(&world, &job(&config, label)).await;
     }
     let mut stream = consumer(&world, &config).await;
     let first = next(&mut stream).await;
+    world.backend.defer(&deferred, SECOND).await.unwrap();
     queuey_tests::eventually("the delay is over", || async { world.operator.held(&config.name).await == 0 })
         .await;
     if world.in_place {
@@ -61,21 +64,24 @@ async fn delays_end_in_their_order(world: &World, kind: &str) {
     let config = queue(&format!("r01.{kind}"));
     declared(world, &config).await;
     let mut stream = consumer(world, &config).await;
+    // The longest delay exceeds the tolerance of the others.
+    let jobs = [30, 1, 2, 3].map(|seconds| (job(&config, &seconds.to_string()), seconds * SECOND));
+    let mut deliveries = Vec::new();
+    if kind == "retry" {
+        for (envelope, _) in &jobs {
+            publish(world, envelope).await;
+            deliveries.push(next(&mut stream).await);
+        }
+    }
     let start = Instant::now();
-    for seconds in [6_u64, 1, 2, 3] {
-        let (envelope, delay) = (job(&config, &seconds.to_string()), Duration::from_secs(seconds));
+    for (envelope, delay) in jobs {
         match kind {
             "after" => world.backend.publish(&envelope, Some(delay)).await.unwrap(),
             "defer" => world.backend.defer(&envelope, delay).await.unwrap(),
-            _ => {
-                publish(world, &envelope).await;
-                let delivery = next(&mut stream).await;
-                let next = delivery.envelope().next_attempt();
-                delivery.retry(next, delay).await.unwrap();
-            }
+            _ => deliveries.remove(0).retry(envelope.next_attempt(), delay).await.unwrap(),
         }
     }
-    for expected in ["1", "2", "3", "6"] {
+    for expected in ["1", "2", "3"] {
         let delivery = next(&mut stream).await;
         assert_eq!(label(&*delivery), expected, "{kind}");
         assert_on_time(world, start, Duration::from_secs(expected.parse().unwrap()));

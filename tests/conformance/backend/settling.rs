@@ -228,8 +228,12 @@ pub(crate) async fn expired_jobs_are_dropped_or_kept(world: World) {
     }
     assert!(is_quiet(&mut consumer(&world, &dropping).await).await);
     // A quorum queue always has a dead-letter route.
-    assert_eq!(world.operator.dead(&dropping.name).await.len(), usize::from(world.in_place));
-    assert_eq!(world.operator.dead(&keeping.name).await.len(), 1);
+    for (config, kept) in [(&keeping, 1), (&dropping, usize::from(world.in_place))] {
+        queuey_tests::eventually("it is kept", || async {
+            world.operator.dead(&config.name).await.len() == kept
+        })
+        .await;
+    }
 }
 
 pub(crate) async fn a_delivery_past_the_ack_timeout_is_lost_and_redelivered_uncounted(world: World) {

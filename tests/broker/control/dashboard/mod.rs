@@ -43,7 +43,7 @@ fn post(url: &str, form: &str) -> u16 {
 async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
     let Some(url) = shared_broker() else { return };
     let Some(browser) = Browser::start() else { return };
-    let thousands: usize = if is_long() { 100 } else { 3 };
+    let thousands: usize = if is_long() { 20 } else { 3 };
     let dead = Graveyard::dig(&url, "dashboard_many", QueueKind::Classic, thousands * 1_000).await;
     let server = Server::start(&url, &["--write", &dead.queue]);
     browser.open(&server.url);
@@ -51,9 +51,6 @@ async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
     browser.open(&format!("{}dead?queue={}", server.url, dead.queue));
     browser.sees(".entry:nth-child(25) code", "24");
     println!("first page after {:?}", started.elapsed());
-    if is_long() {
-        browser.sees("[data-busy]", "Reading");
-    }
     browser.sees("button", &format!("Replay all {thousands},000"));
     println!("all counts after {:?}", started.elapsed());
     browser.click("a[rel=next]", "");

@@ -4,7 +4,7 @@ use lapin::{
     BasicProperties,
     types::{AMQPValue, FieldTable},
 };
-use queuey_broker_tests::{Admin, QueueState, shared_broker, unique};
+use queuey_broker_tests::{Admin, QueueState, eventually, shared_broker, unique};
 
 use super::declare;
 
@@ -41,6 +41,7 @@ async fn inspecting_a_queue_keeps_its_messages_in_order() {
         let bodies: Vec<_> = messages.iter().map(|message| &message.body[..]).collect();
         assert_eq!(bodies, [b"a", b"b", b"c"]);
         assert!(messages.iter().all(|message| message.redelivered == redelivered));
+        eventually("they are back", async || admin.ready(&queue).await == 3).await;
     }
     assert_eq!(admin.queue(&queue).await, Some(QueueState { ready: 3, consumers: 0 }));
     admin.delete(&queue).await;
