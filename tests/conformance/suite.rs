@@ -113,6 +113,17 @@ macro_rules! suite {
                 a_job_that_no_shard_accepts_passes_the_dead_letter_hook,
                 a_key_without_shards_and_a_long_retry_are_refused,
             }
+            cases::handovers {
+                different_prefetches_keep_the_order,
+                a_job_past_the_ack_timeout_leaves_the_other_keys_in_order,
+                a_shard_that_passes_through_idle_consumers_counts_no_redelivery,
+                a_new_worker_stops_no_key_while_long_jobs_run,
+                health_reports_a_key_that_fills_the_prefetch,
+                a_job_without_a_handler_passes_to_a_worker_with_one,
+                a_job_that_waits_in_a_former_shard_stops_only_its_key,
+                a_queue_without_shards_finishes_its_former_shards,
+                a_job_of_another_producer_gets_the_key_of_its_payload,
+            }
             cases::rates {
                 workers_share_the_rate_of_a_queue,
                 a_key_at_its_rate_spends_nothing_and_lets_other_keys_pass,

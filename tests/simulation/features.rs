@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::scenario::{Behavior, Fault, Scenario, Shape, Step};
 
 /// Pairs of features that `build()` refuses, or that exclude each other.
-const IMPOSSIBLE: [[&str; 2]; 10] = [
+const IMPOSSIBLE: [[&str; 2]; 13] = [
+    ["ack timeout", "classic"],
+    ["ack timeout", "key rate"],
+    ["ack timeout", "ttl"],
     ["batch", "key rate"],
     ["batch", "shared rate"],
     ["classic", "new shards"],
@@ -32,6 +35,7 @@ pub(crate) fn features(scenario: &Scenario) -> BTreeSet<&'static str> {
         ("batch", queue.batch.is_some()),
         ("schedule", queue.schedule_ms.is_some()),
         ("ttl", queue.ttl_ms.is_some()),
+        ("ack timeout", queue.ack_timeout_ms.is_some()),
         ("control", queue.has_control),
         ("slow link", scenario.workers.iter().chain(joins).any(|round_trip| *round_trip >= 100)),
         ("new prefetch", scenario.releases().any(|other| other.prefetch != release.prefetch)),

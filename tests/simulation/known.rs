@@ -5,7 +5,7 @@
 use crate::{
     checker::{Rule, Violation},
     history::{Event, History},
-    scenario::{Fault, Scenario, Shape},
+    scenario::Scenario,
 };
 
 /// Returns the description of the known fault that explains a violation, if any.
@@ -14,48 +14,21 @@ pub(crate) fn known_fault(
     history: &History,
     violation: &Violation,
 ) -> Option<&'static str> {
-    let Violation { rule, at, ref jobs, ref text } = *violation;
-    let happened = |selects: &dyn Fn(&Event) -> bool| {
-        history.events.iter().any(|(ms, event)| *ms <= at && selects(event))
-    };
-    let first = scenario.release;
-    let has_new_shards = scenario.releases().any(|release| release.shards != first.shards);
-    let has_new_prefetch = happened(
-        &|event| matches!(event, Event::Joined { release, .. } if release.prefetch != first.prefetch),
-    );
-    let has_stale_worker = happened(&|event| {
-        matches!(event, Event::Fault { fault: Fault::HalfOpen { .. } | Fault::Freeze { .. }, .. })
-    });
-    let is_delayed = jobs.iter().any(|job| matches!(history.jobs[*job].shape, Shape::Delayed { .. }));
-    let has_slow_link = happened(&|event| matches!(event, Event::Joined { round_trip: 300.., .. }));
+    let Violation { rule, at, ref jobs, .. } = *violation;
+    let is_slow_link =
+        |(ms, event): &(u64, Event)| *ms <= at && matches!(event, Event::Joined { round_trip: 300.., .. });
     let queue = &scenario.queue;
-    if rule == Rule::Recovery
+    let is_redelivery = |(ms, event): &(u64, Event)| {
+        *ms <= at && matches!(event, Event::Settled { outcome: "redelivered", .. })
+    };
+    let has_suspect = queue.redelivery_limit == 4 && history.events.iter().any(is_redelivery);
+    if rule == Rule::SilentStall && has_suspect && queue.ack_timeout_ms.is_some() {
+        return Some("a job waits for its isolation behind a long job, and health names no reason");
+    }
+    let has_shared_schedule = queue.shares_rate && queue.schedule_ms.is_some();
+    (rule == Rule::Recovery
         && jobs.is_empty()
-        && queue.shares_rate
-        && queue.schedule_ms.is_some()
-        && has_slow_link
-    {
-        return Some("a slow link lowers a shared rate below the load of a schedule");
-    }
-    if !scenario.is_ordered() {
-        return None;
-    }
-    Some(match rule {
-        Rule::Redeliveries => "orderly handovers of shards count as crashes",
-        Rule::Ending if text.ends_with("delivered") => "orderly handovers of shards count as crashes",
-        Rule::Ending if text.ends_with("no handler") => {
-            "a job of an unknown type stays with the owner of its shard"
-        }
-        Rule::Order | Rule::Recovery | Rule::SilentStall if has_new_shards => {
-            "a new number of shards strands or reorders jobs"
-        }
-        Rule::Order if is_delayed => "delayed jobs join their keys late and out of order",
-        Rule::Order if has_new_prefetch => "workers with different prefetches reorder a shard",
-        Rule::Order if has_stale_worker => "a worker that has lost its shard keeps starting jobs",
-        Rule::Duplicate | Rule::Early if has_stale_worker => {
-            "a worker that has lost its shard overwrites the shard's state"
-        }
-        Rule::SilentStall => "a long job stops other keys, and health names no reason",
-        _ => return None,
-    })
+        && has_shared_schedule
+        && history.events.iter().any(is_slow_link))
+    .then_some("a slow link lowers a shared rate below the load of a schedule")
 }

@@ -64,6 +64,7 @@ impl QueueSet for Work {
         if let Some(ttl_ms) = plan.ttl_ms {
             queue = queue.message_ttl(Duration::from_millis(ttl_ms)).dead_letter_expired(true);
         }
+        queue.ack_timeout = plan.ack_timeout_ms.map(Duration::from_millis);
         (queue.shards, queue.drains_shards) = (release.shards, release.drains_shards);
         queue
     }
@@ -199,7 +200,13 @@ impl Program {
         let turn = Turn { replays: ctx.replays, attempt: ctx.attempt, deferrals: ctx.deferrals };
         self.recorder.record(Event::Started { job, worker, turn, redeliveries });
         let mut run = Run(self, job, turn, Ending::Aborted);
-        let run_ms = if let Behavior::RunLong { ms } = task.behavior { ms } else { task.run_ms };
+        // A job that always exceeds the ack timeout would never end.
+        let is_end =
+            |(_, event): &(u64, Event)| matches!(event, Event::Ended { job: ended, .. } if *ended == job);
+        let run_ms = match task.behavior {
+            Behavior::RunLong { ms } if !self.recorder.history().events.iter().any(is_end) => ms,
+            _ => task.run_ms,
+        };
         sleep(Duration::from_millis(run_ms)).await;
         self.is_frozen.wait_for(|is_frozen| !is_frozen).await;
         let (failed, time) = (JobError::retryable_msg("failed"), Duration::from_millis);

@@ -28,6 +28,7 @@ pub(crate) struct QueuePlan {
     pub(crate) batch: Option<usize>,
     pub(crate) schedule_ms: Option<u64>,
     pub(crate) ttl_ms: Option<u64>,
+    pub(crate) ack_timeout_ms: Option<u64>,
 }
 
 /// Settings that a deploy may change.
@@ -169,8 +170,13 @@ impl Scenario {
         [self.release].into_iter().chain(deployed)
     }
 
+    /// Returns `true` if the queue has shards at the beginning.
     pub(crate) fn is_ordered(&self) -> bool {
         self.release.shards.is_some()
+    }
+
+    pub(crate) fn changes_shards(&self) -> bool {
+        self.releases().any(|release| release.shards != self.release.shards)
     }
 }
 
@@ -191,6 +197,7 @@ fn generate_settings(random: &mut Rng) -> (QueuePlan, Release) {
         batch,
         schedule_ms: maybe(random, 5, &[1_000, 5_000]),
         ttl_ms: maybe(random, 5, &[2_000, 20_000]).filter(|_| shards.is_none()),
+        ack_timeout_ms: maybe(random, 4, &[9_000]).filter(|_| shards.is_some()),
     };
     let (prefetch, concurrency) = (pick(random, &[1, 4, 16, 16]), maybe(random, 3, &[1, 4]));
     (
@@ -233,10 +240,11 @@ fn generate_step(random: &mut Rng, queue: &QueuePlan, latest: &mut Release) -> S
 fn change_release(random: &mut Rng, old: Release) -> Release {
     match random.u8(..5) {
         0 | 1 => Release { prefetch: pick(random, &[1, 4, 16, 64]), ..old },
-        // Some users forget `drains_shards`. A second change has to wait until the first is complete.
-        2 if old.drains_shards.is_none() => {
-            let drains_shards = old.shards.filter(|_| random.u8(..4) > 0);
-            Release { shards: old.shards.map(|shards| shards + 1), drains_shards, ..old }
+        2 if old.shards.is_some() => {
+            let more = old.shards.map(|shards| shards + 1);
+            let shards = pick(random, &[more, more, more, None, old.drains_shards.or(more)]);
+            // Some users forget `drains_shards`.
+            Release { shards, drains_shards: old.shards.filter(|_| random.u8(..4) > 0), ..old }
         }
         3 => Release { rate: old.rate.map(|_| pick(random, &[5, 20, 100])), ..old },
         _ => Release { lacks_handler: false, ..old },

@@ -33,11 +33,15 @@ fn simplifications(scenario: &Scenario) -> Vec<Scenario> {
     add(&|it| it.queue.batch = None);
     add(&|it| it.queue.schedule_ms = None);
     add(&|it| it.queue.ttl_ms = None);
+    add(&|it| it.queue.ack_timeout_ms = None);
     add(&|it| it.queue.redelivery_limit = 20);
     add(&|it| change_releases(it, |release| release.rate = None));
     add(&|it| change_releases(it, |release| release.concurrency = None));
     add(&|it| change_releases(it, |release| release.lacks_handler = false));
-    add(&|it| change_releases(it, |release| (release.shards, release.drains_shards) = (None, None)));
+    add(&|it| {
+        it.queue.ack_timeout_ms = None;
+        change_releases(it, |release| (release.shards, release.drains_shards) = (None, None));
+    });
     for (index, (_, step)) in scenario.steps.iter().enumerate() {
         let simpler = match *step {
             Step::Enqueue(burst) => simpler_bursts(burst).map(Step::Enqueue).to_vec(),

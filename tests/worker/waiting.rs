@@ -74,6 +74,6 @@ async fn a_wait_for_isolation_ends_with_the_delivery_that_waited() {
     // After ten seconds the job is requeued, and its TTL has expired.
     until("it was handed back", || worker.stats().requeued == 1).await;
     // If the worker still waited for the isolation, it would spin and the paused clock would never advance.
-    tokio::time::sleep(Duration::from_secs(100)).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(worker.stop().await.finished, 1);
 }

@@ -1,6 +1,6 @@
 //! Deliveries and the ways to settle them.
 
-use std::{fmt, pin::Pin, time::Duration};
+use std::{any::Any, fmt, pin::Pin, time::Duration};
 
 use futures_util::{FutureExt, Stream};
 
@@ -13,7 +13,7 @@ use crate::{BoxFuture, DeadLetterCause, Envelope, Error, QueueConfig, Result, er
 pub type DeliveryStream = Pin<Box<dyn Stream<Item = Result<Box<dyn Delivery>>> + Send>>;
 
 /// A job that was delivered to a worker and awaits its [`Settlement`]. Dropping it unsettled requeues it.
-pub trait Delivery: Send + 'static {
+pub trait Delivery: Any + Send {
     /// Returns the envelope of the job.
     fn envelope(&self) -> &Envelope;
 

@@ -47,7 +47,7 @@ pub use inbox::Inbox;
 pub(crate) use inbox::{Reply, Unexpectable};
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
-pub use shards::{ShardConsumer, ShardMessage, ShardTransport};
+pub use shards::{LoadedState, ShardConsumer, ShardMessage, ShardTransport};
 
 /// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///

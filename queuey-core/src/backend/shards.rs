@@ -35,7 +35,7 @@ pub trait ShardTransport: Send + Sync {
     fn shard_level<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>>;
 
     /// Returns the numbers of shards with which `queue` was ever declared, in the order of their first
-    /// declaration. `drains_shards` counts as declared before `shards`. The shards of a listed number may be
+    /// declaration. The latest `drains_shards` comes before its `shards`. The shards of a listed number may be
     /// deleted by now. The list is empty if there is no record, which is the default.
     ///
     /// # Errors
@@ -45,10 +45,24 @@ pub trait ShardTransport: Send + Sync {
         let _ = queue;
         Box::pin(async { Ok(Vec::new()) })
     }
+
+    /// Returns the largest prefetch with which the ordered queue `queue` was ever declared. The result is 0 if
+    /// there is no record, which is the default.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
+        let _ = queue;
+        Box::pin(async { Ok(0) })
+    }
 }
 
 /// The index of a shard, with a delivery or an [`Error::Malformed`](crate::Error::Malformed).
 pub type ShardMessage = (usize, Result<Box<dyn Delivery>>);
+
+/// The state of a shard, and `true` if no consumer has loaded it since it was saved.
+pub type LoadedState = (Vec<u8>, bool);
 
 /// A subscription to all shards of a queue. To hand the shards over in order, drop the unsettled deliveries
 /// and then the consumer. Dropping or requeuing a single delivery may end the whole subscription.
@@ -76,4 +90,46 @@ pub trait ShardConsumer: Send {
 
     /// Waits until all acks have reached the broker, or the subscription is lost.
     fn flush(&mut self) -> BoxFuture<'_, ()>;
+
+    /// Loads the states of shards that have begun to deliver. Afterwards, each message that such a shard has
+    /// delivered at once is ready to be polled. The default calls [`load_state`](Self::load_state).
+    ///
+    /// # Errors
+    ///
+    /// The broker's refusal, or a connection error.
+    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+        Box::pin(async move {
+            let mut states = Vec::new();
+            for &shard in shards {
+                states.push((self.load_state(shard).await?, false));
+            }
+            Ok(states)
+        })
+    }
+
+    /// Hands shards over like [`resubscribe`](Self::resubscribe), each with the prefetch of its next subscription.
+    /// With `None`, the shard stays unsubscribed. `Ok(false)` means that all of them stay unsubscribed, so the
+    /// caller needs a new consumer. The default ignores the prefetch.
+    ///
+    /// # Errors
+    ///
+    /// The broker's refusal, or a connection error. The whole subscription is then lost.
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            for &(shard, _) in shards {
+                self.resubscribe(shard).await?;
+            }
+            Ok(true)
+        })
+    }
+
+    /// Makes a round trip which proves that the broker still had this subscription after the call. The default
+    /// succeeds at once.
+    ///
+    /// # Errors
+    ///
+    /// A connection error. The whole subscription is then lost.
+    fn confirm(&mut self) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }

@@ -39,6 +39,7 @@ mod history;
 mod delivery;
 mod operate;
 mod shard;
+mod shard_consumer;
 mod shard_transport;
 mod shard_routes;
 
@@ -91,8 +92,9 @@ struct Shared {
     queues: Arc<AllQueues>,
     inbox: Arc<Inbox>,
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
-    shard_counts: RwLock<BTreeMap<String, Vec<u16>>>,
     shard_routes: shard_routes::ShardRoutes,
+    /// The numbers of shards and the largest prefetch of each ordered queue.
+    shard_counts: RwLock<BTreeMap<String, (Vec<u16>, u16)>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     cancel_streams: cancel::StreamMap,

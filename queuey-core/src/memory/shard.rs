@@ -1,64 +1,51 @@
 //! A shard of an ordered queue: its messages, its state and its single active consumer.
 
-use std::sync::{Arc, atomic::Ordering::SeqCst};
+use std::sync::Arc;
 
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 
 use super::queue::MemoryQueue;
-use crate::{QueueConfig, QueueKind};
+use crate::{QueueConfig, QueueKind, backend::LoadedState};
 
 pub(super) struct Shard {
     pub(super) queue: Arc<MemoryQueue>,
-    inner: Mutex<Inner>,
-}
-
-#[derive(Default)]
-struct Inner {
-    /// Wakers of the consumers, the oldest first. A waker also identifies its consumer.
-    consumers: Vec<Arc<AtomicWaker>>,
-    active: Option<Arc<AtomicWaker>>,
-    state: Vec<u8>,
+    /// Wakers of the consumers, the active one first. A waker also identifies its consumer.
+    consumers: Mutex<Vec<Arc<AtomicWaker>>>,
+    state: Mutex<LoadedState>,
 }
 
 impl Shard {
     pub(super) fn new(name: &str) -> Self {
         let config = QueueConfig::new(name).kind(QueueKind::Quorum).redelivery_limit(0);
-        Shard { queue: Arc::new(MemoryQueue::new(config)), inner: Mutex::default() }
+        Shard {
+            queue: Arc::new(MemoryQueue::new(config)),
+            consumers: Mutex::default(),
+            state: Mutex::default(),
+        }
     }
 
-    /// Adds a consumer behind the others, or moves it there.
+    /// Adds a consumer behind the others.
     pub(super) fn subscribe(&self, consumer: Arc<AtomicWaker>) {
-        let mut inner = self.inner.lock();
-        inner.consumers.retain(|other| !Arc::ptr_eq(other, &consumer));
-        inner.consumers.push(consumer);
+        self.consumers.lock().push(consumer);
     }
 
     pub(super) fn unsubscribe(&self, consumer: &Arc<AtomicWaker>) {
-        let mut inner = self.inner.lock();
-        inner.consumers.retain(|other| !Arc::ptr_eq(other, consumer));
-        inner.active.take_if(|active| Arc::ptr_eq(active, consumer));
-        inner.consumers.iter().for_each(|other| other.wake());
+        let mut consumers = self.consumers.lock();
+        consumers.retain(|other| !Arc::ptr_eq(other, consumer));
+        consumers.first().into_iter().for_each(|next| next.wake());
     }
 
-    /// Calls `receive` if `consumer` may receive a message, and otherwise returns `None`. The first consumer
-    /// takes over once the deliveries of the previous consumer are gone.
-    pub(super) fn if_active<T>(&self, consumer: &Arc<AtomicWaker>, receive: impl FnOnce() -> T) -> Option<T> {
-        let mut inner = self.inner.lock();
-        let best = inner.consumers.first()?.clone();
-        match &inner.active {
-            Some(active) if Arc::ptr_eq(active, &best) => {}
-            Some(_) if self.queue.unsettled.load(SeqCst) > 0 => return None,
-            _ => inner.active.insert(best.clone()).wake(),
-        }
-        Arc::ptr_eq(&best, consumer).then(receive)
+    pub(super) fn is_active(&self, consumer: &Arc<AtomicWaker>) -> bool {
+        self.consumers.lock().first().is_some_and(|first| Arc::ptr_eq(first, consumer))
     }
 
-    pub(super) fn state(&self) -> Vec<u8> {
-        self.inner.lock().state.clone()
+    pub(super) fn load_state(&self) -> LoadedState {
+        let mut state = self.state.lock();
+        (state.0.clone(), std::mem::take(&mut state.1))
     }
 
     pub(super) fn set_state(&self, state: Vec<u8>) {
-        self.inner.lock().state = state;
+        *self.state.lock() = (state, true);
     }
 }

@@ -1,16 +1,11 @@
 //! [`ShardTransport`] for the memory backend.
 
-use std::{
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::sync::Arc;
 
-use futures_util::task::AtomicWaker;
-
-use super::{MemoryBackend, Shared, delivery::Consumer, queue::MemoryQueue, shard::Shard};
+use super::{MemoryBackend, Shared, queue::MemoryQueue, shard::Shard, shard_consumer::MemoryShardConsumer};
 use crate::{
-    BoxFuture, DeliveryStream, Envelope, Error, QueueConfig, Result,
-    backend::{ShardConsumer, ShardMessage, ShardTransport, shard_owner},
+    BoxFuture, Envelope, Error, QueueConfig, Result,
+    backend::{ShardConsumer, ShardTransport, shard_owner},
 };
 
 impl Shared {
@@ -24,13 +19,18 @@ impl Shared {
     pub(super) fn record_shard_counts(&self, config: &QueueConfig) {
         let Some(shards) = config.shards else { return };
         let mut all = self.shard_counts.write();
-        let counts = all.entry(config.name.clone()).or_default();
-        let position = counts.iter().position(|count| *count == shards).unwrap_or(counts.len());
-        for count in [shards].into_iter().chain(config.drains_shards) {
-            if !counts.contains(&count) {
-                counts.insert(position, count);
-            }
+        let (counts, prefetch) = all.entry(config.name.clone()).or_default();
+        *prefetch = config.prefetch.max(*prefetch);
+        counts.extend(config.drains_shards.filter(|former| !counts.contains(former)));
+        let position = |count| counts.iter().position(|other| Some(*other) == count);
+        if position(Some(shards)) <= position(config.drains_shards) {
+            counts.retain(|count| *count != shards);
+            counts.push(shards);
         }
+    }
+
+    fn shard_record(&self, queue: &str) -> Result<(Vec<u16>, u16)> {
+        self.ensure_open().map(|()| self.shard_counts.read().get(queue).cloned().unwrap_or_default())
     }
 
     pub(super) fn shard(&self, name: &str) -> Result<Arc<Shard>> {
@@ -63,26 +63,7 @@ impl ShardTransport for MemoryBackend {
         queue: &'a QueueConfig,
     ) -> BoxFuture<'a, Result<Box<dyn ShardConsumer>>> {
         Box::pin(async move {
-            let owner = self.0.get_queue(&queue.name)?;
-            let mut consumer = MemoryShardConsumer {
-                owner: owner.clone(),
-                shards: Vec::new(),
-                waker: Arc::default(),
-                last: 0,
-            };
-            for name in &queue.shard_names() {
-                let shard = self.0.shard(name)?;
-                shard.subscribe(consumer.waker.clone());
-                let stream = Consumer::subscribe(
-                    (shard.queue.clone(), owner.clone()),
-                    &self.0.queues,
-                    &self.0.history,
-                    &self.0.closed,
-                    queue.prefetch,
-                );
-                consumer.shards.push((shard, stream));
-            }
-            Ok(Box::new(consumer) as Box<dyn ShardConsumer>)
+            Ok(Box::new(MemoryShardConsumer::subscribe(self, queue)?) as Box<dyn ShardConsumer>)
         })
     }
 
@@ -100,53 +81,10 @@ impl ShardTransport for MemoryBackend {
     }
 
     fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
-        let counts = || self.0.shard_counts.read().get(queue).cloned().unwrap_or_default();
-        Box::pin(async move { self.0.ensure_open().map(|()| counts()) })
-    }
-}
-
-struct MemoryShardConsumer {
-    owner: Arc<MemoryQueue>,
-    shards: Vec<(Arc<Shard>, DeliveryStream)>,
-    waker: Arc<AtomicWaker>,
-    /// Index of the shard that was polled last.
-    last: usize,
-}
-
-impl ShardConsumer for MemoryShardConsumer {
-    fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<ShardMessage>> {
-        self.waker.register(cx.waker());
-        for _ in 0..self.shards.len() {
-            self.last = (self.last + 1) % self.shards.len();
-            let (shard, stream) = &mut self.shards[self.last];
-            if let Some(Poll::Ready(message)) = shard.if_active(&self.waker, || stream.as_mut().poll_next(cx))
-            {
-                return Poll::Ready(message.map(|message| (self.last, message)));
-            }
-        }
-        Poll::Pending
+        Box::pin(async move { Ok(self.0.shard_record(queue)?.0) })
     }
 
-    fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        Box::pin(std::future::ready(Ok(self.shards[shard].0.state())))
-    }
-
-    fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {
-        Box::pin(std::future::ready(Some(self.owner.consumers())))
-    }
-
-    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
-        self.shards[shard].0.subscribe(self.waker.clone());
-        Box::pin(async { Ok(()) })
-    }
-
-    fn flush(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async {})
-    }
-}
-
-impl Drop for MemoryShardConsumer {
-    fn drop(&mut self) {
-        self.shards.iter().for_each(|(shard, _)| shard.unsubscribe(&self.waker));
+    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
+        Box::pin(async move { Ok(self.0.shard_record(queue)?.1) })
     }
 }

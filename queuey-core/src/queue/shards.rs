@@ -13,8 +13,8 @@ impl QueueConfig {
         Self { shards: Some(shards), ..self }
     }
 
-    /// Names the former number of [shards](Self::shards). Workers finish the jobs of those shards first.
-    /// Default: none.
+    /// Names the former number of [shards](Self::shards), also of a queue that no longer has shards. Workers finish
+    /// the jobs of those shards first. Default: the numbers that the broker has on record.
     #[must_use]
     pub fn drains_shards(self, shards: u16) -> Self {
         Self { drains_shards: Some(shards), ..self }
@@ -38,11 +38,12 @@ impl QueueConfig {
     }
 
     pub(super) fn validate_shards(&self) -> Result<(), &'static str> {
-        if self.shards.is_none() {
-            let is_plain = self.drains_shards.is_none() && self.on_retry == OnRetry::Wait;
-            return if is_plain { Ok(()) } else { Err("`on_retry` and `drains_shards` need `shards`") };
-        }
-        if self.shards.iter().chain(&self.drains_shards).any(|count| !(1..=MAX_SHARDS).contains(count)) {
+        if self.shards.is_none() && self.on_retry != OnRetry::Wait {
+            Err("`on_retry` needs `shards`")
+        } else if self.shards.or(self.drains_shards).is_none() {
+            Ok(())
+        } else if self.shards.iter().chain(&self.drains_shards).any(|count| !(1..=MAX_SHARDS).contains(count))
+        {
             Err("the number of shards must be from 1 to 256")
         } else if self.kind != QueueKind::Quorum {
             Err("`shards` is for quorum queues only")
@@ -69,7 +70,7 @@ mod tests {
             (quorum().shards(2).drains_shards(257), "1 to 256"),
             (quorum().shards(2).drains_shards(2), "equals"),
             (quorum().shards(2).message_ttl(std::time::Duration::from_secs(1)), "`message_ttl`"),
-            (quorum().on_retry(OnRetry::Overtake), "need `shards`"),
+            (quorum().on_retry(OnRetry::Overtake), "needs `shards`"),
         ] {
             assert!(config.validate_shards().unwrap_err().contains(why), "{config:?}");
         }

@@ -18,7 +18,7 @@ use crate::{
     signal::Signal,
     worker::{
         answer_times::Question, backlog::redelivery::Admission, cancel::state::Cancellations,
-        handlers::batch::BatchPermit, prefetch::PrefetchPermit,
+        handlers::batch::BatchPermit, lease::Lease, prefetch::PrefetchPermit,
     },
 };
 
@@ -32,6 +32,19 @@ pub(crate) struct Execution {
     pub(crate) admission: Admission,
     /// `None` unless the job is a question that the starter has decided on.
     pub(crate) question: Option<Box<Question>>,
+    /// The worker's lease on the job's shard. `None` unless the job comes from a shard.
+    pub(crate) shard_lease: Option<Arc<Lease>>,
+}
+
+impl Execution {
+    /// Returns a lease that the job needs and the worker lacks, if any. Requests the renewal of each lease
+    /// that ends soon.
+    #[inline]
+    pub(crate) fn missing_lease<'a>(&'a self, known: Option<&'a Cancellations>) -> Option<&'a Arc<Lease>> {
+        let leases = [known.map(|known| &known.lease), self.shard_lease.as_ref()];
+        let [cancel_log, shard] = leases.map(|lease| lease.filter(|lease| !lease.is_held()));
+        cancel_log.or(shard)
+    }
 }
 
 /// An execution in the backlog. The permit is last, so that a dropped delivery is requeued before the

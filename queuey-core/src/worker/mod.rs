@@ -33,6 +33,7 @@ mod report;
 mod stats;
 mod cancel;
 mod waits;
+mod lease;
 mod queue_state;
 mod subscription;
 mod handlers;

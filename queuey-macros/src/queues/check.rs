@@ -91,6 +91,8 @@ impl Queue<'_> {
                 self.shards.key_span(),
                 "`shards` is for quorum queues only: add `kind = \"quorum\"`",
             );
+            let former = self.drains_shards.key_span().filter(|_| self.shards.is_absent());
+            errors.push_if(former, "`drains_shards` is for quorum queues only: add `kind = \"quorum\"`");
         }
     }
 
@@ -114,8 +116,8 @@ impl Queue<'_> {
             let unchanged = self.drains_shards.span_if(|former| former == shards);
             errors.push_if(unchanged, "`drains_shards` equals `shards`: set it to the former number");
         } else if self.shards.is_absent() && !self.unknown.may_be_misspelled("shards") {
-            let key = self.on_retry.key_span().or(self.drains_shards.key_span());
-            errors.push_if(key, "this key is for ordered queues only: leave it out, or add `shards = 8`");
+            let message = "this key is for ordered queues only: leave it out, or add `shards = 8`";
+            errors.push_if(self.on_retry.key_span(), message);
         }
     }
 

@@ -79,6 +79,7 @@ fn each_mistake_is_one_error() {
         ("kind = \"quorum\", shards = 257", "from 1 to 256"),
         ("kind = \"quorum\", shards = 2, drains_shards = 2", "equals `shards`"),
         ("kind = \"quorum\", shards = 2, message_ttl = 5", "no `message_ttl`"),
+        ("drains_shards = 2", "`drains_shards` is for quorum queues only"),
         ("on_retry = \"overtake\"", "for ordered queues only"),
         ("max_deferrals = 4294967296", "from 0 to 4294967295"),
         ("rate = \"100\"", "a rate such as"),

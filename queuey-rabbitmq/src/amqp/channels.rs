@@ -97,8 +97,12 @@ impl Channels {
     /// Returns how many declares may run at the same time, each on a channel of its own: at most `limit`, and
     /// at most a quarter of the channels that are left. The other channels are needed afterwards.
     pub(crate) fn declare_concurrency(&self, limit: usize) -> usize {
-        let left = self.channel_max().saturating_sub(self.opened.load(SeqCst));
-        usize::from(left / 4).clamp(1, limit)
+        (self.left() / 4).clamp(1, limit)
+    }
+
+    /// Returns the number of channels that the connection can still open.
+    pub(crate) fn left(&self) -> usize {
+        self.channel_max().saturating_sub(self.opened.load(SeqCst)).into()
     }
 
     /// Returns the maximum number of channels on the connection.

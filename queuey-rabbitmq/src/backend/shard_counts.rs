@@ -21,6 +21,7 @@ use queuey_core::{
     backend::{now_ms, shard_counts_name},
     operate::Operate,
 };
+use serde::{Deserialize, Serialize};
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep, timeout},
@@ -64,9 +65,16 @@ struct Declared {
     refused_at: Option<Instant>,
 }
 
-/// Shard counts, each with the time of its first declaration in Unix milliseconds.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Counts(BTreeMap<u16, u64>);
+/// The content of a record.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Counts {
+    /// Shard counts, each with the time of its first declaration in Unix milliseconds.
+    shards: BTreeMap<u16, u64>,
+    /// The latest `drains_shards`: the time of its declaration, the former count and the current count.
+    change: Option<(u64, u16, u16)>,
+    /// Largest prefetch so far.
+    pub(super) prefetch: u16,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
@@ -114,13 +122,13 @@ impl RabbitMqBackend {
     }
 
     /// Returns the recorded counts of `queue`, together with those that this backend has declared.
-    pub(super) async fn read_shard_counts(&self, queue: &str) -> Result<Vec<u16>> {
+    pub(super) async fn read_shard_counts(&self, queue: &str) -> Result<Counts> {
         self.0.ensure_open()?;
         // Most queues have no record, and need no connection for it.
         if !self.0.shard_counts.0.lock().await.1.contains_key(queue) {
             match self.level(&shard_counts_name(queue)).await {
                 Err(Error::NoQueue(_) | Error::AccessRefused { .. } | Error::InvalidQueue { .. }) => {
-                    return Ok(Vec::new());
+                    return Ok(Counts::default());
                 }
                 level => drop(level?),
             }
@@ -128,7 +136,7 @@ impl RabbitMqBackend {
         let ((link, declared), mut other) = (&mut *self.0.shard_counts.0.lock().await, Declared::default());
         let declared = declared.get_mut(queue).unwrap_or(&mut other);
         self.update(link, queue, declared, Purpose::Read).await?;
-        Ok(declared.counts.in_order())
+        Ok(declared.counts.clone())
     }
 
     /// Merges `declared` and the record of `queue` into each other. A refusal of the broker is no error.
@@ -145,7 +153,7 @@ impl RabbitMqBackend {
             declared.add_pending();
             return Ok(());
         };
-        let is_own = !declared.pending.is_empty() || !declared.counts.0.is_empty();
+        let is_own = !declared.pending.is_empty() || !declared.counts.shards.is_empty();
         let creates = is_own && self.0.context.options.topology == TopologyMode::Declare;
         let updating = async {
             // A link that is dropped in the middle of an update requeues its messages.
@@ -225,7 +233,7 @@ impl Link {
         declared.add_pending();
         let is_due = purpose == Purpose::Read && fastrand::u32(..READS_PER_RENEWAL) == 0;
         let is_current = stored.as_ref() == Some(&declared.counts) && !is_due;
-        if is_current || declared.counts.0.is_empty() {
+        if is_current || declared.counts.shards.is_empty() {
             return Ok(());
         }
         // The counts are known even if the publish fails, and the next update repeats it.
@@ -277,7 +285,7 @@ impl Link {
     /// Publishes `counts`, and returns true if the broker has confirmed them. Gives up during an alarm.
     async fn publish(&mut self, spec: &QueueSpec, counts: &Counts) -> bool {
         let properties = BasicProperties::default().with_delivery_mode(2).with_timestamp(now_ms() / 1_000);
-        let body = serde_json::to_vec(&counts.0).unwrap_or_default();
+        let body = serde_json::to_vec(counts).unwrap_or_default();
         let message = Message::raw(spec.name.as_str(), properties, body);
         let (Ok(message), Ok(channel)) = (message, self.channel().await) else { return false };
         let blocked = async {
@@ -316,28 +324,36 @@ impl Declared {
 
 impl Counts {
     fn parse(body: &[u8]) -> Option<Self> {
-        serde_json::from_slice(body).ok().map(Counts)
+        serde_json::from_slice(body).ok()
     }
 
     /// Adds a new `shards` behind all counts even if the clock is late, and a new `drains_shards` before it.
     fn add(&mut self, config: &QueueConfig, now: u64) {
         let Some(shards) = config.shards else { return };
-        let next = self.0.values().map(|at| at.saturating_add(2)).fold(now, u64::max);
-        let at = *self.0.entry(shards).or_insert(next);
+        self.prefetch = self.prefetch.max(config.prefetch);
+        let next = self.shards.values().map(|at| at.saturating_add(2)).fold(now, u64::max);
+        let at = *self.shards.entry(shards).or_insert(next);
         if let Some(former) = config.drains_shards {
-            self.0.entry(former).or_insert(at.saturating_sub(1));
+            self.shards.entry(former).or_insert(at.saturating_sub(1));
+            let (changed_at, from, to) = self.change.unwrap_or_default();
+            if (from, to) != (former, shards) {
+                self.change = Some((now.max(changed_at.saturating_add(1)), former, shards));
+            }
         }
     }
 
     fn merge(&mut self, other: &Counts) {
-        for (count, at) in &other.0 {
-            self.0.entry(*count).and_modify(|own| *own = *at.min(own)).or_insert(*at);
+        (self.prefetch, self.change) = (self.prefetch.max(other.prefetch), self.change.max(other.change));
+        for (count, at) in &other.shards {
+            self.shards.entry(*count).and_modify(|own| *own = *at.min(own)).or_insert(*at);
         }
     }
 
-    fn in_order(&self) -> Vec<u16> {
-        let mut counts: Vec<u16> = self.0.keys().copied().collect();
-        counts.sort_by_key(|count| self.0[count]);
+    pub(super) fn in_order(&self) -> Vec<u16> {
+        let mut counts: Vec<u16> = self.shards.keys().copied().collect();
+        let (_, former, current) = self.change.unwrap_or_default();
+        let after_former = self.shards.get(&former).map_or(0, |at| at.saturating_add(1));
+        counts.sort_by_key(|count| self.shards[count].max(if *count == current { after_former } else { 0 }));
         counts
     }
 }
@@ -355,5 +371,7 @@ mod tests {
         let mut counts = declared(declared(Counts::default(), 8, 500), 2, 100);
         counts.merge(&declared(Counts::default(), 8, 900));
         assert_eq!(counts.in_order(), [8, 2]);
+        counts.add(&QueueConfig::new("q").shards(8).drains_shards(2), 1_000);
+        assert_eq!(counts.in_order(), [2, 8], "a return to an earlier count");
     }
 }

@@ -1,14 +1,39 @@
 //! Implementation of [`ShardTransport`], for ordered queues.
 
+use std::time::Duration;
+
 use queuey_core::{
-    BoxFuture, QueueConfig, Result,
+    BoxFuture, Error, QueueConfig, Result,
     backend::{ShardConsumer, ShardTransport, shard_state_name},
     operate::Operate,
 };
 use uuid::Uuid;
 
 use super::RabbitMqBackend;
-use crate::{amqp::message::Message, consumer::ShardSubscription, error::failure};
+use crate::{
+    amqp::message::Message,
+    consumer::{ShardSubscription, read_latest_state},
+    error::{describe, failure},
+};
+
+/// Number of times that the old states are removed for one save.
+const MAX_REFUSALS: u32 = 5;
+
+/// Growth of the pause after each removal. The publisher's channel learns of the free space a moment later.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
+
+impl RabbitMqBackend {
+    async fn remove_old_states(&self, queue: &str) -> Result<()> {
+        let removing = async {
+            let live = self.0.consume_connection().await?.live().await?;
+            let read = async { read_latest_state(&live.channel().await?, queue).await }.await;
+            read.map(drop)
+                .map_err(|error| failure(format!("could not read queue `{queue}`: {}", describe(&error))))
+        };
+        let late = |_| failure("the broker did not answer in time".to_owned());
+        tokio::time::timeout(self.0.context.options.publish_timeout, removing).await.map_err(late)?
+    }
+}
 
 impl ShardTransport for RabbitMqBackend {
     fn subscribe_shards<'a>(
@@ -29,8 +54,20 @@ impl ShardTransport for RabbitMqBackend {
 
     fn save_shard_state<'a>(&'a self, shard: &'a str, state: Vec<u8>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let message = Message::with_id(&shard_state_name(shard), Uuid::now_v7(), state)?;
-            self.0.services.publisher.publish_until(message, self.0.services.republish_timeout()).await
+            let (queue, services) = (shard_state_name(shard), &self.0.services);
+            let publish = async || {
+                let message = Message::with_id(&queue, Uuid::now_v7(), state.clone())?;
+                services.publisher.publish_until(message, services.republish_timeout()).await
+            };
+            // With the policy `overflow: reject-publish`, the queue refuses states until it was empty for a moment.
+            for tries in 0..MAX_REFUSALS {
+                match publish().await {
+                    Err(Error::Refused { .. }) => self.remove_old_states(&queue).await?,
+                    result => return result,
+                }
+                tokio::time::sleep(REFUSAL_PAUSE * tries).await;
+            }
+            publish().await
         })
     }
 
@@ -39,6 +76,10 @@ impl ShardTransport for RabbitMqBackend {
     }
 
     fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
-        Box::pin(self.read_shard_counts(queue))
+        Box::pin(async move { Ok(self.read_shard_counts(queue).await?.in_order()) })
+    }
+
+    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
+        Box::pin(async move { Ok(self.read_shard_counts(queue).await?.prefetch) })
     }
 }

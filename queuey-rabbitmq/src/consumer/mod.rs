@@ -12,7 +12,7 @@ mod end_reason;
 mod subscription;
 mod shards;
 
-pub(crate) use shards::ShardSubscription;
+pub(crate) use shards::{ShardSubscription, read_latest_state};
 
 use crate::{
     amqp::connection::ConnectionHandle,

@@ -14,16 +14,17 @@ use std::{
 
 use futures_util::{
     StreamExt,
-    future::join_all,
+    future::{join_all, try_join_all},
     stream::{self, BoxStream, SelectAll},
 };
 use lapin::{
-    options::{BasicGetOptions, BasicNackOptions},
+    Consumer,
+    options::{BasicAckOptions, BasicGetOptions, BasicNackOptions, BasicQosOptions},
     types::ShortString,
 };
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
-    backend::{ShardConsumer, ShardMessage, shard_state_name},
+    backend::{LoadedState, ShardConsumer, ShardMessage, shard_state_name},
 };
 use tokio::time::timeout;
 
@@ -35,7 +36,7 @@ use crate::{
     },
     error::{describe, failure},
     message::Received,
-    topology::{DeclareError, job_consumer_arguments},
+    topology::{DeclareError, shard_consumer_arguments},
 };
 
 /// Time limit for counting the workers. No job of the queue starts meanwhile.
@@ -48,8 +49,10 @@ pub(crate) struct ShardSubscription {
     shards: Vec<ShardChannel>,
     target: ConsumeTarget,
     events: SelectAll<BoxStream<'static, Event>>,
-    /// Idle channel for reading states and counts. An error on a shard's channel would end its consumer.
+    /// Idle channel for counting the workers. An error on a shard's channel would end its consumer.
     query_channel: Option<Channel>,
+    /// Channel for the round trips that confirm the subscription.
+    confirm_channel: Channel,
 }
 
 #[derive(Clone)]
@@ -75,7 +78,9 @@ impl ShardSubscription {
     ) -> Result<Self, DeclareError> {
         let (lost, closed) = (live.lost.clone(), services.context.closed.clone());
         let target = ConsumeTarget { config: Arc::new(config.clone()), old_queue: None };
+        let confirm_channel = live.channel().await.inspect_err(|_| live.abort());
         let mut new = Self {
+            confirm_channel: confirm_channel.map_err(|error| DeclareError::of(error, &config.name))?,
             target,
             live,
             services,
@@ -93,19 +98,27 @@ impl ShardSubscription {
             .redeclare_queue(&mut new.query_channel, &new.live.channels, config)
             .await?;
         for (index, name) in config.shard_names().iter().enumerate() {
-            let shard = new.subscribe(index, name.as_str().into()).await;
-            new.shards.push(shard.map_err(|error| DeclareError::of(error, name))?);
+            let consuming = consume(&new.live, name, config.prefetch).await;
+            let shard = new.add(
+                index,
+                name.as_str().into(),
+                consuming.map_err(|error| DeclareError::of(error, name))?,
+            );
+            new.shards.push(shard);
         }
         Ok(new)
     }
 
-    async fn subscribe(&mut self, index: usize, name: ShortString) -> lapin::Result<ShardChannel> {
-        let (channel, lost) = (self.live.channel().await?, self.live.lost.child_token());
+    /// Adds the deliveries of a new consumer to the events.
+    fn add(
+        &mut self,
+        index: usize,
+        name: ShortString,
+        (channel, mut consumer): (Channel, Consumer),
+    ) -> ShardChannel {
+        let lost = self.live.lost.child_token();
         let acks = Acks::Shard(channel.clone(), self.live.clone());
         let source = DeliverySource::new(self.services.clone(), &self.target, acks, &self.live, lost.clone());
-        let (prefetch, arguments) =
-            (self.target.config.prefetch, job_consumer_arguments(&self.target.config));
-        let mut consumer = channel.consume(name.as_str(), name.as_str(), prefetch, arguments).await?;
         // This stream outlives the channel, because lapin cancels a consumer that is dropped.
         let events = stream::poll_fn(move |cx| {
             Poll::Ready(Some(match ready!(consumer.poll_next_unpin(cx)) {
@@ -114,7 +127,7 @@ impl ShardSubscription {
             }))
         });
         self.events.push(events.take_until(lost.cancelled_owned()).boxed());
-        Ok(ShardChannel { name, channel, source: Arc::new(source) })
+        ShardChannel { name, channel, source: Arc::new(source) }
     }
 
     /// Adds a single future event.
@@ -122,17 +135,19 @@ impl ShardSubscription {
         self.events.push(stream::once(event).boxed());
     }
 
-    /// Reads the only message of a state queue, and leaves the message there.
-    async fn read_state(&mut self, queue: &str) -> lapin::Result<Vec<u8>> {
-        let channel = self.live.reuse_channel(self.query_channel.take()).await?;
-        let message = channel.basic_get(queue.into(), BasicGetOptions::default()).await?;
-        if let Some(message) = &message {
-            channel
-                .basic_nack(message.delivery_tag, BasicNackOptions { multiple: false, requeue: true })
-                .await?;
-        }
-        self.query_channel = Some(channel);
-        Ok(message.map(|message| message.delivery.data).unwrap_or_default())
+    /// Applies the time limit to a request about the shards, and describes its failure.
+    async fn limited<T>(
+        services: &SettleServices,
+        queue: &str,
+        action: &str,
+        request: impl Future<Output = lapin::Result<T>>,
+    ) -> Result<T> {
+        let why = match timeout(services.context.options.publish_timeout, request).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(error)) => describe(&error),
+            Err(_) => "the broker did not answer in time".to_owned(),
+        };
+        Err(failure(format!("could not {action} a shard of queue `{queue}`: {why}")))
     }
 
     async fn count_consumers(&mut self) -> lapin::Result<usize> {
@@ -167,16 +182,17 @@ impl ShardConsumer for ShardSubscription {
     }
 
     fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        Box::pin(async move {
-            let queue = shard_state_name(self.shards[shard].name.as_str());
-            let why =
-                match timeout(self.services.context.options.publish_timeout, self.read_state(&queue)).await {
-                    Ok(Ok(state)) => return Ok(state),
-                    Ok(Err(error)) => describe(&error),
-                    Err(_) => "the broker did not answer in time".to_owned(),
-                };
-            Err(failure(format!("could not read queue `{queue}`: {why}")))
-        })
+        Box::pin(async move { Ok(self.take_over(&[shard]).await?.pop().unwrap_or_default().0) })
+    }
+
+    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+        let loads = shards.iter().map(|shard| self.shards[*shard].clone()).map(|shard| async move {
+            let state = read_latest_state(&shard.channel, &shard_state_name(shard.name.as_str())).await?;
+            // The reply follows the deliveries that reached the channel while it waited for the state.
+            shard.channel.basic_qos(shard.source.config.prefetch, BasicQosOptions::default()).await?;
+            Ok(state)
+        });
+        Box::pin(Self::limited(&self.services, self.target.queue(), "read the state of", try_join_all(loads)))
     }
 
     fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {
@@ -185,18 +201,37 @@ impl ShardConsumer for ShardSubscription {
 
     fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let ShardChannel { name, channel, source } = self.shards[shard].clone();
-            let limit = self.services.context.options.publish_timeout;
-            let replacing = async {
-                channel.close().await;
-                source.lost.cancel();
-                self.subscribe(shard, name.clone()).await
-            };
-            let Ok(Ok(replaced)) = timeout(limit, replacing).await else {
-                return Err(failure(format!("could not resubscribe to queue `{name}`")));
-            };
-            self.shards[shard] = replaced;
-            Ok(())
+            let is_subscribed = self.hand_over(&[(shard, Some(self.target.config.prefetch))]).await?;
+            is_subscribed.then_some(()).ok_or_else(|| failure("the connection has no channel left"))
+        })
+    }
+
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            // A channel's number is used only once.
+            let (live, has_channels) = (self.live.clone(), self.live.channels.left() > shards.len());
+            let replacements = shards.iter().map(|&(index, prefetch)| {
+                let (ShardChannel { name, channel, source }, live) = (self.shards[index].clone(), &live);
+                async move {
+                    channel.close().await;
+                    source.lost.cancel();
+                    let Some(prefetch) = prefetch.filter(|_| has_channels) else { return Ok(None) };
+                    Ok(Some((index, consume(live, name.as_str(), prefetch).await?, name)))
+                }
+            });
+            let replacing =
+                Self::limited(&self.services, self.target.queue(), "hand over", try_join_all(replacements));
+            for (index, consuming, name) in replacing.await?.into_iter().flatten() {
+                self.shards[index] = self.add(index, name, consuming);
+            }
+            Ok(has_channels)
+        })
+    }
+
+    fn confirm(&mut self) -> BoxFuture<'static, Result<()>> {
+        let channel = self.confirm_channel.clone();
+        Box::pin(async move {
+            channel.basic_qos(1, BasicQosOptions::default()).await.map_err(|error| failure(describe(&error)))
         })
     }
 
@@ -205,6 +240,29 @@ impl ShardConsumer for ShardSubscription {
         let flushing = timeout(self.services.context.options.publish_timeout, flushes);
         Box::pin(async { drop(flushing.await) })
     }
+}
+
+/// Returns the latest message of a state queue, and leaves only that message there. A policy may have kept older
+/// messages.
+pub(crate) async fn read_latest_state(channel: &Channel, queue: &str) -> lapin::Result<LoadedState> {
+    let get = || channel.basic_get(queue.into(), BasicGetOptions::default());
+    let Some(mut latest) = get().await? else { return Ok(LoadedState::default()) };
+    while latest.message_count > 0
+        && let Some(newer) = get().await?
+    {
+        channel
+            .basic_ack(std::mem::replace(&mut latest, newer).delivery_tag, BasicAckOptions::default())
+            .await?;
+    }
+    channel.basic_nack(latest.delivery_tag, BasicNackOptions { multiple: false, requeue: true }).await?;
+    Ok((latest.delivery.data, !latest.delivery.redelivered))
+}
+
+/// Subscribes to a shard on a new channel.
+async fn consume(live: &LiveConnection, shard: &str, prefetch: u16) -> lapin::Result<(Channel, Consumer)> {
+    let channel = live.channel().await?;
+    let consumer = channel.consume(shard, shard, prefetch, shard_consumer_arguments()).await?;
+    Ok((channel, consumer))
 }
 
 impl Drop for ShardSubscription {

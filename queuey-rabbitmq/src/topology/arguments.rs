@@ -190,6 +190,17 @@ pub(crate) fn job_consumer_arguments(config: &QueueConfig) -> FieldTable {
     arguments
 }
 
+/// Returns the arguments of a consumer of a shard.
+///
+/// After an ack timeout, RabbitMQ 4.3 returns one message, and activates the next consumer while the others are
+/// still unacknowledged. That reorders the shard, so the worker applies `ack_timeout` itself. The broker's timeout
+/// can't be turned off, so it is as long as its timers allow.
+pub(crate) fn shard_consumer_arguments() -> FieldTable {
+    let mut arguments = FieldTable::default();
+    arguments.insert(ARG_CONSUMER_TIMEOUT.into(), AMQPValue::LongLongInt(u32::MAX.into()));
+    arguments
+}
+
 /// Returns the spec of the queue that workers consume.
 pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueSpec> {
     let mut spec = QueueSpec::new(&config.name, config.durable, config.kind)?;

@@ -51,7 +51,7 @@ pub use names::{
 pub(crate) use arguments::{
     DEFAULT_ACK_TIMEOUT, MAX_COUNT_MESSAGES, QueueSpec, cancel_stream_spec, consumer_timeout,
     control_log_spec, hold_queue_spec, job_consumer_arguments, permit_queue_spec,
-    schedule_consumer_arguments, shard_counts_spec,
+    schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
 };
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,

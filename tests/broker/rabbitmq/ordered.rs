@@ -170,3 +170,20 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
     }
     admin.delete(&shard).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_policy_that_rejects_publishes_keeps_no_old_state() {
+    let Some(node) = Node::options().start().await else { return };
+    node.ctl(&["set_policy", "reject", ".*", r#"{"overflow":"reject-publish"}"#, "--apply-to", "queues"])
+        .await;
+    let config = QueueConfig::new(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);
+    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    backend.declare(std::slice::from_ref(&config)).await.unwrap();
+    let (transport, shard) = (backend.shard_transport().unwrap(), config.shard_names().remove(0));
+    for state in 0..8 {
+        transport.save_shard_state(&shard, vec![state]).await.unwrap();
+    }
+    let mut consumer = transport.subscribe_shards(&config).await.unwrap();
+    assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], true)]);
+    assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], false)]);
+}

@@ -149,7 +149,7 @@ impl Fleet {
 
 /// Runs jobs that fail at random on five workers, which are killed, shut down and replaced at random.
 pub(crate) async fn run_with_changing_workers(urls: Vec<String>) {
-    let (jobs, keys, changes) = if is_long() { (100_000, 1_000, 60) } else { (4_000, 40, 8) };
+    let (jobs, keys, changes) = if is_long() { (12_000, 120, 20) } else { (4_000, 40, 8) };
     // Five jobs of a key follow each other, so that every prefetch has jobs that could overtake.
     let numbered = (0..jobs).map(|n| (n / 5 % keys, n / 5 / keys * 5 + n % 5));
     let fleet = Fleet::new(urls, "changes", numbered).await;

@@ -9,6 +9,7 @@ pub(crate) mod questions;
 pub(crate) mod observing;
 pub(crate) mod starts;
 pub(crate) mod keys;
+pub(crate) mod handovers;
 pub(crate) mod panics;
 pub(crate) mod rates;
 pub(crate) mod redelivery;

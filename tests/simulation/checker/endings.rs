@@ -66,6 +66,7 @@ fn had_handler(timeline: &Timeline<'_>, job: &JobLine) -> bool {
     let mut able =
         timeline.workers.iter().filter(|worker| !worker.release.lacks_handler && worker.faults.is_empty());
     timeline.scenario.is_ordered()
+        && !timeline.scenario.changes_shards()
         && able.any(|worker| worker.joined + 6_000 < died.ms && died.ms < worker.leaving)
 }
 
@@ -73,11 +74,17 @@ fn had_handler(timeline: &Timeline<'_>, job: &JobLine) -> bool {
 fn returns_until(timeline: &Timeline<'_>, ms: u64) -> u32 {
     let counts = |event: &Event| match event {
         Event::Fault { .. } => true,
-        Event::Stopping { .. } => !timeline.scenario.is_ordered(),
+        Event::Alarm { .. } => timeline.scenario.is_ordered(),
+        Event::Stopping { .. } => {
+            timeline.may_have_lost_state(ms)
+                || timeline.scenario.releases().any(|release| release.shards.is_none())
+        }
         Event::Settled { outcome, .. } => *outcome == "aborted",
         _ => false,
     };
-    timeline.events.iter().filter(|(at, event)| *at <= ms && counts(event)).count() as u32
+    let timeouts = timeline.runs().filter(|(job, run)| run.start.ms < ms && timeline.has_timed_out(job, run));
+    (timeline.events.iter().filter(|(at, event)| *at <= ms && counts(event)).count() + timeouts.count())
+        as u32
 }
 
 fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) {
@@ -93,11 +100,17 @@ fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) 
             && !job.runs.iter().any(|run| run.worker == worker && timeline.is_result_lost(job, run))
     };
     let copies = job.settlements.iter().filter(is_copied).count() + timeline.tolerance.republishes;
+    // A predecessor in a chain that runs again publishes the job again.
+    let before = job.plan.after.map(|before| &timeline.jobs[before]);
+    let lost_links = before
+        .map_or(0, |before| before.runs.iter().filter(|run| timeline.is_result_lost(before, run)).count());
     for (index, run) in job.runs.iter().enumerate() {
         let twins: Vec<_> = job.runs[..=index].iter().filter(|other| other.turn == run.turn).collect();
         // A run whose result is lost can repeat all later turns too.
         let causes = job.runs[..=index].iter().filter(|other| timeline.is_result_lost(job, other)).count();
-        if twins.len() > causes + 1 + faults_during_move + copies {
+        if twins.len() > lost_links + causes + 1 + faults_during_move + copies
+            && !timeline.may_have_lost_state(run.start.ms)
+        {
             let text =
                 format!("job {} runs again on worker {} without a cause: {:?}", job.id, run.worker, run.turn);
             report(Rule::Duplicate, run.start.ms, &[job.id], text);

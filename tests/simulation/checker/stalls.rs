@@ -48,8 +48,10 @@ fn check_recovery(timeline: &Timeline<'_>, report: Report<'_>) {
     for (at, event) in timeline.events {
         match event {
             Event::Finished { left: left @ 1.. } => {
-                let unfinished =
-                    timeline.jobs.iter().filter(|job| job.due.is_some() && job.finished().ms > *at);
+                let unfinished = timeline
+                    .jobs
+                    .iter()
+                    .filter(|job| job.due.is_some() && !job.is_question() && job.finished().ms > *at);
                 let jobs = Vec::from_iter(unfinished.take(3).map(|job| job.id));
                 report(Rule::Recovery, *at, &jobs, format!("{left} jobs are left"));
             }
@@ -99,22 +101,30 @@ fn is_explained(timeline: &Timeline<'_>, now: u64) -> bool {
         timeline.workers.iter().enumerate().filter(|(_, worker)| (worker.joined..worker.left).contains(&now))
     };
     let is_pause = |detail: &String| detail.starts_with("paused");
+    let running = |id| {
+        timeline
+            .runs()
+            .filter(|(_, run)| run.worker == id && (run.start.ms..run.end.ms).contains(&now))
+            .count()
+    };
     let has_room = |(id, worker): (usize, &WorkerLine)| {
-        let running =
-            timeline.runs().filter(|(_, run)| run.worker == id && (run.start.ms..run.end.ms).contains(&now));
         let room = match timeline.scenario.queue.batch {
             Some(_) => 1,
-            None => usize::from(worker.release.prefetch * worker.release.shards.unwrap_or(1)),
+            None => usize::from(worker.release.prefetch),
         };
-        running.count() < room && now < worker.leaving && !details(worker, now).iter().any(is_pause)
+        running(id) < room && now < worker.leaving && !details(worker, now).iter().any(is_pause)
     };
     // A paused worker may keep the jobs of a plain queue, but must hand its shards over.
     let is_reason = |detail: &String| !(is_pause(detail) && timeline.scenario.is_ordered());
     let holds_batches = timeline.scenario.queue.batch.is_some() && !present().all(has_room);
+    // Running jobs may take the whole prefetch of a shard, and no other worker can run the jobs behind them.
+    let fills_shard = timeline.scenario.is_ordered()
+        && present().any(|(id, worker)| running(id) >= worker.release.prefetch.into());
     timeline.workers.iter().flat_map(|worker| &worker.faults).any(|(time, _)| is_during(time))
         || timeline.alarms.iter().any(is_during)
         || !present().any(has_room)
         || holds_batches
+        || fills_shard
         || present().any(|(_, worker)| details(worker, now).iter().any(is_reason))
 }
 

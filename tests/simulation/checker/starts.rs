@@ -29,8 +29,8 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     }
     check_rates(timeline, report);
     if timeline.scenario.is_ordered() {
-        let pairs =
-            timeline.jobs.iter().flat_map(|first| timeline.jobs.iter().map(move |second| (first, second)));
+        let keyed = Vec::from_iter(timeline.jobs.iter().filter(|job| timeline.has_key(job)));
+        let pairs = keyed.iter().flat_map(|first| keyed.iter().map(move |second| (first, second)));
         for (first, second) in
             pairs.filter(|(one, other)| one.id != other.id && one.plan.key == other.plan.key)
         {
@@ -49,7 +49,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
 /// Returns the end of the delay before a run, or `None` if nothing has led to the run.
 fn earliest_start(timeline: &Timeline<'_>, job: &JobLine, run: &Run) -> Option<u64> {
     let steps = |run: &Run| run.turn.attempt + run.turn.deferrals;
-    if steps(run) == 1 {
+    if steps(run) == 1 || timeline.may_have_lost_state(run.start.ms) {
         return job.due;
     }
     let previous = job
@@ -105,6 +105,14 @@ fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> 
     };
     if let Some(run) = second.runs.iter().find(overlaps) {
         return Some((run.start.ms, "starts beside"));
+    }
+    // A return to an earlier number of shards puts new jobs behind old ones. Workers move the jobs that were delayed
+    // across a change of the number.
+    let counts = Vec::from_iter(timeline.scenario.releases().filter_map(|release| release.shards));
+    let is_moved =
+        |job: &JobLine| timeline.scenario.changes_shards() && matches!(job.plan.shape, Shape::Delayed { .. });
+    if !counts.is_sorted() || is_moved(first) || is_moved(second) {
+        return None;
     }
     // A question may end unseen, and a replayed job joins its key again.
     if !precedes(first, second) || first.is_question() || first.is_replayed || second.is_replayed {

@@ -63,6 +63,12 @@ pub(super) struct WorkerLine {
     pub(super) health: Vec<(u64, Vec<String>)>,
 }
 
+/// Time from the deploy of the producer within which the first worker of its release joins.
+const DEPLOY_MS: u64 = 3_000;
+
+/// Time after an alarm within which a worker has repeated its failed saves.
+const SAVE_AGAIN_MS: u64 = 2_500;
+
 /// Beginnings of the reasons of dead letters.
 const DEAD_REASONS: [&str; 5] = ["fatal", "max attempts", "delivered", "no handler", "expired"];
 
@@ -153,6 +159,35 @@ impl<'a> Timeline<'a> {
         self.jobs.iter().flat_map(|job| job.runs.iter().map(move |run| (job, run)))
     }
 
+    /// Returns `true` if a run may have exceeded the ack timeout. A job may wait for half of it before it starts.
+    pub(super) fn has_timed_out(&self, job: &JobLine, run: &Run) -> bool {
+        let settlement = job.settlements.iter().find(|(at, by, _)| *by == run.worker && *at > run.start);
+        let settled = settlement.map_or(NEVER.ms, |(at, ..)| at.ms).max(run.end.ms);
+        self.scenario.queue.ack_timeout_ms.is_some_and(|timeout| settled - run.start.ms >= timeout / 2)
+    }
+
+    /// Returns `true` if a worker may have ended before `ms` with a state of a shard that an alarm kept unsaved.
+    pub(super) fn may_have_lost_state(&self, ms: u64) -> bool {
+        let faults = self.workers.iter().flat_map(|worker| &worker.faults).map(|(time, _)| time.clone());
+        let mut ends = faults.chain(self.workers.iter().map(|worker| worker.leaving..worker.left));
+        let is_hit = |end: Range<u64>| {
+            let overlaps =
+                |alarm: &Range<u64>| alarm.start <= end.end && end.start <= alarm.end + SAVE_AGAIN_MS;
+            end.start <= ms && self.alarms.iter().any(overlaps)
+        };
+        self.scenario.is_ordered() && ends.any(is_hit)
+    }
+
+    /// Returns `true` if the job joins a key on a shard. A release without shards ends that shortly before its first
+    /// worker joins.
+    pub(super) fn has_key(&self, job: &JobLine) -> bool {
+        let unordered = self.workers.iter().find(|worker| worker.release.shards.is_none());
+        let is_later_link = job.plan.after.is_some();
+        unordered.is_none_or(|worker| {
+            !is_later_link && !job.is_replayed && job.due.is_some_and(|due| due + DEPLOY_MS < worker.joined)
+        })
+    }
+
     /// Returns `true` if a fault or a shutdown may have kept the result of a run from reaching the broker.
     pub(super) fn is_result_lost(&self, job: &JobLine, run: &Run) -> bool {
         let worker = &self.workers[run.worker];
@@ -162,7 +197,9 @@ impl<'a> Timeline<'a> {
             time.start <= settled + worker.round_trip && run.start.ms <= time.end
         };
         let is_returned = |(.., outcome): &(_, _, &str)| ["aborted", "requeued"].contains(outcome);
-        worker.faults.iter().any(is_hit) || (worker.leaving <= settled && settlement.is_none_or(is_returned))
+        worker.faults.iter().any(is_hit)
+            || self.has_timed_out(job, run)
+            || (worker.leaving <= settled && settlement.is_none_or(is_returned))
     }
 }
 

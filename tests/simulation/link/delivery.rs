@@ -11,7 +11,8 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use queuey::backend::{
-    BoxFuture, Delivery, Envelope, Error, Result, SettleError, Settlement, ShardConsumer, ShardMessage,
+    BoxFuture, Delivery, Envelope, Error, LoadedState, Result, SettleError, Settlement, ShardConsumer,
+    ShardMessage,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -198,20 +199,32 @@ impl ShardConsumer for RemoteShards {
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<ShardMessage>> {
         self.messages.poll_next_unpin(cx)
     }
-    fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        self.call(move |channels| channels.consumer.load_state(shard).now_or_never().unwrap())
+    fn load_state(&mut self, _: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
+        unreachable!("workers call `take_over`")
     }
     fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {
         let counting = self.call(|channels| Ok(channels.consumer.count_workers().now_or_never().unwrap()));
         Box::pin(async { tokio::time::timeout(Duration::from_secs(1), counting).await.ok()?.ok()? })
     }
-    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
-        let new_channel = self.lost.child_token();
+    fn resubscribe(&mut self, _: usize) -> BoxFuture<'_, Result<()>> {
+        unreachable!("workers call `hand_over`")
+    }
+    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+        let shards = shards.to_vec();
+        self.call(move |channels| channels.consumer.take_over(&shards).now_or_never().unwrap())
+    }
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
+        let (shards, all_lost) = (shards.to_vec(), self.lost.clone());
         self.call(move |channels| {
-            std::mem::replace(&mut channels.lost[shard], new_channel).cancel();
-            channels.requeue(|own| own == shard);
-            channels.consumer.resubscribe(shard).now_or_never().unwrap()
+            for &(shard, _) in &shards {
+                std::mem::replace(&mut channels.lost[shard], all_lost.child_token()).cancel();
+                channels.requeue(|own| own == shard);
+            }
+            channels.consumer.hand_over(&shards).now_or_never().unwrap()
         })
+    }
+    fn confirm(&mut self) -> BoxFuture<'static, Result<()>> {
+        self.call(|_| Ok(()))
     }
     fn flush(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(self.call(|_| Ok(())).map(drop))

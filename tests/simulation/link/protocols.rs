@@ -160,9 +160,19 @@ impl ShardTransport for Link {
         })
     }
     fn save_shard_state<'a>(&'a self, shard: &'a str, state: Vec<u8>) -> BoxFuture<'a, Result<()>> {
+        // The transport for RabbitMQ gives up at once during an alarm.
+        if self.alarms.get() > 0 {
+            return Box::pin(async { Err(Error::NotConnected) });
+        }
         Box::pin(self.confirmed(self.broker.save_shard_state(shard, state)))
     }
     fn shard_level<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>> {
         Box::pin(self.call(self.broker.shard_level(shard)))
+    }
+    fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
+        Box::pin(self.call(self.broker.shard_counts(queue)))
+    }
+    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
+        Box::pin(self.call(self.broker.largest_prefetch(queue)))
     }
 }

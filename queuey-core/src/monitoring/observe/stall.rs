@@ -1,6 +1,6 @@
 //! The reasons for which a queue has jobs and starts none.
 
-/// Reason why a queue has jobs and starts none. If several apply, the earliest variant is reported.
+/// Reason why a queue has jobs and starts none. If several apply, the gravest is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum StallReason {
@@ -12,16 +12,31 @@ pub enum StallReason {
     NoLeader,
     /// A [layer](crate::Layer) holds the jobs, or fails them before their handler.
     Layer,
-    /// Waiting keys fill the prefetch of a shard.
+    /// Busy or waiting keys fill the prefetch of a shard.
     Shard,
     /// The queue's rate is used up.
     Rate,
+    /// The broker has yet to confirm that the worker still has its shards.
+    ShardLease,
+    /// A shard passes from one worker to another.
+    Handover,
+    /// Jobs wait for the shards of another number of shards.
+    OtherShards,
 }
 
 impl StallReason {
-    /// Every reason, in the order of their declaration.
-    pub(crate) const ALL: [Self; 6] =
-        [Self::CancelLog, Self::Permits, Self::NoLeader, Self::Layer, Self::Shard, Self::Rate];
+    /// Every reason, the gravest first.
+    pub(crate) const ALL: [Self; 9] = [
+        Self::CancelLog,
+        Self::ShardLease,
+        Self::Permits,
+        Self::NoLeader,
+        Self::Layer,
+        Self::Shard,
+        Self::Rate,
+        Self::Handover,
+        Self::OtherShards,
+    ];
 
     /// Returns the metric label, such as `rate` or `no_leader`.
     pub const fn as_str(self) -> &'static str {
@@ -35,8 +50,17 @@ impl StallReason {
             Self::Permits => ("permits", "the worker can't request permits"),
             Self::NoLeader => ("no_leader", "no leader grants permits; check the broker for alarms"),
             Self::Layer => ("layer", "a layer keeps the jobs from their handler"),
-            Self::Shard => ("shard", "waiting keys fill the prefetch of a shard and block its other keys"),
+            Self::Shard => {
+                ("shard", "busy or waiting keys fill the prefetch of a shard and block its other keys")
+            }
             Self::Rate => ("rate", "its rate is used up"),
+            Self::ShardLease => ("shard_lease", "the broker does not answer on the connection of the shards"),
+            Self::Handover => {
+                ("handover", "the handover of a shard waits for a running job or for the broker")
+            }
+            Self::OtherShards => {
+                ("other_shards", "jobs wait until all workers have left the shards of another `shards`")
+            }
         }
     }
 }

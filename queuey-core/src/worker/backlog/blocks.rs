@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
+use crate::observe::StallReason;
+
 /// Reason why the jobs of a queue stay in the backlog, without a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Block {
@@ -13,8 +15,8 @@ pub(crate) enum Block {
     Permits,
     /// The last request for permits has timed out.
     NoLeader,
-    /// The lease on the cancel log has ended.
-    CancelLog,
+    /// A lease has ended, with its reason.
+    Lease(StallReason),
 }
 
 /// The latest block of each queue that has one, by queue index.

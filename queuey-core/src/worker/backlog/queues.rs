@@ -261,12 +261,29 @@ impl<T> Backlog<T> {
 
     /// Removes and returns all deliveries of a queue, in order of arrival.
     pub(crate) fn take(&mut self, queue: usize) -> Vec<T> {
+        self.take_entries(queue).into_iter().map(|entry| entry.item).collect()
+    }
+
+    /// Removes the deliveries that `selects` accepts. Returns one group per queue that has any.
+    pub(crate) fn take_selected(&mut self, selects: impl Fn(&T) -> bool) -> Vec<Vec<T>> {
+        let mut groups = Vec::new();
+        for queue in self.heads().map(|job| job.queue).collect::<BTreeSet<_>>() {
+            let (taken, kept): (Vec<_>, _) =
+                self.take_entries(queue).into_iter().partition(|entry| selects(&entry.item));
+            kept.into_iter().for_each(|entry| self.insert(entry));
+            groups.push(Vec::from_iter(taken.into_iter().map(|entry| entry.item)));
+        }
+        groups.retain(|group| !group.is_empty());
+        groups
+    }
+
+    fn take_entries(&mut self, queue: usize) -> Vec<Entry<T>> {
         self.round_robin.retain(|other| *other != queue);
         self.queues[queue].suspect_count = 0;
         let mut all: Vec<_> = self.suspects.extract_if(.., |entry| entry.arrival.queue == queue).collect();
         all.extend(self.queues[queue].lanes.drain(..).flat_map(|(_, entries)| entries));
         all.sort_unstable_by_key(|entry| entry.sequence);
-        all.into_iter().map(|entry| entry.item).collect()
+        all
     }
 
     /// Returns the oldest job of each lane, and all suspects.

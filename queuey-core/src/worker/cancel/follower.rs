@@ -54,7 +54,7 @@ pub(crate) async fn spawn_follower(
     task.spawn(follow(backend.clone(), known.clone(), observers.clone(), tries));
     tokio::select! {
         biased;
-        () = known.wait_for_lease() => {}
+        () = known.lease.wait() => {}
         () = shutdown.cancelled() => {}
         // The backend is closed, which the worker finds out when it subscribes to its queues.
         _ = task.join_next() => {}
@@ -101,12 +101,12 @@ async fn open<'a>(
         Ok(subscription) => return Ok(Some(subscription)),
     };
     let is_lasting = is_permanent(&error) || lost_at.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
-    if is_lasting && !known.is_used() && !known.has_lease() {
+    if is_lasting && !known.is_used() && !known.lease.is_held() {
         warn!(
             control_log = known.control_log,
             "jobs start without the cancel log, in which this worker has seen no cancellation"
         );
-        known.waive_lease();
+        known.lease.waive();
     }
     observers.tell(&Observation::CancelLog { is_readable: false });
     Err(error)

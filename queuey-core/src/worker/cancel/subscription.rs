@@ -83,7 +83,7 @@ impl<'a> Subscription<'a> {
                         pack_at = None;
                     }
                 }
-                () = self.known.renewal_wanted.notified() => self.read_to_end().await?,
+                () = self.known.lease.renewal_wanted() => self.read_to_end().await?,
                 () = self.log.readable() => self.read_to_end().await?,
             }
         }
@@ -102,7 +102,7 @@ impl<'a> Subscription<'a> {
         loop {
             let read_at = Instant::now();
             if self.read_log().await? {
-                self.known.renew(read_at);
+                self.known.lease.renew(read_at);
                 return Ok(());
             }
         }

@@ -34,6 +34,8 @@ pub(crate) struct RegisteredHandler {
     pub(crate) max_deferrals: Option<u32>,
     /// Rate of the job type over all workers. `None` if the job type has no rate.
     pub(crate) rate: Option<(Rate, ReadRateKey)>,
+    /// Decodes a payload, and returns its [`Job::order_key`]. `None` if the payload has no key or is invalid.
+    pub(crate) read_order_key: fn(&RawValue) -> Option<String>,
     /// Maximum number of this handler's jobs that run at once. `None` if only the worker's limit applies.
     pub(crate) concurrency: Option<usize>,
     /// Index of `concurrency` in [`Registry::limits`].
@@ -118,6 +120,7 @@ impl RegisteredHandler {
             timeout: handler.timeout().or_else(H::Job::timeout),
             max_deferrals: H::Job::max_deferrals().or(queue.max_deferrals),
             rate: H::Job::job_rate().map(|rate| (rate, read_key)),
+            read_order_key: |payload| H::Job::order_key(&serde_json::from_str(payload.get()).ok()?),
             concurrency: handler.concurrency(),
             limit_index: None,
             batch: None,

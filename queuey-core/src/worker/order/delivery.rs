@@ -1,6 +1,6 @@
 //! The delivery of an ordered job. Only a final settlement reaches the broker.
 
-use std::{sync::Arc, time::Duration};
+use std::{any::Any, cell::Cell, sync::Arc, time::Duration};
 
 use tokio::{sync::mpsc::UnboundedSender, time::Instant};
 
@@ -8,10 +8,24 @@ use super::{
     lanes::Keyed,
     state::{JobState, ShardState, message_id},
 };
-use crate::{BoxFuture, Delivery, Envelope, Error, MAX_DELAY, SettleError, Settlement, clock};
+use crate::{
+    BoxFuture, Delivery, Envelope, Error, MAX_DELAY, SettleError, Settlement, clock, worker::lease::Lease,
+};
 
 /// Delay of a deferral that asks for zero.
 const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
+
+/// Returns the shard of a delivery, or `None` if the delivery comes from a queue itself.
+pub(crate) fn shard_of(delivery: &dyn Delivery) -> Option<&ShardState> {
+    (delivery as &dyn Any).downcast_ref::<OrderedDelivery>().map(|ordered| &*ordered.shard)
+}
+
+/// Notes that a delivery has reached the backlog, and returns the lease of its shard, if it has one.
+pub(crate) fn accept_from_shard(delivery: &dyn Delivery) -> Option<Arc<Lease>> {
+    let ordered = (delivery as &dyn Any).downcast_ref::<OrderedDelivery>()?;
+    ordered.is_accepted.set(true);
+    Some(ordered.shard.lease.clone())
+}
 
 /// An unacknowledged delivery from a shard.
 pub(super) struct ShardJob {
@@ -26,13 +40,12 @@ pub(super) struct ShardJob {
 impl ShardJob {
     /// Applies the shard's loaded state to a delivery.
     pub(super) fn receive(mut delivery: Box<dyn Delivery>, shard: Arc<ShardState>) -> Keyed<Self> {
-        let (mut is_redelivered, mut not_before_ms) = (delivery.redelivered(), None);
-        if let Some(saved) = shard.receive(message_id(delivery.envelope()), is_redelivered) {
+        let (saved, is_redelivered) = shard.receive(&*delivery);
+        if let Some(saved) = saved {
             let next = saved.applied_to(delivery.envelope().clone());
             delivery.settle_locally(Settlement::Redeliver { next });
-            is_redelivered = delivery.delivery_count().is_none_or(|count| count > saved.handover_count);
-            not_before_ms = saved.not_before_ms;
         }
+        let not_before_ms = saved.and_then(|saved| saved.not_before_ms);
         let remaining_ms = not_before_ms.and_then(|ms| ms.checked_sub(clock::now_ms_floor()));
         Keyed {
             key: delivery.envelope().order_key_or_id().into(),
@@ -41,11 +54,15 @@ impl ShardJob {
         }
     }
 
-    /// Records that an orderly handover causes the next redelivery, which then doesn't count.
+    /// Records that an orderly handover causes the next redelivery. That one counts only in place of an earlier
+    /// redelivery that is still uncounted.
     pub(super) fn prepare_handover(&self) {
-        if !self.is_redelivered && !self.delivery.is_lost() {
-            self.update_state(self.delivery.delivery_count().unwrap_or(0).saturating_add(1));
-        }
+        let count = self.delivery.delivery_count().unwrap_or(0).saturating_add(1);
+        self.update_state(if self.is_redelivered { 0 } else { count });
+    }
+
+    fn is_lost(&self) -> bool {
+        self.shard.closed.is_cancelled() || self.delivery.is_lost()
     }
 
     fn update_state(&self, handover_count: u32) {
@@ -57,6 +74,8 @@ impl ShardJob {
 pub(super) struct Completion {
     pub(super) key: Arc<str>,
     pub(super) shard: Arc<ShardState>,
+    /// Time at which the sequencer passed the job to the worker.
+    pub(super) passed_at: Instant,
     pub(super) outcome: Outcome,
 }
 
@@ -77,6 +96,9 @@ pub(super) struct OrderedDelivery {
     /// `None` once the backend has the delivery for its final settlement.
     job: Option<ShardJob>,
     due: Option<Instant>,
+    passed_at: Instant,
+    /// False while the job is on its way to the worker. Dropping it then counts no redelivery.
+    is_accepted: Cell<bool>,
     is_settled: bool,
     completions: UnboundedSender<Completion>,
 }
@@ -84,9 +106,19 @@ pub(super) struct OrderedDelivery {
 impl OrderedDelivery {
     pub(super) fn new(
         Keyed { key, due, job }: Keyed<ShardJob>,
+        passed_at: Instant,
         completions: UnboundedSender<Completion>,
     ) -> Self {
-        OrderedDelivery { key, shard: job.shard.clone(), job: Some(job), due, is_settled: false, completions }
+        OrderedDelivery {
+            key,
+            shard: job.shard.clone(),
+            job: Some(job),
+            due,
+            passed_at,
+            is_accepted: Cell::new(false),
+            is_settled: false,
+            completions,
+        }
     }
 
     fn job(&self) -> &ShardJob {
@@ -105,7 +137,7 @@ impl OrderedDelivery {
                 delivery: Some(self),
             });
         }
-        let Some(job) = self.job.as_mut().filter(|job| !job.delivery.is_lost()) else {
+        let Some(job) = self.job.as_mut().filter(|job| !job.is_lost()) else {
             return Err(SettleError { error: Error::NotConnected, delivery: None });
         };
         job.delivery.settle_locally(settlement);
@@ -114,13 +146,18 @@ impl OrderedDelivery {
         job.update_state(0);
         (self.due, self.is_settled) = (delay.map(clock::deadline_after), true);
         let shard = self.shard.clone();
-        shard.save().await;
+        if !shard.save(false).await && shard.closed.is_cancelled() {
+            return Err(SettleError { error: Error::NotConnected, delivery: None });
+        }
         Ok(())
     }
 
     /// Passes a final settlement to the backend.
     async fn finish(mut self: Box<Self>, settlement: Settlement) -> Result<(), SettleError> {
         let Some(mut job) = self.job.take() else { unreachable!("settling consumes the delivery") };
+        if self.shard.closed.is_cancelled() {
+            return Err(SettleError { error: Error::NotConnected, delivery: None });
+        }
         let id = message_id(job.delivery.envelope());
         match job.delivery.settle(settlement).await {
             Ok(()) => {
@@ -171,25 +208,26 @@ impl Delivery for OrderedDelivery {
     }
 
     fn lost(&self) -> BoxFuture<'static, ()> {
-        self.job().delivery.lost()
+        let (lost, closed) = (self.job().delivery.lost(), self.shard.closed.clone());
+        Box::pin(async move { closed.run_until_cancelled(lost).await.unwrap_or(()) })
     }
 
     fn is_lost(&self) -> bool {
-        self.job().delivery.is_lost()
+        self.job().is_lost()
     }
 }
 
 impl Drop for OrderedDelivery {
     fn drop(&mut self) {
         let outcome = match self.job.take() {
-            Some(mut job) if !job.delivery.is_lost() => {
-                job.is_redelivered |= !self.is_settled;
+            Some(mut job) if !job.is_lost() => {
+                job.is_redelivered |= self.is_accepted.get() && !self.is_settled;
                 Outcome::Repeat(Keyed { key: self.key.clone(), due: self.due, job })
             }
             None if self.is_settled => Outcome::Finished,
             _ => Outcome::Lost,
         };
-        let _ =
-            self.completions.send(Completion { key: self.key.clone(), shard: self.shard.clone(), outcome });
+        let (key, shard) = (self.key.clone(), self.shard.clone());
+        let _ = self.completions.send(Completion { key, shard, passed_at: self.passed_at, outcome });
     }
 }

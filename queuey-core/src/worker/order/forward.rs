@@ -1,14 +1,19 @@
 //! Moves jobs from an ordered queue itself to its shards.
 //!
-//! Producers publish to the shards directly. The queue receives the rest: delayed and scheduled jobs, jobs
-//! without a key, and jobs from older programs and operators. These jobs join their keys on arrival.
+//! Producers and the broker route most jobs to the shards directly. The queue receives the rest: later jobs of
+//! chains, jobs without a key, and jobs from other programs. These jobs join their keys on arrival.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::{StreamExt, stream};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use super::counts::Surveyor;
 use crate::{
     Backend, DeadLetterCause, Delivery, DeliveryStream, Envelope, Error, QueueConfig, Result, Settlement,
     backend::RetryPause,
@@ -76,8 +81,15 @@ async fn publish_and_ack(
     mut jobs: Vec<Box<dyn Delivery>>,
 ) -> Vec<Box<dyn Delivery>> {
     let config = &shared.settings.queues[queue].config;
+    // The key of a delayed or replayed job may have earlier jobs in the shards of a later release.
+    let is_late = jobs.iter().any(|job| {
+        job.envelope().order_key().is_some() && (job.overdue().is_some() || job.envelope().replays > 0)
+    });
+    let latest = if is_late { latest_count(backend, config).await } else { None };
+    let shards = latest.or(config.shards).unwrap_or(1);
     jobs.retain(|job| !job.is_lost());
-    let envelopes: Vec<_> = jobs.iter().map(|job| for_shard(job.envelope().clone(), config)).collect();
+    let envelopes: Vec<_> =
+        jobs.iter().map(|job| for_shard(job.envelope().clone(), shared, queue, shards)).collect();
     let (results, mut failed, mut refused) = (backend.publish_many(&envelopes).await, Vec::new(), Vec::new());
     for (job, result) in jobs.into_iter().zip(results) {
         let Err(error) = result else {
@@ -102,9 +114,20 @@ async fn publish_and_ack(
     failed
 }
 
-/// Addresses a job to one of the queue's current shards.
-fn for_shard(mut envelope: Envelope, config: &QueueConfig) -> Envelope {
-    envelope.queue.clone_from(&config.name);
-    envelope.set_order_key(envelope.order_key_or_id(), config.shards.unwrap_or(1));
+/// Returns the latest number of shards that is in use, or `None` if the broker fails to report it.
+async fn latest_count(backend: &dyn Backend, config: &QueueConfig) -> Option<u16> {
+    Surveyor::new(backend.shard_transport()?, config).survey().await.ok()?.latest()
+}
+
+/// Addresses a job to one of `shards`. A producer that doesn't know the key has left it in the payload.
+fn for_shard(mut envelope: Envelope, shared: &WorkerShared, queue: usize, shards: u16) -> Envelope {
+    let from_payload = || {
+        let read = shared.settings.registry.find(&envelope.job_type)?.read_order_key;
+        // The attempt reports a panic of the user's code.
+        catch_unwind(AssertUnwindSafe(|| read(&envelope.payload))).ok()?
+    };
+    let key = envelope.order_key().or_else(from_payload).unwrap_or_else(|| envelope.job_id.to_string());
+    envelope.queue.clone_from(&shared.settings.queues[queue].config.name);
+    envelope.set_order_key(key, shards);
     envelope
 }

@@ -94,6 +94,12 @@ impl<T> Lanes<T> {
         self.delayed.values().map(|keyed| &keyed.job)
     }
 
+    /// Returns all waiting jobs, in no particular order.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &T> {
+        let undelayed = self.followers.values().flatten().chain(&self.ready);
+        undelayed.map(|keyed| &keyed.job).chain(self.delayed())
+    }
+
     /// Removes and returns the waiting jobs that `selects` accepts. Running jobs keep their keys.
     pub(super) fn take(&mut self, selects: impl Fn(&T) -> bool) -> Vec<Keyed<T>> {
         let extract = |jobs: &mut VecDeque<Keyed<T>>| {

@@ -7,10 +7,19 @@
 //! To the rest of the worker, the layer behaves like a classic queue with priorities: it flags redeliveries,
 //! and their copies come first. The broker's count can't identify a poison job, because each handover raises
 //! the count of all prefetched jobs.
+//!
+//! Each [`shard`] is taken over and handed over by itself. Its jobs start only under the lease of their
+//! [`session`], and only while no worker consumes the shards of other [`counts`].
 
 mod lanes;
 mod state;
 mod delivery;
+mod counts;
+mod shard;
 mod session;
+mod balance;
+mod report;
 pub(crate) mod sequencer;
 pub(crate) mod forward;
+
+pub(crate) use delivery::{accept_from_shard, shard_of};

@@ -1,79 +1,86 @@
 //! The task that consumes the shards of one queue, and passes one job per key to the worker.
-//!
-//! Every subscription ends with a *handover*: the task stops passing on jobs, waits for the active jobs,
-//! saves the state, and drops the subscription. This serves shutdowns and pauses. It also restarts the ack
-//! timeout of waiting jobs. A worker with more than its share hands single shards over in the same way.
 
 use std::{
-    future::{pending, poll_fn},
+    collections::BTreeSet,
+    future::pending,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
-use futures_util::{
-    future::{OptionFuture, join_all},
-    stream,
-};
+use futures_util::{future::OptionFuture, stream};
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
+    balance::Balance,
+    counts::{Step, Survey, Surveyor},
     delivery::{Completion, OrderedDelivery, Outcome, ShardJob},
     lanes::Lanes,
-    session::Session,
+    report::{Obstacle, Report},
+    session::{Event, Flow, Session},
+    shard::{Reason, Shard},
 };
 use crate::{
-    Backend, Delivery, DeliveryStream, Result,
-    backend::{ShardMessage, ShardTransport},
-    clock,
+    Backend, BoxFuture, DeliveryStream, Error, QueueConfig, QueueKind, Result,
+    backend::ShardTransport,
+    clock::scale_for_paused_clock,
     error::format_error_chain,
-    observe::{Observation, StallReason},
+    observe::StallReason,
     worker::{
         queue_state::QueueState,
         settings::ConsumedQueue,
         shared::WorkerShared,
         subscription::{Resubscribe, Topic},
-        waits::Wait,
+        waits::Waits,
     },
 };
 
-/// Interval of the checks for blocked shards and for reasons to resubscribe.
+/// Interval of the checks for reasons to hand shards over, and of the surveys during a change of `shards`.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the jobs of a queue's shards, or `None` if the queue has no shards. The handover begins when
-/// `stop` fires or the stream is dropped.
+/// Interval of the surveys if the queue has had another number of shards.
+const LATE_JOBS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Interval of the surveys otherwise.
+const NEW_COUNT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Returns the jobs of the shards that a queue has or had, or `None` if there are certainly none. The handover
+/// begins when `stop` fires or the stream is dropped.
 pub(crate) fn consume_shards(
     backend: &dyn Backend,
     shared: Arc<WorkerShared>,
     queue: usize,
     stop: CancellationToken,
 ) -> Option<DeliveryStream> {
-    let config = &shared.settings.queues[queue].config;
-    let transport = config.shards.and_then(|_| backend.shard_transport())?;
-    let (output, mut jobs) = mpsc::channel(config.total_prefetch().into());
-    let (task_guard, stop_guard) = (shared.states[queue].order_tasks.subscribe(), stop.clone().drop_guard());
+    let (config, state) = (&shared.settings.queues[queue].config, &shared.states[queue]);
+    let may_have_shards = config.kind == QueueKind::Quorum && !state.never_had_shards.load(Relaxed);
+    let transport = backend.shard_transport().filter(|_| may_have_shards)?;
+    let (output, mut jobs) = mpsc::unbounded_channel();
+    let (task_guard, stop_guard) = (state.order_tasks.subscribe(), stop.clone().drop_guard());
     tokio::spawn(async move {
         let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
-        let (lanes, completions) = (Lanes::new(queue.config.on_retry), mpsc::unbounded_channel());
-        let output = Some(output);
-        Sequencer {
+        let sequencer = Sequencer {
             shared: &shared,
             queue,
             state,
+            surveyor: Arc::new(Surveyor::new(transport.clone(), &queue.config)),
             transport,
             stop,
-            output,
-            completions,
-            lanes,
-            wait: None,
-            session: None,
-        }
-        .run()
-        .await;
+            flow: Flow { lanes: Lanes::new(queue.config.on_retry), output: Some(output) },
+            completions: mpsc::unbounded_channel(),
+            report: Report::new(queue, state),
+            balance: Balance::new(Instant::now()),
+            survey: Survey::default(),
+            next_survey: None,
+            holds_up: false,
+            next_prefetch: 0,
+            sessions: Vec::new(),
+        };
+        sequencer.run().await;
         drop(task_guard);
     });
     Some(Box::pin(stream::poll_fn(move |cx| {
@@ -88,189 +95,325 @@ struct Sequencer<'a> {
     state: &'a QueueState,
     transport: Arc<dyn ShardTransport>,
     stop: CancellationToken,
-    /// `None` after the stop.
-    output: Option<mpsc::Sender<Result<Box<dyn Delivery>>>>,
+    flow: Flow,
     /// Channel with at most one message for each active job.
     completions: (mpsc::UnboundedSender<Completion>, mpsc::UnboundedReceiver<Completion>),
-    lanes: Lanes<ShardJob>,
-    /// `None` unless a shard is blocked.
-    wait: Option<Wait>,
-    /// `None` between subscriptions. The field is last, because deliveries must be dropped first.
-    session: Option<Session>,
-}
-
-/// Reason to end a subscription.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
-    /// The worker stops consuming, or needs a new subscription.
-    Leave,
-    Lost,
+    report: Report<'a>,
+    balance: Balance,
+    surveyor: Arc<Surveyor>,
+    /// The latest survey.
+    survey: Survey,
+    next_survey: Option<BoxFuture<'static, Result<Survey>>>,
+    /// True if later shards have jobs that wait for this worker's shards.
+    holds_up: bool,
+    /// Lowest prefetch of the next subscription.
+    next_prefetch: u16,
+    /// The subscription, and a second one to the own shards after [`Step::Extend`]. The field is last, because
+    /// deliveries must be dropped first.
+    sessions: Vec<Session>,
 }
 
 impl Sequencer<'_> {
     /// Subscribes and passes on jobs until the stop. Errors are retried without a limit, because the consumer
     /// of the queue itself stops the worker if the backend fails permanently.
     async fn run(mut self) {
-        let (stop, transport, queue) = (self.stop.clone(), self.transport.clone(), self.queue);
-        let mut tries = Resubscribe::new(&self.shared.outages, Topic::Shards, queue.name);
-        let open = || Session::open(transport.clone(), queue);
-        while let Some(session) = stop.run_until_cancelled(tries.next(open)).await {
-            self.session = Some(session);
-            if self.serve().await == End::Leave {
-                tries.end_subscription();
+        let (stop, mut tries) =
+            (self.stop.clone(), Resubscribe::new(&self.shared.outages, Topic::Shards, self.queue.name));
+        while !stop.is_cancelled() {
+            let served = match stop.run_until_cancelled(self.subscribe(&mut tries)).await {
+                Some(()) => self.serve().await,
+                None => break,
+            };
+            if let Err(error) = served {
+                let (queue, error) = (self.queue.name, format_error_chain(&error));
+                warn!(queue, error, "lost the subscription to the shards; the broker redelivers their jobs");
+                self.sessions.drain(..).for_each(|session| session.close(&mut self.flow.lanes));
+                self.shared.pauses.recall();
+                stop.run_until_cancelled(tries.pause()).await;
             }
-            self.hand_over().await;
+            tries.end_subscription();
         }
-        self.set_blocked(false);
     }
 
-    /// Passes on jobs until the subscription must end.
-    async fn serve(&mut self) -> End {
+    /// Waits until the worker may consume shards, and subscribes to them.
+    async fn subscribe(&mut self, tries: &mut Resubscribe) {
+        loop {
+            let (surveyor, transport) = (&*self.surveyor, &self.transport);
+            let prefetch = self.next_prefetch.max(self.queue.config.prefetch);
+            let config = QueueConfig { prefetch, ..self.queue.config.clone() };
+            let (survey, session) =
+                tries.next(|| try_subscribe(surveyor, transport, &self.state.waits, config.clone())).await;
+            self.survey = survey;
+            if let Some(session) = session {
+                (self.next_prefetch, self.next_survey) = (0, None);
+                self.holds_up = self.survey.step(session.count(), false) != Step::Stay;
+                self.report.update(self.holds_up.then_some(Obstacle::OtherShards));
+                self.balance = Balance::new(Instant::now());
+                return self.sessions.push(session);
+            }
+            tries.end_subscription();
+            let has_jobs = self.survey.has_ready_jobs();
+            self.report.update(has_jobs.then_some(Obstacle::OtherShards));
+            if self.survey.is_empty() {
+                self.state.never_had_shards.store(true, Relaxed);
+                return pending().await;
+            }
+            let is_urgent = has_jobs || self.queue.config.shards.is_some();
+            let interval = if is_urgent { CHECK_INTERVAL } else { LATE_JOBS_INTERVAL };
+            sleep(scale_for_paused_clock(interval).mul_f64(1.0 - fastrand::f64() / 2.0)).await;
+        }
+    }
+
+    /// Passes on jobs until all shards are handed over. Fails if a subscription is lost.
+    async fn serve(&mut self) -> Result<()> {
         let mut next_check = Instant::now() + CHECK_INTERVAL;
-        while self.output.is_some() {
-            if let Some(end) = self.start_ready().await {
-                return end;
-            }
-            self.step(Some(self.lanes.next_due().map_or(next_check, |due| due.min(next_check)))).await;
+        while !self.sessions.is_empty() {
+            self.pass_ready();
+            // The own shards wait for the changes of the former shards.
+            let changing = self.sessions.iter().find(|session| session.is_changing);
+            let deadlines =
+                changing.into_iter().flat_map(|session| &session.shards).filter_map(Shard::deadline);
+            self.step(deadlines.chain(self.flow.lanes.next_due()).fold(next_check, Instant::min)).await?;
             if next_check <= Instant::now() {
-                if let Some(end) = self.check().await {
-                    return end;
+                self.check().await;
+                next_check = Instant::now() + scale_for_paused_clock(CHECK_INTERVAL);
+            }
+            self.advance().await?;
+        }
+        Ok(())
+    }
+
+    /// Passes on all jobs that may run.
+    fn pass_ready(&mut self) {
+        let now = Instant::now();
+        while let Some(keyed) = self.flow.lanes.pop(now) {
+            let shard = self.sessions.iter_mut().find_map(|session| session.shard(&keyed.job.shard));
+            let shard = shard.expect("a shard that closes takes its jobs from the lanes");
+            match self.flow.output.as_ref().filter(|_| shard.handover.is_none()) {
+                Some(output) => {
+                    shard.active.push_back(now);
+                    let _ = output.send(Ok(Box::new(OrderedDelivery::new(
+                        keyed,
+                        now,
+                        self.completions.0.clone(),
+                    ))));
                 }
-                next_check = Instant::now() + clock::scale_for_paused_clock(CHECK_INTERVAL);
+                None => shard.held.push(keyed),
             }
-        }
-        End::Leave
-    }
-
-    /// Passes on all jobs that may run. Returns `None` if the subscription continues.
-    async fn start_ready(&mut self) -> Option<End> {
-        let Some(session) = &mut self.session else { return Some(End::Lost) };
-        let output = self.output.as_ref()?;
-        while let Some(keyed) = self.lanes.pop(Instant::now()) {
-            if needs_renewal(&keyed.job, self.queue) {
-                self.lanes.repeat(keyed);
-                return Some(End::Leave);
-            }
-            session.shards[keyed.job.shard.index].active += 1;
-            let delivery = OrderedDelivery::new(keyed, self.completions.0.clone());
-            let _ = output.send(Ok(Box::new(delivery))).await;
-        }
-        None
-    }
-
-    /// Runs the periodic checks. Returns `None` if they find no reason to end the subscription.
-    async fn check(&mut self) -> Option<End> {
-        // The worker discards a cancelled job, which frees its key.
-        self.lanes.end_delays(Instant::now(), |job| self.shared.is_cancelled(job.delivery.envelope()));
-        let (queue, prefetch) = (self.queue, self.queue.config.prefetch.into());
-        self.set_blocked(self.session.as_ref()?.is_blocked(prefetch));
-        let is_overdue = self.lanes.delayed().any(|job| needs_renewal(job, queue));
-        let session = self.session.as_mut()?;
-        if is_overdue || session.must_switch(&queue.config).await {
-            return Some(End::Leave);
-        }
-        let surplus = session.surplus().await;
-        self.release(&surplus).await;
-        None
-    }
-
-    /// Hands some shards over to other workers.
-    async fn release(&mut self, shards: &[usize]) {
-        self.wait_for_active(|index| shards.contains(&index)).await;
-        for &index in shards {
-            let Some(session) = &mut self.session else { return };
-            let waiting = self.lanes.take(|job| job.shard.index == index);
-            waiting.iter().for_each(|keyed| keyed.job.prepare_handover());
-            let released = session.release(index).await;
-            drop(waiting);
-            if let Err(error) = released {
-                self.on_loss(&format_error_chain(&error));
-            }
-        }
-    }
-
-    /// Handles events until the shards that `selects` accepts have no active job, or the subscription is lost.
-    async fn wait_for_active(&mut self, selects: impl Fn(usize) -> bool) {
-        while self.session.as_ref().is_some_and(|session| {
-            session.shards.iter().any(|shard| shard.active > 0 && selects(shard.state.index))
-        }) {
-            self.step(None).await;
-        }
-    }
-
-    fn set_blocked(&mut self, is_blocked: bool) {
-        if self.state.is_shard_blocked.swap(is_blocked, Relaxed) != is_blocked {
-            self.wait = is_blocked.then(|| self.state.waits.begin(StallReason::Shard));
-            self.queue.notify(&Observation::ShardBlocked { queue: self.queue.name, is_blocked });
         }
     }
 
     /// Handles one event, or returns at `deadline`.
-    async fn step(&mut self, deadline: Option<Instant>) {
+    async fn step(&mut self, deadline: Instant) -> Result<()> {
         tokio::select! {
             biased;
-            () = self.stop.cancelled(), if self.output.is_some() => self.output = None,
-            Some(completion) = self.completions.1.recv() => self.on_completion(completion),
-            message = next_message(self.session.as_mut()) => self.on_message(message).await,
-            Some(()) = OptionFuture::from(deadline.map(sleep_until)) => {}
-        }
-    }
-
-    fn on_completion(&mut self, Completion { key, shard, outcome }: Completion) {
-        let Some(usage) = self.session.as_mut().and_then(|session| session.usage(&shard)) else {
-            return self.lanes.release(&key);
-        };
-        usage.active -= 1;
-        match outcome {
-            Outcome::Repeat(job) => return self.lanes.repeat(job),
-            Outcome::Finished => usage.unsettled -= 1,
-            Outcome::Lost => self.on_loss("a delivery is lost"),
-        }
-        self.lanes.release(&key);
-    }
-
-    async fn on_message(&mut self, message: Option<ShardMessage>) {
-        match (message, &mut self.session) {
-            (Some((shard, Ok(delivery))), Some(session)) => match session.receive(shard, delivery).await {
-                Ok(job) => self.lanes.push(job),
-                Err(error) => self.on_loss(&format_error_chain(&error)),
-            },
-            (Some((_, Err(malformed))), _) => {
-                if let Some(output) = &self.output {
-                    let _ = output.send(Err(malformed)).await;
+            () = self.stop.cancelled(), if self.flow.output.is_some() => {
+                self.flow.output = None;
+                self.leave();
+            }
+            Some(survey) = OptionFuture::from(self.next_survey.as_mut()) => {
+                self.next_survey = None;
+                if let Ok(survey) = survey {
+                    self.on_survey(survey).await;
                 }
             }
-            _ => self.on_loss("the consumer has ended"),
+            Some(completion) = self.completions.1.recv() => return self.on_completion(completion),
+            (index, event) = next_event(&mut self.sessions) => {
+                return self.sessions[index].apply(event, &mut self.flow, self.shared.shutdown.is_cancelled());
+            }
+            () = sleep_until(deadline) => {}
+        }
+        Ok(())
+    }
+
+    fn on_completion(&mut self, Completion { key, shard, passed_at, outcome }: Completion) -> Result<()> {
+        let lanes = &mut self.flow.lanes;
+        let Some(shard) = self.sessions.iter_mut().find_map(|session| session.shard(&shard)) else {
+            lanes.release(&key);
+            return Ok(());
+        };
+        shard.on_completion(passed_at);
+        match outcome {
+            Outcome::Repeat(job) => lanes.repeat(job),
+            Outcome::Finished => {
+                shard.unsettled -= 1;
+                lanes.release(&key);
+            }
+            Outcome::Lost => {
+                lanes.release(&key);
+                return Err(Error::backend("a delivery is lost"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Continues the takeovers and handovers.
+    async fn advance(&mut self) -> Result<()> {
+        let mut index = 0;
+        while index < self.sessions.len() {
+            // The remaining jobs of former shards must be in the lanes before any job of the own shards.
+            let is_first = index == 0 || !self.sessions[0].is_changing;
+            let (timed_out, session) = (self.timed_out(), &mut self.sessions[index]);
+            if session.is_changing {
+                session.take_over(&mut self.flow).await?;
+                if is_first {
+                    session.serve_loaded(&mut self.flow.lanes, Instant::now());
+                }
+                session.save_drained(&mut self.flow.lanes, timed_out);
+                if !session.release_saved(&mut self.flow.lanes).await? {
+                    self.next_prefetch = session.next_prefetch;
+                    self.sessions.remove(index).close(&mut self.flow.lanes);
+                    continue;
+                }
+            }
+            index += 1;
+        }
+        Ok(())
+    }
+
+    /// Returns the time before which a job must have been passed on to exceed the ack timeout by now.
+    fn timed_out(&self) -> Option<Instant> {
+        self.queue.config.ack_timeout.and_then(|timeout| Instant::now().checked_sub(timeout))
+    }
+
+    fn leave(&mut self) {
+        self.sessions.iter_mut().for_each(Session::leave);
+        self.shared.pauses.recall();
+    }
+
+    async fn check(&mut self) {
+        // The worker discards a cancelled job, and runs a job that has waited for a handler.
+        let (shared, now) = (self.shared, Instant::now());
+        let is_due = |job: &ShardJob| {
+            shared.is_cancelled(job.delivery.envelope()) || has_handler(shared, job) == Some(true)
+        };
+        self.flow.lanes.end_delays(now, is_due);
+        self.sessions.iter_mut().for_each(Session::save_again);
+        self.hand_over_old_jobs(now);
+        self.offer_shards().await;
+        let shards = || self.sessions.iter().flat_map(|session| &session.shards);
+        if shards().any(|shard| shard.state.is_recalled() && !shard.active.is_empty()) {
+            shared.pauses.recall();
+        }
+        let has_backlog = shards().map(|shard| shard.active.len() as u64).sum::<u64>()
+            > self.state.counters.read().in_flight;
+        let obstacles = shards().filter_map(|shard| Obstacle::of(shard, has_backlog));
+        self.report.update(obstacles.chain(self.holds_up.then_some(Obstacle::OtherShards)).max());
+        if self.next_survey.is_none() {
+            let pause = match self.survey.has_other_counts() {
+                true if self.holds_up || self.survey.is_former(self.sessions[0].count()) => Duration::ZERO,
+                true => LATE_JOBS_INTERVAL,
+                false => NEW_COUNT_INTERVAL,
+            };
+            let surveyor = self.surveyor.clone();
+            self.next_survey = Some(Box::pin(async move {
+                sleep(pause).await;
+                surveyor.survey().await
+            }));
         }
     }
 
-    fn on_loss(&mut self, error: &str) {
-        warn!(
-            queue = self.queue.name,
-            error, "lost the subscription to the shards; the broker redelivers their jobs"
-        );
-        self.lanes.take(|_| true);
-        self.session = None;
+    /// Hands over the shards with a job that has exceeded the ack timeout, or that has waited for a quarter of it.
+    /// Up to version 4.0, RabbitMQ applies the timeout too, and counts from the delivery.
+    fn hand_over_old_jobs(&mut self, now: Instant) {
+        let (timed_out, quarter) = (self.timed_out(), self.queue.max_pending_time() / 2);
+        let old = self.flow.lanes.waiting().filter(|job| now - job.received_at >= quarter);
+        let old = BTreeSet::from_iter(old.map(|job| job.shard.name.as_str()));
+        let is_extended = self.sessions.len() > 1;
+        for (position, session) in self.sessions.iter_mut().enumerate() {
+            for index in 0..session.shards.len() {
+                let shard = &session.shards[index];
+                let oldest = shard.active.front().copied();
+                let until = oldest.unwrap_or(now) + quarter;
+                let reason = match oldest {
+                    _ if !shard.is_kept() => continue,
+                    Some(_) if oldest <= timed_out => Reason::Timeout,
+                    _ if old.contains(shard.state.name.as_str()) && until > now => Reason::Renew(until),
+                    _ => continue,
+                };
+                // Later jobs of the keys would overtake the jobs of a former shard.
+                if is_extended && position == 0 {
+                    return self.leave();
+                }
+                session.hand_over(index, reason);
+            }
+        }
     }
 
-    /// Waits for the active jobs, and returns the other jobs to their shards.
-    async fn hand_over(&mut self) {
-        self.wait_for_active(|_| true).await;
-        let Some(mut session) = self.session.take() else { return };
-        let waiting = self.lanes.take(|_| true);
-        waiting.iter().for_each(|keyed| keyed.job.prepare_handover());
-        let saves: Vec<_> = session.shards.iter().map(|shard| shard.state.save()).collect();
-        tokio::join!(join_all(saves), session.consumer.flush());
-        drop((waiting, session));
+    /// Offers the shards above an even share, and those with a job that this worker has no handler for.
+    async fn offer_shards(&mut self) {
+        let [session] = &mut self.sessions[..] else { return };
+        let unhandled = self.flow.lanes.delayed().filter(|job| has_handler(self.shared, job) == Some(false));
+        let mut unhandled = BTreeSet::from_iter(unhandled.map(|job| job.shard.index));
+        unhandled.retain(|index| session.shards[*index].is_kept());
+        let kept = session.shards.iter().filter(|shard| shard.is_kept()).count();
+        if self.survey.is_former(session.count()) || (kept < 2 && unhandled.is_empty()) {
+            return;
+        }
+        let Some(workers) = session.consumer.count_workers().await else { return };
+        let offer = self.balance.offer(&session.shards, Vec::from_iter(unhandled), workers, Instant::now());
+        if let Some((indexes, until)) = offer {
+            indexes.into_iter().for_each(|index| session.hand_over(index, Reason::Offer(until)));
+        }
+    }
+
+    /// Moves on to the shards of another number, if the survey permits or demands that.
+    async fn on_survey(&mut self, survey: Survey) {
+        self.survey = survey;
+        let (first, is_extended) = (&self.sessions[0], self.sessions.len() > 1);
+        if first.is_leaving {
+            return;
+        }
+        let is_idle = first.shards.iter().all(|shard| shard.unsettled == 0);
+        let is_running = first.shards.iter().any(|shard| !shard.active.is_empty());
+        let step = self.survey.step(first.count(), is_idle);
+        self.holds_up = !is_extended && step != Step::Stay;
+        match step {
+            Step::Leave if is_extended && is_idle => self.sessions[0].leave(),
+            Step::Leave => self.leave(),
+            Step::Yield if !is_running && fastrand::bool() => self.leave(),
+            Step::Extend if !is_extended && !first.is_changing => {
+                let config = QueueConfig { drains_shards: None, ..self.queue.config.clone() };
+                self.sessions.extend(Session::open(self.transport.clone(), config).await.ok());
+            }
+            _ => {}
+        }
     }
 }
 
-/// Returns `true` after a quarter of the ack timeout. The job may need the rest in the backlog and for its run.
-fn needs_renewal(job: &ShardJob, queue: &ConsumedQueue) -> bool {
-    job.received_at.elapsed() >= queue.max_pending_time() / 2
+/// Subscribes to the shards that a survey chooses, if any.
+async fn try_subscribe(
+    surveyor: &Surveyor,
+    transport: &Arc<dyn ShardTransport>,
+    waits: &Arc<Waits>,
+    config: QueueConfig,
+) -> Result<(Survey, Option<Session>)> {
+    let before = surveyor.survey().await?;
+    let Some(count) = before.choose() else { return Ok((before, None)) };
+    // On a slow link, subscribing to one number after the other takes many seconds.
+    let _wait = before.has_ready_jobs().then(|| waits.begin(StallReason::OtherShards));
+    let config = QueueConfig { shards: Some(count), drains_shards: None, ..config };
+    let session = Session::open(transport.clone(), config).await?;
+    let after = surveyor.survey().await?;
+    let session = (!after.has_rivals(count)).then_some(session);
+    Ok((after, session))
 }
 
-async fn next_message(session: Option<&mut Session>) -> Option<ShardMessage> {
-    let Some(session) = session else { return pending().await };
-    poll_fn(|cx| session.consumer.poll_message(cx)).await
+/// Returns `None` unless a job waits for a worker with its handler, and then `true` if this worker has the handler.
+fn has_handler(shared: &WorkerShared, job: &ShardJob) -> Option<bool> {
+    let envelope = job.delivery.envelope();
+    envelope.unhandled_since_ms.map(|_| shared.settings.registry.find(&envelope.job_type).is_some())
+}
+
+/// Waits for an event of a subscription, and returns it with the subscription's position.
+async fn next_event(sessions: &mut [Session]) -> (usize, Event) {
+    match sessions {
+        [] => pending().await,
+        [only] => (0, only.next().await),
+        [first, second, ..] => tokio::select! {
+            biased;
+            event = first.next() => (0, event),
+            event = second.next() => (1, event),
+        },
+    }
 }

@@ -1,175 +1,317 @@
-//! One subscription to the shards of a queue, and the choice between its former and its current shards.
+//! One subscription to the shards of one number: its lease, and the I/O of takeovers and handovers.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::poll_fn, sync::Arc, time::Duration};
 
-use tokio::time::{Instant, sleep};
-use tracing::info;
-
-use super::{delivery::ShardJob, lanes::Keyed, state::ShardState};
-use crate::{
-    Delivery, Error, QueueConfig, Result,
-    backend::{RetryPause, ShardConsumer, ShardTransport},
-    clock,
-    worker::settings::ConsumedQueue,
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{OptionFuture, join_all},
+    stream::FuturesUnordered,
+};
+use tokio::{
+    sync::mpsc::UnboundedSender,
+    task::unconstrained,
+    time::{Instant, sleep},
 };
 
-/// Interval at which a worker checks whether the other workers have left the former shards.
-const OLD_CONSUMERS_POLL_INTERVAL: Duration = Duration::from_secs(1);
+use super::{
+    delivery::ShardJob,
+    lanes::Lanes,
+    shard::{Phase, Reason, Save, Shard},
+    state::ShardState,
+};
+use crate::{
+    BoxFuture, Delivery, Error, QueueConfig, Result,
+    backend::{ShardConsumer, ShardMessage, ShardTransport},
+    observe::StallReason,
+    worker::lease::Lease,
+};
 
-/// Interval at which a worker on the current shards checks the former shards for late jobs.
-const LATE_JOBS_POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// Time for which a round trip lets jobs start. After a crash, the next worker waits as long.
+const LEASE: Duration = Duration::from_secs(1);
 
-/// Pauses between handovers for balance. They grow, because a shard comes back if no other worker takes it.
-const BALANCE_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(500), Duration::from_secs(600));
+/// Time for which a handover retries its save, if the shard has jobs and the worker keeps running.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A subscription with the counts of each shard.
-pub(super) struct Session {
-    pub(super) consumer: Box<dyn ShardConsumer>,
-    pub(super) shards: Vec<ShardUsage>,
-    transport: Arc<dyn ShardTransport>,
-    /// True if the shards are those of `drains_shards`.
-    is_old: bool,
-    old_checked_at: Instant,
-    /// Number of workers at the last count.
-    workers: usize,
-    balance_pause: RetryPause,
-    next_balance: Instant,
+const SAVE_PAUSE: Duration = Duration::from_secs(1);
+
+/// The way from the shards to the rest of the worker.
+pub(super) struct Flow {
+    pub(super) lanes: Lanes<ShardJob>,
+    /// `None` after the stop. The prefetches of the shards bound its length.
+    pub(super) output: Option<UnboundedSender<Result<Box<dyn Delivery>>>>,
 }
 
-/// State and job counts of one shard.
-pub(super) struct ShardUsage {
-    pub(super) state: Arc<ShardState>,
-    pub(super) unsettled: usize,
-    /// Number of jobs that the sequencer has passed to the worker.
-    pub(super) active: usize,
-    /// True once the shard has delivered a job to this consumer.
-    is_owned: bool,
+pub(super) struct Session {
+    /// The shards come first, because deliveries must be dropped before their consumer.
+    pub(super) shards: Vec<Shard>,
+    pub(super) consumer: Box<dyn ShardConsumer>,
+    /// The queue, with the number of shards of this subscription.
+    pub(super) config: QueueConfig,
+    pub(super) is_leaving: bool,
+    /// Prefetch for the next subscription, if this one has failed to widen a shard. Otherwise zero.
+    pub(super) next_prefetch: u16,
+    /// False if no shard is being taken over or handed over.
+    pub(super) is_changing: bool,
+    transport: Arc<dyn ShardTransport>,
+    lease: Arc<Lease>,
+    /// The round trip that renews the lease, with its beginning as the result.
+    renewal: Option<BoxFuture<'static, Result<Instant>>>,
+    requests: FuturesUnordered<BoxFuture<'static, Event>>,
+}
+
+pub(super) enum Event {
+    Message(ShardMessage),
+    Lost(Error),
+    /// The save before a handover has ended, with `true` if it succeeded.
+    Saved(Arc<ShardState>, bool),
+    /// The largest prefetch was read after the takeover of these shards.
+    LargestPrefetch(Vec<Arc<ShardState>>, u16),
+    /// A failed save was repeated.
+    SavedAgain,
 }
 
 impl Session {
-    /// Subscribes to the former shards if they have ready jobs, otherwise to the current shards. Waits while
-    /// empty former shards have consumers, because those may have unacknowledged jobs.
-    pub(super) async fn open(transport: Arc<dyn ShardTransport>, queue: &ConsumedQueue) -> Result<Self> {
-        let mut has_logged = false;
-        loop {
-            let (ready, consumers) = old_level(&*transport, &queue.config).await?;
-            if ready > 0 || consumers == 0 {
-                return Self::subscribe(transport, queue, ready > 0).await;
-            }
-            if !std::mem::replace(&mut has_logged, true) {
-                info!(queue = queue.name, "waiting until all workers have left the former shards");
-            }
-            sleep(clock::scale_for_paused_clock(OLD_CONSUMERS_POLL_INTERVAL)).await;
-        }
-    }
-
-    async fn subscribe(
-        transport: Arc<dyn ShardTransport>,
-        queue: &ConsumedQueue,
-        is_old: bool,
-    ) -> Result<Self> {
-        let config = if is_old { old_config(&queue.config) } else { queue.config.clone() };
+    pub(super) async fn open(transport: Arc<dyn ShardTransport>, config: QueueConfig) -> Result<Self> {
         let consumer = transport.subscribe_shards(&config).await?;
+        let lease = Arc::new(Lease::new(LEASE, StallReason::ShardLease));
         let shards = config.shard_names().into_iter().enumerate().map(|(index, name)| {
-            let state = Arc::new(ShardState::new(index, name, transport.clone()));
-            ShardUsage { state, unsettled: 0, active: 0, is_owned: false }
+            Shard::new(ShardState::new(index, name, transport.clone(), lease.clone()), config.prefetch)
         });
+        let (shards, (is_leaving, next_prefetch, is_changing, renewal, requests)) =
+            (shards.collect(), Default::default());
         Ok(Session {
+            shards,
             consumer,
-            shards: shards.collect(),
+            config,
+            is_leaving,
+            next_prefetch,
+            is_changing,
             transport,
-            is_old,
-            old_checked_at: Instant::now(),
-            workers: 0,
-            balance_pause: BALANCE_PAUSE,
-            next_balance: Instant::now(),
+            lease,
+            renewal,
+            requests,
         })
     }
 
-    /// Counts a delivery, and applies its saved state. Fails if the state can't be loaded.
-    pub(super) async fn receive(
-        &mut self,
-        index: usize,
-        delivery: Box<dyn Delivery>,
-    ) -> Result<Keyed<ShardJob>> {
-        let shard = &mut self.shards[index];
-        // The broker doesn't announce a takeover, but unfinished jobs of the previous consumer come first.
-        if shard.unsettled == 0 && delivery.redelivered() {
-            shard.state.load(&self.consumer.load_state(index).await?);
+    pub(super) fn count(&self) -> u16 {
+        self.config.shards.unwrap_or(0)
+    }
+
+    /// Returns a shard, or `None` if `state` belongs to another subscription.
+    pub(super) fn shard(&mut self, state: &Arc<ShardState>) -> Option<&mut Shard> {
+        let is_same = |shard: &&mut Shard| Arc::ptr_eq(&shard.state, state) && shard.phase != Phase::Closed;
+        self.shards.get_mut(state.index).filter(is_same)
+    }
+
+    /// Waits for the next event, and renews the lease meanwhile. Cancel safe.
+    pub(super) async fn next(&mut self) -> Event {
+        loop {
+            let is_renewing = self.renewal.is_some();
+            tokio::select! {
+                biased;
+                Some(renewed) = OptionFuture::from(self.renewal.as_mut()) => {
+                    self.renewal = None;
+                    match renewed {
+                        Ok(began) => self.lease.renew(began),
+                        Err(error) => return Event::Lost(error),
+                    }
+                }
+                () = self.lease.renewal_wanted(), if !is_renewing => {
+                    let began = Instant::now();
+                    self.renewal = Some(Box::pin(self.consumer.confirm().map(move |done| done.map(|()| began))));
+                }
+                Some(event) = self.requests.next() => return event,
+                message = poll_fn(|cx| self.consumer.poll_message(cx)) => {
+                    return message.map_or_else(|| Event::Lost(Error::backend("the consumer has ended")), Event::Message);
+                }
+            }
         }
-        shard.unsettled += 1;
-        shard.is_owned = true;
-        Ok(ShardJob::receive(delivery, shard.state.clone()))
     }
 
-    /// Returns the counts of a shard, or `None` if `state` belongs to an earlier session.
-    pub(super) fn usage(&mut self, state: &Arc<ShardState>) -> Option<&mut ShardUsage> {
-        self.shards.get_mut(state.index).filter(|shard| Arc::ptr_eq(&shard.state, state))
-    }
-
-    /// Returns `true` if waiting jobs fill the prefetch of a shard.
-    pub(super) fn is_blocked(&self, prefetch: usize) -> bool {
-        self.shards.iter().any(|shard| shard.active == 0 && shard.unsettled >= prefetch)
-    }
-
-    /// Returns a random choice of the shards by which this worker exceeds an even share.
-    pub(super) async fn surplus(&mut self) -> Vec<usize> {
-        let mut owned: Vec<usize> =
-            (0..self.shards.len()).filter(|index| self.shards[*index].is_owned).collect();
-        if self.is_old || owned.len() < 2 {
-            return Vec::new();
+    /// Applies an event. Fails if the subscription is lost. `is_final` is true if the worker shuts down.
+    pub(super) fn apply(&mut self, event: Event, flow: &mut Flow, is_final: bool) -> Result<()> {
+        match event {
+            Event::Message((index, Ok(delivery))) => {
+                self.shards[index].receive(delivery, &mut flow.lanes);
+                self.is_changing |= self.shards[index].is_changing();
+            }
+            Event::Message((_, malformed)) => _ = flow.output.as_ref().map(|output| output.send(malformed)),
+            Event::Lost(error) => return Err(error),
+            Event::Saved(state, is_saved) => {
+                self.shard(&state).into_iter().for_each(|shard| on_saved(shard, is_saved, is_final, flow));
+            }
+            Event::LargestPrefetch(states, largest) => {
+                for state in states {
+                    self.shard(&state).into_iter().for_each(|shard| on_largest_prefetch(shard, largest));
+                }
+            }
+            Event::SavedAgain => {}
         }
-        let Some(workers @ 1..) = self.consumer.count_workers().await else { return Vec::new() };
-        let (share, now) = (self.shards.len().div_ceil(workers), Instant::now());
-        if std::mem::replace(&mut self.workers, workers) != workers {
-            (self.balance_pause, self.next_balance) = (BALANCE_PAUSE, now);
-        }
-        if owned.len() <= share || now < self.next_balance {
-            return Vec::new();
-        }
-        self.next_balance = now + self.balance_pause.next_pause();
-        fastrand::shuffle(&mut owned);
-        owned.split_off(share)
+        Ok(())
     }
 
-    /// Saves the state of a shard without active jobs, and passes the shard to its next consumer.
-    pub(super) async fn release(&mut self, index: usize) -> Result<()> {
-        let shard = &mut self.shards[index];
-        shard.state.save().await;
-        shard.state.clear();
-        (shard.unsettled, shard.is_owned) = (0, false);
-        self.consumer.resubscribe(index).await
+    /// Begins the handover of a shard.
+    pub(super) fn hand_over(&mut self, index: usize, reason: Reason) {
+        self.shards[index].begin_handover(reason, Instant::now());
+        self.is_changing = true;
     }
 
-    /// Returns `true` if the worker is done with the former shards, or must return to them for late jobs.
-    pub(super) async fn must_switch(&mut self, config: &QueueConfig) -> bool {
-        let is_due = match self.is_old {
-            true => self.shards.iter().all(|shard| shard.unsettled == 0),
-            false => self.old_checked_at.elapsed() >= LATE_JOBS_POLL_INTERVAL,
+    /// Begins the handover of all shards, which ends the subscription.
+    pub(super) fn leave(&mut self) {
+        self.is_leaving = true;
+        for index in 0..self.shards.len() {
+            if self.shards[index].phase != Phase::Closed {
+                self.hand_over(index, Reason::Leave);
+            }
+        }
+    }
+
+    /// Repeats the saves that have failed.
+    pub(super) fn save_again(&mut self) {
+        let is_due = self.requests.is_empty();
+        for shard in
+            self.shards.iter().filter(|shard| is_due && shard.is_kept() && shard.state.has_failed_save())
+        {
+            let state = shard.state.clone();
+            self.requests.push(Box::pin(async move { state.save(false).map(|_| Event::SavedAgain).await }));
+        }
+    }
+
+    /// Loads the states of the shards that have begun to deliver, and gathers their messages.
+    pub(super) async fn take_over(&mut self, flow: &mut Flow) -> Result<()> {
+        let is_unloaded = |shard: &&Shard| shard.phase == Phase::Unloaded && shard.handover.is_none();
+        if !self.shards.iter().any(|shard| is_unloaded(&shard)) {
+            return Ok(());
+        }
+        self.receive_ready(flow)?;
+        let indexes = Vec::from_iter(self.shards.iter().filter(is_unloaded).map(|shard| shard.state.index));
+        let states = self.consumer.take_over(&indexes).await?;
+        let new = indexes.iter().zip(&states).filter(|(_, (saved, _))| saved.is_empty());
+        let creations = Vec::from_iter(new.map(|(index, _)| self.shards[*index].state.create()));
+        join_all(creations).await;
+        self.receive_ready(flow)?;
+        let mut full = Vec::new();
+        for (index, saved) in indexes.into_iter().zip(states) {
+            let shard = &mut self.shards[index];
+            shard.state.load(&saved);
+            shard.on_loaded(Instant::now(), LEASE);
+            full.extend(shard.deadline().is_none().then(|| shard.state.clone()));
+        }
+        if !full.is_empty() {
+            let (transport, queue) = (self.transport.clone(), self.config.name.clone());
+            // Without the record, all workers probably have the same prefetch.
+            let reading = async move { transport.largest_prefetch(&queue).await.unwrap_or(0) };
+            self.requests.push(Box::pin(reading.map(|largest| Event::LargestPrefetch(full, largest))));
+        }
+        Ok(())
+    }
+
+    /// Receives the messages that have arrived.
+    fn receive_ready(&mut self, flow: &mut Flow) -> Result<()> {
+        while let Some(Some(message)) =
+            unconstrained(poll_fn(|cx| self.consumer.poll_message(cx))).now_or_never()
+        {
+            self.apply(Event::Message(message), flow, false)?;
+        }
+        Ok(())
+    }
+
+    /// Lets the jobs of the shards start whose takeover is complete.
+    pub(super) fn serve_loaded(&mut self, lanes: &mut Lanes<ShardJob>, now: Instant) {
+        let is_due =
+            |shard: &&mut Shard| shard.handover.is_none() && shard.deadline().is_some_and(|at| at <= now);
+        self.shards.iter_mut().filter(is_due).for_each(|shard| shard.serve(lanes));
+    }
+
+    /// Saves the shards whose jobs have ended, and cancels the handovers that have waited too long. Jobs that were
+    /// passed on before `timed_out` don't count.
+    pub(super) fn save_drained(&mut self, lanes: &mut Lanes<ShardJob>, timed_out: Option<Instant>) {
+        for shard in &mut self.shards {
+            let Some(mut handover) = shard.handover.filter(|handover| handover.save == Save::Pending) else {
+                continue;
+            };
+            if shard.active.back().is_some_and(|passed_at| Some(*passed_at) > timed_out) {
+                if handover.reason.deadline().is_some_and(|until| until <= Instant::now()) {
+                    shard.cancel_handover(lanes);
+                }
+                continue;
+            }
+            handover.save = Save::Done;
+            if let Some(has_marker) = shard.prepare_handover(lanes) {
+                handover.save = Save::Running;
+                let (state, must_pause) = (shard.state.clone(), shard.state.has_failed_save());
+                self.requests.push(Box::pin(async move {
+                    OptionFuture::from(must_pause.then(|| sleep(SAVE_PAUSE))).await;
+                    let is_saved = state.save(has_marker).await;
+                    Event::Saved(state, is_saved)
+                }));
+            }
+            shard.handover = Some(handover);
+        }
+    }
+
+    /// Passes the saved shards to their next consumers. Returns `false` if the subscription has ended.
+    pub(super) async fn release_saved(&mut self, lanes: &mut Lanes<ShardJob>) -> Result<bool> {
+        let next_prefetch = |shard: &Shard| match shard.handover.filter(|it| it.save == Save::Done)?.reason {
+            Reason::Leave => Some((shard.state.index, None)),
+            Reason::Widen(prefetch) => Some((shard.state.index, Some(prefetch))),
+            _ => Some((shard.state.index, Some(self.config.prefetch))),
         };
-        if !is_due {
-            return false;
+        let saved = Vec::from_iter(self.shards.iter().filter_map(next_prefetch));
+        let open = self.shards.iter().filter(|shard| shard.phase != Phase::Closed).count();
+        if self.is_leaving && saved.len() == open {
+            self.consumer.flush().await;
+            return Ok(false);
         }
-        self.old_checked_at = Instant::now();
-        let level = old_level(&*self.transport, config).await;
-        level.is_ok_and(|(ready, _)| self.is_old == (ready == 0))
+        let is_subscribed = saved.is_empty() || self.consumer.hand_over(&saved).await?;
+        for &(index, prefetch) in &saved {
+            self.shards[index].close(lanes);
+            match prefetch {
+                Some(prefetch) if is_subscribed => {
+                    self.shards[index] = Shard::new(self.shards[index].state.successor(), prefetch);
+                }
+                _ => self.next_prefetch = self.next_prefetch.max(prefetch.unwrap_or(0)),
+            }
+        }
+        if !is_subscribed {
+            self.leave();
+        }
+        self.is_changing = self.is_leaving || self.shards.iter().any(Shard::is_changing);
+        Ok(true)
+    }
+
+    /// Drops the waiting jobs, and then the subscription.
+    pub(super) fn close(mut self, lanes: &mut Lanes<ShardJob>) {
+        self.shards.iter_mut().for_each(|shard| shard.close(lanes));
     }
 }
 
-/// Returns the configuration with the former shards. It has no shards if `drains_shards` is unset.
-fn old_config(config: &QueueConfig) -> QueueConfig {
-    QueueConfig { shards: config.drains_shards, drains_shards: None, ..config.clone() }
+impl Drop for Session {
+    /// Wakes the jobs that wait for the lease, so that the worker finds them lost.
+    fn drop(&mut self) {
+        self.shards.iter().for_each(|shard| shard.state.closed.cancel());
+        self.lease.waive();
+    }
 }
 
-/// Returns the numbers of ready jobs and of consumers of all former shards that exist.
-async fn old_level(transport: &dyn ShardTransport, config: &QueueConfig) -> Result<(u64, u64)> {
-    let mut total = (0, 0);
-    for shard in old_config(config).shard_names() {
-        match transport.shard_level(&shard).await {
-            Ok((ready, consumers)) => total = (total.0 + ready, total.1 + consumers),
-            Err(Error::NoQueue(_)) => {}
-            Err(error) => return Err(error),
-        }
+/// Continues a handover after its save. Without the save, the next worker could run a retry early.
+fn on_saved(shard: &mut Shard, is_saved: bool, is_final: bool, flow: &mut Flow) {
+    let Some(handover) = &mut shard.handover else { return };
+    if is_saved || shard.unsettled == 0 {
+        handover.save = Save::Done;
+    } else if handover.reason.deadline().is_some() {
+        shard.cancel_handover(&mut flow.lanes);
+    } else {
+        let gives_up = is_final || handover.since.elapsed() >= SAVE_TIMEOUT;
+        handover.save = if gives_up { Save::Done } else { Save::Pending };
     }
-    Ok(total)
+}
+
+/// Continues the takeover of a shard whose prefetch is full of returned messages.
+fn on_largest_prefetch(shard: &mut Shard, largest: u16) {
+    match (&mut shard.phase, shard.handover) {
+        (Phase::Loaded { has_all, .. }, None) if largest <= shard.prefetch => *has_all = true,
+        (Phase::Loaded { .. }, None) => shard.begin_handover(Reason::Widen(largest), Instant::now()),
+        _ => {}
+    }
 }

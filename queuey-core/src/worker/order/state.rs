@@ -2,15 +2,36 @@
 //!
 //! The broker can't change a message, so the worker saves these values separately. The next consumer of the
 //! shard loads them, and therefore neither repeats an attempt nor runs a retry early.
+//!
+//! The last state before an orderly handover has a marker. If the next consumer is the first to load that state,
+//! no worker has started a job since, and the redeliveries don't count. A crash leaves a state that has no marker
+//! or was loaded before. The first consumer of a shard saves an empty state, so that its crash leaves one too.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use uuid::Uuid;
 
-use crate::{Envelope, backend::ShardTransport, error::format_error_chain};
+use crate::{
+    Delivery, Envelope,
+    backend::{LoadedState, ShardTransport},
+    error::format_error_chain,
+    worker::lease::Lease,
+};
+
+/// Time for which the first job of a shard waits for the first state.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Job id, enqueue time and number of replays. A replay or a second enqueue may reuse the job id.
 pub(super) type MessageId = (Uuid, u64, u32);
@@ -20,7 +41,7 @@ pub(super) fn message_id(envelope: &Envelope) -> MessageId {
 }
 
 /// Values that override the envelope of one job. Later versions may add fields.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct JobState {
     id: MessageId,
     attempt: u32,
@@ -29,15 +50,27 @@ pub(super) struct JobState {
     unhandled_since_ms: Option<u64>,
     /// End of the job's last delay, in milliseconds since the Unix epoch. `None` if it had no delay.
     pub(super) not_before_ms: Option<u64>,
-    /// The broker's delivery count after an orderly handover. A higher count means a crash.
-    pub(super) handover_count: u32,
+    /// The broker's delivery count after an orderly handover. Zero if the next redelivery counts.
+    handover_count: u32,
+    /// True in the marker of an orderly handover, which belongs to no job. Older versions drop the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_marker: bool,
 }
 
 impl JobState {
     pub(super) fn of(envelope: &Envelope, not_before_ms: Option<u64>, handover_count: u32) -> Self {
         let Envelope { attempt, deferrals, redeliveries, unhandled_since_ms, .. } = *envelope;
         let id = message_id(envelope);
-        JobState { id, attempt, deferrals, redeliveries, unhandled_since_ms, not_before_ms, handover_count }
+        JobState {
+            id,
+            attempt,
+            deferrals,
+            redeliveries,
+            unhandled_since_ms,
+            not_before_ms,
+            handover_count,
+            is_marker: false,
+        }
     }
 
     /// Returns `envelope` with the saved counters.
@@ -50,10 +83,15 @@ impl JobState {
     }
 }
 
-/// The state of one shard during one subscription. The prefetch bounds its size.
-pub(super) struct ShardState {
+/// The state of one shard from a subscription until its handover. The prefetch bounds its size.
+pub(crate) struct ShardState {
     pub(super) index: usize,
-    name: String,
+    pub(super) name: String,
+    /// Held while the broker has recently confirmed the subscription.
+    pub(super) lease: Arc<Lease>,
+    /// Fires when the shard is handed over or lost.
+    pub(super) closed: CancellationToken,
+    is_recalled: AtomicBool,
     transport: Arc<dyn ShardTransport>,
     jobs: Mutex<Jobs>,
     /// Lock that orders the saves. One save covers all callers that waited for the lock.
@@ -65,35 +103,76 @@ struct Jobs {
     /// Loaded states of jobs that have yet to arrive, or that have finished since the last save.
     loaded: HashMap<MessageId, JobState>,
     received: HashMap<MessageId, JobState>,
+    /// True if the previous consumer has handed the shard over in order.
+    was_orderly: bool,
     is_dirty: bool,
+    /// True if the last save has failed.
+    has_failed: bool,
 }
 
 impl ShardState {
-    pub(super) fn new(index: usize, name: String, transport: Arc<dyn ShardTransport>) -> Self {
-        ShardState { index, name, transport, jobs: Mutex::default(), save_lock: Default::default() }
+    pub(super) fn new(
+        index: usize,
+        name: String,
+        transport: Arc<dyn ShardTransport>,
+        lease: Arc<Lease>,
+    ) -> Self {
+        let (closed, is_recalled, jobs, save_lock) = Default::default();
+        ShardState { index, name, lease, closed, is_recalled, transport, jobs, save_lock }
     }
 
-    /// Forgets all jobs, after the shard was handed over.
-    pub(super) fn clear(&self) {
-        *self.jobs.lock() = Jobs::default();
+    /// Returns the empty state of the shard's next subscription.
+    pub(super) fn successor(&self) -> Self {
+        Self::new(self.index, self.name.clone(), self.transport.clone(), self.lease.clone())
+    }
+
+    /// Returns `true` if the worker should return the shard's unstarted jobs, because a handover waits for them.
+    pub(crate) fn is_recalled(&self) -> bool {
+        self.is_recalled.load(SeqCst) || self.closed.is_cancelled()
+    }
+
+    pub(super) fn set_recalled(&self, is_recalled: bool) {
+        self.is_recalled.store(is_recalled, SeqCst);
     }
 
     /// Adopts the state that the previous consumer saved. Ignores an invalid state.
-    pub(super) fn load(&self, saved: &[u8]) {
-        let jobs: Vec<JobState> = serde_json::from_slice(saved).unwrap_or_default();
-        self.jobs.lock().loaded = jobs.into_iter().map(|job| (job.id, job)).collect();
+    pub(super) fn load(&self, (saved, is_unread): &LoadedState) {
+        let is_new = saved.is_empty();
+        let saved: Vec<JobState> = serde_json::from_slice(saved).unwrap_or_default();
+        let mut jobs = self.jobs.lock();
+        jobs.was_orderly = is_new || (*is_unread && saved.iter().any(|job| job.is_marker));
+        jobs.loaded = saved.into_iter().filter(|job| !job.is_marker).map(|job| (job.id, job)).collect();
     }
 
-    /// Returns the loaded state of a job that has arrived, if any.
-    pub(super) fn receive(&self, id: MessageId, is_redelivered: bool) -> Option<JobState> {
+    /// Saves the first state of a shard. After a failure, the next save repeats that.
+    pub(super) async fn create(&self) {
+        let saved =
+            timeout(CREATE_TIMEOUT, self.transport.save_shard_state(&self.name, b"[]".to_vec())).await;
+        self.jobs.lock().has_failed = !matches!(saved, Ok(Ok(())));
+    }
+
+    pub(super) fn was_orderly(&self) -> bool {
+        self.jobs.lock().was_orderly
+    }
+
+    pub(super) fn has_failed_save(&self) -> bool {
+        self.jobs.lock().has_failed
+    }
+
+    /// Returns the loaded state of a job that has arrived, if any, and `true` if its redelivery counts.
+    pub(super) fn receive(&self, delivery: &dyn Delivery) -> (Option<JobState>, bool) {
         let mut jobs = self.jobs.lock();
-        if !is_redelivered {
+        if !delivery.redelivered() {
             // Redeliveries come first, so the remaining jobs have finished.
             jobs.loaded.clear();
+            return (None, false);
         }
-        let job = jobs.loaded.remove(&id)?;
-        jobs.received.insert(id, job);
-        Some(job)
+        let Some(job) = jobs.loaded.remove(&message_id(delivery.envelope())) else {
+            return (None, !jobs.was_orderly);
+        };
+        jobs.received.insert(job.id, job);
+        let was_delivered_since = delivery.delivery_count().is_none_or(|count| count > job.handover_count);
+        (Some(job), if jobs.was_orderly { job.handover_count == 0 } else { was_delivered_since })
     }
 
     pub(super) fn set(&self, job: JobState) {
@@ -107,23 +186,38 @@ impl ShardState {
         self.jobs.lock().received.remove(&id);
     }
 
-    /// Saves all changes. A failure is only logged, so that jobs keep running during a broker alarm.
-    pub(super) async fn save(&self) {
+    /// Saves all changes, with the marker if `is_handover` is set. Returns `false` if that failed. A failure is
+    /// only logged, so that jobs keep running during a broker alarm.
+    pub(super) async fn save(&self, is_handover: bool) -> bool {
         let _guard = self.save_lock.lock().await;
-        let Some(state) = self.take_changes() else { return };
-        if let Err(error) = self.transport.save_shard_state(&self.name, state).await {
+        let Some(state) = self.take_changes(is_handover) else { return true };
+        // A worker that has lost the shard would overwrite the state of the next worker.
+        let saving = async {
+            self.lease.wait().await;
+            self.transport.save_shard_state(&self.name, state).await
+        };
+        let saved = tokio::select! {
+            biased;
+            () = self.closed.cancelled() => return false,
+            saved = saving => saved,
+        };
+        let had_failed = std::mem::replace(&mut self.jobs.lock().has_failed, saved.is_err());
+        if let (Err(error), false) = (&saved, had_failed) {
             warn!(
                 queue = self.name,
-                error = format_error_chain(&error),
-                "cannot save the state of the shard; after a handover, its retries may repeat or run early"
+                error = format_error_chain(error),
+                "cannot save the state of the shard; if this worker ends first, retries may repeat or run early"
             );
         }
+        saved.is_ok()
     }
 
-    /// Serializes the whole state. Returns `None` if it is unchanged since the last call.
-    fn take_changes(&self) -> Option<Vec<u8>> {
+    /// Serializes the whole state. Returns `None` if the broker has it already.
+    fn take_changes(&self, is_handover: bool) -> Option<Vec<u8>> {
         let mut jobs = self.jobs.lock();
-        std::mem::take(&mut jobs.is_dirty).then_some(())?;
-        serde_json::to_vec(&Vec::from_iter(jobs.loaded.values().chain(jobs.received.values()))).ok()
+        (std::mem::take(&mut jobs.is_dirty) || jobs.has_failed || is_handover).then_some(())?;
+        let marker = is_handover.then(|| JobState { is_marker: true, ..JobState::default() });
+        let all = jobs.loaded.values().chain(jobs.received.values()).chain(&marker);
+        serde_json::to_vec(&Vec::from_iter(all)).ok()
     }
 }

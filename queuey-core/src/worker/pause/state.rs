@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicU64, Ordering::SeqCst},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
     time::Duration,
 };
 
@@ -20,8 +20,7 @@ use crate::{
 /// again.
 const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(15 * 60);
 
-/// Requested pauses of a worker's queues, by queue index. It also passes requests for the oldest job's run
-/// time to the main loop.
+/// Requested pauses of a worker's queues, by queue index. It also passes other requests to the main loop.
 pub(crate) struct Pauses {
     requests: Mutex<Vec<PauseRequests>>,
     /// Change counter, which lets the main loop detect changes without a lock.
@@ -34,6 +33,8 @@ pub(crate) struct Pauses {
     unshared_rate_limits: Mutex<Vec<Option<Pause>>>,
     /// Reply channels of the pending [`longest_run_time`](Self::longest_run_time) calls.
     run_time_queries: Mutex<Vec<oneshot::Sender<Option<Duration>>>>,
+    /// True while a request to [recall](Self::recall) jobs is pending.
+    has_recall: AtomicBool,
     /// Random fraction in `0..1` that spreads the resume times of workers.
     resume_jitter: f64,
 }
@@ -47,6 +48,7 @@ impl Pauses {
             rate_limited: Notify::new(),
             unshared_rate_limits: Mutex::new(vec![None; queues]),
             run_time_queries: Mutex::default(),
+            has_recall: AtomicBool::new(false),
             resume_jitter: fastrand::f64(),
         }
     }
@@ -108,6 +110,17 @@ impl Pauses {
     /// Takes the reply channels of the pending [`longest_run_time`](Self::longest_run_time) calls.
     pub(crate) fn take_run_time_queries(&self) -> Vec<oneshot::Sender<Option<Duration>>> {
         std::mem::take(&mut self.run_time_queries.lock())
+    }
+
+    /// Asks the main loop to return the unstarted jobs of the shards that are being handed over.
+    pub(crate) fn recall(&self) {
+        self.has_recall.store(true, SeqCst);
+        self.notify_changed();
+    }
+
+    /// Returns `true` if [`recall`](Self::recall) was called since the last call.
+    pub(crate) fn take_recall(&self) -> bool {
+        self.has_recall.swap(false, SeqCst)
     }
 
     /// Returns `true` if any queue has a pause request, even an expired one. Most workers have none.

@@ -5,12 +5,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::OptionFuture;
 use tokio::time::timeout;
 
 use crate::{
     JobErrorKind,
-    observe::{JobOutcome, StallReason},
+    observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight, IsolationGate},
@@ -79,7 +78,7 @@ pub(super) enum Disposition {
 enum Obstacle {
     Shutdown,
     Skip(Skip),
-    /// The lease on the cancel log has ended since the starter's decision.
+    /// A lease has ended since the starter's decision.
     Wait,
 }
 
@@ -163,12 +162,14 @@ impl Pipeline {
         Err(Disposition::Returned)
     }
 
-    /// Waits in the slot for a lease on the cancel log, or for a shutdown. Returns `None` if the delivery was
+    /// Waits in the slot for a lease, or for a shutdown. Returns `None` if the delivery was
     /// lost, or republished because its queue was paused meanwhile.
     async fn wait(&self, job: Execution) -> Option<Execution> {
         let (shared, lost) = (&*self.shared, job.delivery.lost());
-        let known = shared.cancellations.as_ref();
-        let _wait = shared.states[job.queue].waits.begin(StallReason::CancelLog);
+        let Some(lease) = job.missing_lease(shared.cancellations.as_deref()).cloned() else {
+            return Some(job);
+        };
+        let _wait = shared.states[job.queue].waits.begin(lease.reason);
         tokio::select! {
             biased;
             () = shared.shutdown.cancelled() => return Some(job),
@@ -177,7 +178,7 @@ impl Pipeline {
                     .notify_dropped(&*job.delivery, JobOutcome::Lost);
                 return None;
             }
-            Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => {}
+            () = lease.wait() => {}
         }
         if shared.pauses.current()[job.queue].is_none() {
             return Some(job);

@@ -12,7 +12,10 @@ use uuid::Uuid;
 use crate::{
     Backend, Pause, QueueKind, Result, clock,
     observe::Observation,
-    worker::{receive::Consumers, run::executor::Executor, settings::ConsumedQueue, shared::WorkerShared},
+    worker::{
+        delivery::Pending, order::shard_of, receive::Consumers, run::executor::Executor,
+        settings::ConsumedQueue, shared::WorkerShared,
+    },
 };
 
 /// Tracker of the applied pauses, which brings them in line with the requested ones. On drop, it reports all
@@ -77,10 +80,18 @@ impl PauseReconciler {
         if self.applied_revision == self.shared.pauses.revision() && !has_expired {
             return Ok(());
         }
+        let changed = self.refresh();
         for reply in self.shared.pauses.take_run_time_queries() {
             let _ = reply.send(executor.longest_run_time());
         }
-        for queue in self.refresh() {
+        if self.shared.pauses.take_recall() {
+            let is_recalled =
+                |(job, _): &Pending| shard_of(&*job.delivery).is_some_and(|shard| shard.is_recalled());
+            for group in executor.starter.scheduler.backlog.take_selected(is_recalled) {
+                executor.requeue_tasks.requeue_all(group);
+            }
+        }
+        for queue in changed {
             if self.is_paused(queue) {
                 cancel_consumers(queue, consumers, executor)?;
                 self.pause(queue, executor);

@@ -13,7 +13,7 @@ use crate::{
         backlog::{
             batching::{BatchRole, Batching},
             queues::Arrival,
-            redelivery::PoisonRisk,
+            redelivery::{PoisonRisk, redelivery_count},
             scheduler::Slot,
         },
         delivery::IsolationGate,
@@ -21,6 +21,8 @@ use crate::{
             batch::{BatchMember, BatchPermit},
             registry::RegisteredHandler,
         },
+        order::shard_of,
+        settings::ConsumedQueue,
     },
 };
 
@@ -35,14 +37,17 @@ impl Arrival {
     pub(super) fn set_batching(
         &mut self,
         handler: &RegisteredHandler,
+        queue: &ConsumedQueue,
         delivery: &dyn Delivery,
         now: Instant,
     ) {
         let Some(batch) = &handler.batch else { return };
         // `build()` has checked that both numbers fit.
         let single = BatchRole::Single { slots: handler.concurrency.unwrap_or(1) as u16 };
+        let member = BatchRole::Member { size: batch.size as u16 };
         let (role, wait) = match self.poison_risk {
-            PoisonRisk::None => (BatchRole::Member { size: batch.size as u16 }, batch.within),
+            PoisonRisk::None => (member, batch.within),
+            PoisonRisk::Redelivered if keeps_batch(queue, delivery) => (member, batch.within),
             // A quorum queue counts each crash for all waiting jobs. In a fixed order, the whole prefetch
             // would stay behind the poison job and need isolation too.
             PoisonRisk::Redelivered if delivery.delivery_count() > Some(1) => {
@@ -58,6 +63,13 @@ impl Arrival {
         let wait = time_left.map_or(wait, |left| wait.min(left / 2));
         self.batching = Some(Batching { role, due_at: now + wait });
     }
+}
+
+/// Returns `true` for the first redelivery of an ordered job, unless the next one would exceed the limit. A crash
+/// returns the prefetch of every shard, and most of those jobs never ran.
+fn keeps_batch(queue: &ConsumedQueue, delivery: &dyn Delivery) -> bool {
+    let count = redelivery_count(delivery).saturating_add(delivery.redelivered().into());
+    shard_of(delivery).is_some() && count == 1 && queue.config.redelivery_limit != Some(1)
 }
 
 /// Gate that opens when the latest call of a batch handler is settled, by handler index.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::{
     clock,
+    observe::StallReason,
     worker::{
         backlog::{blocks::Block, redelivery::Admission},
         delivery::Execution,
@@ -51,8 +52,8 @@ impl StartDecision {
 /// Input of [`decide`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Facts {
-    /// False if the worker may be missing a cancellation.
-    has_lease: bool,
+    /// Reason of a lease that has ended. The worker may be missing a cancellation, or have lost the shard.
+    missing_lease: Option<StallReason>,
     is_cancelled: bool,
     is_too_late: bool,
     has_handler: bool,
@@ -61,13 +62,13 @@ pub(crate) struct Facts {
 
 impl Facts {
     /// Reads the current facts of a job. A question is too late unless it has more than `needed` left. Requests
-    /// a renewal if the lease on the cancel log ends soon.
+    /// the renewal of each lease that ends soon.
     #[inline]
     pub(crate) fn of(job: &Execution, shared: &WorkerShared, needed: Duration) -> Self {
         let (envelope, known) = (job.delivery.envelope(), shared.cancellations.as_deref());
         Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
-            has_lease: known.is_none_or(|known| known.has_lease()),
+            missing_lease: job.missing_lease(known).map(|lease| lease.reason),
             is_cancelled: known.is_some_and(|known| known.contains(envelope)),
             is_too_late: envelope
                 .asker()
@@ -82,7 +83,7 @@ impl Facts {
 #[inline]
 pub(crate) fn decide(facts: Facts) -> StartDecision {
     StartDecision::Skip(match facts {
-        Facts { has_lease: false, .. } => return StartDecision::Wait(Block::CancelLog),
+        Facts { missing_lease: Some(reason), .. } => return StartDecision::Wait(Block::Lease(reason)),
         Facts { is_cancelled: true, .. } => Skip::Cancelled,
         Facts { is_too_late: true, .. } => Skip::Expired,
         Facts { has_handler: false, .. } => Skip::Unhandled,
@@ -99,7 +100,7 @@ mod tests {
     #[test]
     fn an_earlier_rule_precedes_all_later_rules() {
         let mut facts = Facts {
-            has_lease: true,
+            missing_lease: None,
             is_cancelled: false,
             is_too_late: false,
             has_handler: true,
@@ -117,6 +118,7 @@ mod tests {
             add_reason(&mut facts);
             assert_eq!(decide(facts), StartDecision::Skip(skip));
         }
-        assert_eq!(decide(Facts { has_lease: false, ..facts }), StartDecision::Wait(Block::CancelLog));
+        facts.missing_lease = Some(StallReason::CancelLog);
+        assert_eq!(decide(facts), StartDecision::Wait(Block::Lease(StallReason::CancelLog)));
     }
 }

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use futures_util::future::OptionFuture;
+use futures_util::future::select_all;
 use tokio::time::Instant;
 
 use crate::{
@@ -24,6 +24,8 @@ use crate::{
             scheduler::{QueueProperties, Scheduler, Slot, StartMode},
         },
         delivery::{Execution, Pending},
+        lease::Lease,
+        order::accept_from_shard,
         prefetch::PrefetchPermit,
         settings::Settings,
         settle::operations::notify_if_lost,
@@ -48,14 +50,14 @@ pub(crate) struct Starter {
     pub(crate) answer_times: AnswerTimes,
     /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
     ready: VecDeque<Start>,
-    /// Suspects that wait in their slots for a lease on the cancel log.
+    /// Suspects that wait in their slots for a lease.
     suspects: Vec<(Entry<Pending>, Slot)>,
-    /// Replies with permits that wait for that lease, by queue index. No queue requests permits meanwhile.
+    /// Replies with permits that wait for a lease, by queue index. No queue requests permits meanwhile.
     held_replies: Vec<(usize, Reply)>,
     /// Guard of each blocked queue that has jobs, by queue index.
     waits: BTreeMap<usize, Wait>,
-    /// True while a queue is blocked for the cancel log.
-    awaits_lease: bool,
+    /// Leases for which queues are blocked, or replies are held.
+    awaited: Vec<Arc<Lease>>,
     timer: Timer,
 }
 
@@ -90,7 +92,7 @@ impl Starter {
             suspects: Vec::new(),
             held_replies: Vec::new(),
             waits: BTreeMap::new(),
-            awaits_lease: false,
+            awaited: Vec::new(),
             timer: Timer::default(),
             shared,
         }
@@ -111,6 +113,7 @@ impl Starter {
             RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
         consumed.notify_delivered(&*delivery);
         let handler = registry.index_of(&envelope.job_type);
+        let shard_lease = accept_from_shard(&*delivery);
         let mut arrival = Arrival {
             job_id: envelope.job_id,
             queue,
@@ -124,10 +127,10 @@ impl Starter {
             overdue_at: now + consumed.max_pending_time(),
         };
         if let Some(handler) = handler {
-            arrival.set_batching(registry.get(handler), &*delivery, now);
+            arrival.set_batching(registry.get(handler), consumed, &*delivery, now);
         }
-        self.scheduler
-            .push(arrival, (Execution { delivery, queue, handler, admission, question: None }, permit));
+        let job = Execution { delivery, queue, handler, admission, question: None, shard_lease };
+        self.scheduler.push(arrival, (job, permit));
     }
 
     /// Returns the next job for a runner. If no job may start, requests the missing permits and returns `None`.
@@ -160,14 +163,14 @@ impl Starter {
     /// Waits for a leader's reply or a lease, and applies it. Returns `true` at the scheduler's deadline.
     pub(crate) async fn wait_for_change(&mut self) -> bool {
         let deadline = self.scheduler.deadline().into_iter().chain(self.renew_ahead()).min();
-        let known = self.shared.cancellations.as_ref().filter(|_| self.awaits_lease);
+        let renewed = async { select_all(self.awaited.iter().map(|lease| Box::pin(lease.wait()))).await.1 };
         tokio::select! {
             biased;
             (queue, reply) = self.rates.claims.next_reply() => match reply {
                 Some(reply) => self.on_reply(queue, reply),
                 None => self.rates.on_timeout(queue, &mut self.scheduler),
             },
-            Some(()) = OptionFuture::from(known.map(|known| known.wait_for_lease())) => self.on_lease(),
+            _ = renewed, if !self.awaited.is_empty() => self.on_lease(),
             () = self.timer.sleep_until(deadline) => return true,
         }
         false
@@ -238,7 +241,10 @@ impl Starter {
     /// Blocks a job's queue, and returns the job to the backlog. A suspect keeps its slot instead, because it
     /// would have to wait for its isolation again.
     fn block(&mut self, entry: Entry<Pending>, slot: Slot, block: Block) {
-        self.awaits_lease |= block == Block::CancelLog;
+        let job = &entry.item.0;
+        let known = self.shared.cancellations.as_deref();
+        let mut leases = known.map(|known| &known.lease).into_iter().chain(&job.shard_lease);
+        self.awaited.extend(leases.find(|lease| block == Block::Lease(lease.reason)).cloned());
         self.scheduler.backlog.blocks.set(entry.arrival.queue, block);
         match slot.mode {
             StartMode::Concurrent => self.scheduler.withdraw(entry, slot),
@@ -248,9 +254,11 @@ impl Starter {
 
     /// Applies a leader's reply. Permits wait for a lease, because a late start would exceed the shared rate.
     fn on_reply(&mut self, queue: usize, reply: Reply) {
-        let lacks_lease = || self.shared.cancellations.as_ref().is_some_and(|known| !known.has_lease());
-        if reply.decisions.contains(&Decision::Start) && lacks_lease() {
-            self.awaits_lease = true;
+        let known = self.shared.cancellations.as_deref();
+        let mut claims = self.rates.claims.queues.get(&queue).into_iter().flat_map(|claims| &claims.waiting);
+        let missing = || claims.find_map(|claim| claim.entry.item.0.missing_lease(known)).cloned();
+        if let Some(lease) = reply.decisions.contains(&Decision::Start).then(missing).flatten() {
+            self.awaited.push(lease);
             return self.held_replies.push((queue, reply));
         }
         for (claim, skip) in self.rates.on_reply(queue, &reply, &mut self.scheduler) {
@@ -258,10 +266,11 @@ impl Starter {
         }
     }
 
-    /// Lifts the blocks for the cancel log, and continues with the permits and suspects that have waited.
+    /// Lifts the blocks for leases, and continues with the permits and suspects that have waited.
     fn on_lease(&mut self) {
-        self.awaits_lease = false;
-        self.scheduler.backlog.blocks.lift(Block::CancelLog);
+        for lease in self.awaited.drain(..) {
+            self.scheduler.backlog.blocks.lift(Block::Lease(lease.reason));
+        }
         for (queue, reply) in std::mem::take(&mut self.held_replies) {
             self.on_reply(queue, reply);
         }
@@ -282,7 +291,7 @@ impl Starter {
         if Instant::now() < renew_at {
             return Some(renew_at);
         }
-        known.has_lease();
+        known.lease.is_held();
         None
     }
 
@@ -328,7 +337,7 @@ impl Starter {
         let reason = |queue| match backlog.blocks.get(queue)? {
             // The claims are outside the backlog. Their request times out within a second.
             Block::Permits => Some(StallReason::Rate),
-            Block::CancelLog => Some(StallReason::CancelLog),
+            Block::Lease(reason) => Some(reason),
             _ if backlog.count(queue) == 0 => None,
             Block::Rate(_) => Some(StallReason::Rate),
             Block::NoLeader => Some(StallReason::NoLeader),

@@ -18,7 +18,7 @@ fn well() -> HealthFacts {
         no_consumer: None,
         stall: None,
         outage: None,
-        is_shard_blocked: false,
+        shard_wait: None,
         settle_blocked: None,
         recent: RunCounts { succeeded: 100, failed: 2 },
         paused: None,

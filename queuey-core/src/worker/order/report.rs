@@ -1,0 +1,98 @@
+//! Reports shards that have jobs and stand still to health, the log and the observers.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::shard::Shard;
+use crate::{
+    observe::{Observation, StallReason},
+    worker::{queue_state::QueueState, settings::ConsumedQueue, waits::Wait},
+};
+
+/// Time from which health reports a wait of single shards.
+const MIN_WAIT: Duration = Duration::from_secs(5);
+
+/// Reason why jobs of a shard wait although slots may be free. The gravest variant is the last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Obstacle {
+    /// The prefetch is full, and several keys run. That is a stall only if no job of the queue starts.
+    BusyKeys,
+    /// The prefetch is full, and one key runs.
+    BusyKey,
+    Handover,
+    OtherShards,
+    /// The prefetch is full, and no key runs.
+    WaitingKeys,
+}
+
+impl Obstacle {
+    /// Returns the obstacle of a shard, if any. `has_backlog` is true if jobs wait for a slot or a rate anyway.
+    pub(super) fn of(shard: &Shard, has_backlog: bool) -> Option<Self> {
+        match shard.active.len() {
+            active if shard.unsettled == active => None,
+            _ if shard.is_changing() => Some(Obstacle::Handover),
+            _ if !shard.is_full() => None,
+            0 => Some(Obstacle::WaitingKeys),
+            _ if has_backlog => None,
+            1 => Some(Obstacle::BusyKey),
+            _ => Some(Obstacle::BusyKeys),
+        }
+    }
+
+    fn reason(self) -> StallReason {
+        match self {
+            Obstacle::Handover => StallReason::Handover,
+            Obstacle::OtherShards => StallReason::OtherShards,
+            _ => StallReason::Shard,
+        }
+    }
+}
+
+/// The reported obstacle of one sequencer.
+pub(super) struct Report<'a> {
+    queue: &'a ConsumedQueue,
+    state: &'a QueueState,
+    /// The obstacle with its beginning, and the guard that counts if no job of the queue starts.
+    current: Option<(Obstacle, Instant, Wait)>,
+    /// Guard that health reports in any case.
+    lasting: Option<Wait>,
+}
+
+impl<'a> Report<'a> {
+    pub(super) fn new(queue: &'a ConsumedQueue, state: &'a QueueState) -> Self {
+        Report { queue, state, current: None, lasting: None }
+    }
+
+    pub(super) fn update(&mut self, obstacle: Option<Obstacle>) {
+        if self.current.as_ref().map(|(current, ..)| *current) != obstacle {
+            self.current = obstacle.map(|new| (new, Instant::now(), self.state.waits.begin(new.reason())));
+        }
+        let lasting = self.current.as_ref().and_then(|(obstacle, since, wait)| match obstacle {
+            Obstacle::BusyKeys => None,
+            Obstacle::WaitingKeys => Some(wait.reason),
+            _ => Some(wait.reason).filter(|_| since.elapsed() >= MIN_WAIT),
+        });
+        let (before, queue) = (self.lasting.as_ref().map(|wait| wait.reason), self.queue.name);
+        if before == lasting {
+            return;
+        }
+        self.lasting = lasting.map(|reason| self.state.shard_waits.begin(reason));
+        if [before, lasting].contains(&Some(StallReason::Shard)) {
+            let is_blocked = lasting == Some(StallReason::Shard);
+            self.queue.notify(&Observation::ShardBlocked { queue, is_blocked });
+        }
+        // Short retries fill a prefetch often, and the stall of the whole queue has its own warning.
+        if let Some(reason) = lasting.filter(|_| obstacle != Some(Obstacle::WaitingKeys)) {
+            let (reason, detail) = reason.label_and_detail();
+            warn!(queue, reason, "a shard stands still: {detail}");
+        }
+    }
+}
+
+impl Drop for Report<'_> {
+    fn drop(&mut self) {
+        self.update(None);
+    }
+}

@@ -1,0 +1,185 @@
+//! One shard of a subscription, from its takeover to its handover. Does no I/O.
+//!
+//! The broker appends returned messages to those that were returned before. A consumer with a small prefetch
+//! therefore rotates the messages that a larger prefetch has returned. An earlier message has been delivered at
+//! least as often as a later one, so a consumer that holds all of them can restore their order.
+
+use std::{cmp::Reverse, collections::VecDeque, sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    delivery::ShardJob,
+    lanes::{Keyed, Lanes},
+    state::ShardState,
+};
+use crate::Delivery;
+
+pub(super) struct Shard {
+    pub(super) state: Arc<ShardState>,
+    pub(super) phase: Phase,
+    /// `None` unless the worker is giving the shard up.
+    pub(super) handover: Option<Handover>,
+    /// Prefetch of the subscription.
+    pub(super) prefetch: u16,
+    pub(super) unsettled: usize,
+    /// Time at which each active job was passed to the worker, the oldest first.
+    pub(super) active: VecDeque<Instant>,
+    /// Owners of keys that would run, if the shard weren't being handed over.
+    pub(super) held: Vec<Keyed<ShardJob>>,
+    /// Deliveries that have arrived during the takeover.
+    gathered: Vec<Box<dyn Delivery>>,
+    /// True once a message has arrived for the first time. The returned messages precede it.
+    has_new_message: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The shard has delivered nothing. It is empty, or another worker has it.
+    Standby,
+    /// The state has yet to be loaded.
+    Unloaded,
+    /// The state is loaded, and jobs may start from `at` on. Without `has_all`, more returned messages may exist.
+    Loaded {
+        at: Instant,
+        has_all: bool,
+    },
+    Serving,
+    /// The worker has left the shard.
+    Closed,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Handover {
+    pub(super) reason: Reason,
+    pub(super) since: Instant,
+    pub(super) save: Save,
+}
+
+/// Reason for a handover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// Another worker should get the shard. The worker keeps the shard if jobs still run at this time.
+    Offer(Instant),
+    /// The ack timeout of waiting jobs must restart. The worker keeps the shard if jobs still run at this time.
+    Renew(Instant),
+    /// The subscription needs this prefetch to receive all returned messages.
+    Widen(u16),
+    /// A job has exceeded the ack timeout. The handover waits only for the other jobs.
+    Timeout,
+    /// The whole subscription ends.
+    Leave,
+}
+
+/// Progress of the last save before a handover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Save {
+    Pending,
+    Running,
+    Done,
+}
+
+impl Reason {
+    /// Returns the time at which the worker stops waiting for running jobs, and keeps the shard.
+    pub(super) fn deadline(self) -> Option<Instant> {
+        if let Reason::Offer(until) | Reason::Renew(until) = self { Some(until) } else { None }
+    }
+}
+
+impl Shard {
+    pub(super) fn new(state: ShardState, prefetch: u16) -> Self {
+        let (handover, unsettled, active, held, gathered, has_new_message) = Default::default();
+        let (state, phase) = (Arc::new(state), Phase::Standby);
+        Shard { state, phase, handover, prefetch, unsettled, active, held, gathered, has_new_message }
+    }
+
+    /// Counts a delivery, and adds it to `lanes` unless the shard is being taken over.
+    pub(super) fn receive(&mut self, delivery: Box<dyn Delivery>, lanes: &mut Lanes<ShardJob>) {
+        // The broker doesn't announce a takeover. After a partition, it may even reactivate this consumer.
+        let is_reactivated = self.unsettled == 0 && self.has_new_message && delivery.redelivered();
+        if self.phase == Phase::Standby || (is_reactivated && self.handover.is_none()) {
+            (self.phase, self.has_new_message) = (Phase::Unloaded, false);
+        }
+        self.unsettled += 1;
+        self.has_new_message |= !delivery.redelivered();
+        match self.phase {
+            Phase::Serving => lanes.push(ShardJob::receive(delivery, self.state.clone())),
+            _ => self.gathered.push(delivery),
+        }
+    }
+
+    /// Continues the takeover after the state is loaded. After a crash, the jobs wait for the previous `lease`.
+    pub(super) fn on_loaded(&mut self, now: Instant, lease: Duration) {
+        let may_have_owner = !self.state.was_orderly() && self.gathered.iter().any(|job| job.redelivered());
+        let at = if may_have_owner { now + lease } else { now };
+        self.phase = Phase::Loaded { at, has_all: self.has_new_message || !self.is_full() };
+    }
+
+    /// Ends the takeover, and adds the gathered jobs to `lanes` in their original order.
+    pub(super) fn serve(&mut self, lanes: &mut Lanes<ShardJob>) {
+        self.phase = Phase::Serving;
+        self.gathered.sort_by_key(|job| Reverse((job.redelivered(), job.delivery_count())));
+        self.gathered.drain(..).for_each(|job| lanes.push(ShardJob::receive(job, self.state.clone())));
+    }
+
+    pub(super) fn on_completion(&mut self, passed_at: Instant) {
+        self.active.remove(self.active.partition_point(|other| *other < passed_at));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.unsettled >= self.prefetch.into()
+    }
+
+    /// Returns `true` if the worker has the shard, and keeps it.
+    pub(super) fn is_kept(&self) -> bool {
+        self.phase == Phase::Serving && self.handover.is_none()
+    }
+
+    /// Returns `true` during a takeover or a handover.
+    pub(super) fn is_changing(&self) -> bool {
+        self.handover.is_some() || matches!(self.phase, Phase::Unloaded | Phase::Loaded { .. })
+    }
+
+    /// Returns the time at which the takeover or the handover needs a decision, if there is one.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match (self.handover, self.phase) {
+            (Some(Handover { reason, save: Save::Pending, .. }), _) => reason.deadline(),
+            (None, Phase::Loaded { at, has_all: true }) => Some(at),
+            _ => None,
+        }
+    }
+
+    /// Begins a handover, or changes its reason. A handover that is about to end keeps its save.
+    pub(super) fn begin_handover(&mut self, reason: Reason, now: Instant) {
+        self.handover.get_or_insert(Handover { reason, since: now, save: Save::Pending }).reason = reason;
+        // A recall would restart the wait for a batch, again and again.
+        self.state.set_recalled(!matches!(reason, Reason::Renew(_)));
+    }
+
+    pub(super) fn cancel_handover(&mut self, lanes: &mut Lanes<ShardJob>) {
+        self.handover = None;
+        self.state.set_recalled(false);
+        self.held.drain(..).for_each(|job| lanes.repeat(job));
+    }
+
+    /// Records the waiting jobs for the handover. Returns `None` if the saved state can stay as it is, and
+    /// otherwise `true` if the new state needs the marker.
+    pub(super) fn prepare_handover(&self, lanes: &Lanes<ShardJob>) -> Option<bool> {
+        if self.phase != Phase::Serving {
+            return (self.phase != Phase::Unloaded && self.state.was_orderly()).then_some(true);
+        }
+        let own = lanes.waiting().filter(|job| Arc::ptr_eq(&job.shard, &self.state));
+        own.chain(self.held.iter().map(|keyed| &keyed.job)).for_each(ShardJob::prepare_handover);
+        Some(self.active.is_empty())
+    }
+
+    /// Drops the waiting jobs, and marks the active jobs as lost. Running jobs keep their keys.
+    pub(super) fn close(&mut self, lanes: &mut Lanes<ShardJob>) {
+        self.state.closed.cancel();
+        self.cancel_handover(lanes);
+        lanes.take(|job| Arc::ptr_eq(&job.shard, &self.state));
+        self.gathered.clear();
+        self.active.clear();
+        (self.phase, self.unsettled) = (Phase::Closed, 0);
+    }
+}
