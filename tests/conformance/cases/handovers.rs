@@ -10,16 +10,6 @@ use super::*;
 /// Key, number and redeliveries of a run.
 type Run = (u32, u32, u32);
 
-/// Declares a queue set with one quorum queue, and a job with a key and a number.
-macro_rules! ordered {
-    ($set:ident, $job:ident, $with:expr) => {
-        queue_set!($set { Work: |queue| queuey_tests::configure(queue.kind(QueueKind::Quorum), $with) });
-        #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = $set::Work, key = 0, name = "book")]
-        struct $job(u32, u32);
-    };
-}
-
 /// Declares the set `Next`, which has the queue of `Set` with other shards, and its job `NextBook`.
 macro_rules! next_release {
     ($shards:expr) => {

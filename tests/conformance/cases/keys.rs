@@ -10,16 +10,6 @@ use super::*;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// Declares a queue set with one quorum queue, and a job with a key and a number.
-macro_rules! ordered {
-    ($set:ident, $job:ident, $with:expr) => {
-        queue_set!($set { Work: |queue| queuey_tests::configure(queue.kind(QueueKind::Quorum), $with) });
-        #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = $set::Work, key = 0, name = "book")]
-        struct $job(u32, u32);
-    };
-}
-
 /// Starts a worker that records the key, number and attempt of each run, and then returns `result`.
 async fn start<J: Job>(world: &World, runs: &Log<Run>, result: fn(Run, &JobContext) -> JobResult) -> Running {
     let runs = runs.clone();

@@ -1,5 +1,15 @@
 //! Production failure scenarios, tested through producer and worker.
 
+/// Declares a queue set with one quorum queue, and a job with a key and a number.
+macro_rules! ordered {
+    ($set:ident, $job:ident, $with:expr) => {
+        queue_set!($set { Work: |queue| queuey_tests::configure(queue.kind(QueueKind::Quorum), $with) });
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = $set::Work, key = 0, name = "book")]
+        struct $job(u32, u32);
+    };
+}
+
 pub(crate) mod attempts;
 pub(crate) mod cancel;
 pub(crate) mod batches;
