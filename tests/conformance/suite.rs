@@ -123,6 +123,10 @@ macro_rules! suite {
                 a_job_that_waits_in_a_former_shard_stops_only_its_key,
                 a_queue_without_shards_finishes_its_former_shards,
                 a_job_of_another_producer_gets_the_key_of_its_payload,
+                a_return_to_an_earlier_number_of_shards_keeps_the_order,
+                health_reports_jobs_that_wait_for_other_shards,
+                batches_of_ordered_jobs_stay_whole_after_a_crash,
+                the_jobs_of_one_key_wait_for_their_batches_together,
             }
             cases::rates {
                 workers_share_the_rate_of_a_queue,

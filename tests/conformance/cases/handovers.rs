@@ -2,7 +2,7 @@
 
 use std::future::{pending, poll_fn};
 
-use queuey::Envelope;
+use queuey::{Envelope, FnBatchHandler, JobBatch};
 use tokio::time::sleep;
 
 use super::*;
@@ -13,6 +13,9 @@ type Run = (u32, u32, u32);
 /// Declares the set `Next`, which has the queue of `Set` with other shards, and its job `NextBook`.
 macro_rules! next_release {
     ($shards:expr) => {
+        next_release!($shards, None);
+    };
+    ($shards:expr, $drains_shards:expr) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         struct Next;
         impl QueueSet for Next {
@@ -24,7 +27,7 @@ macro_rules! next_release {
             }
             fn config(&self) -> QueueConfig {
                 let mut config = Set::Work.config();
-                config.shards = $shards;
+                (config.shards, config.drains_shards) = ($shards, $drains_shards);
                 config
             }
             fn from_name(name: &str) -> Option<Self> {
@@ -69,6 +72,10 @@ async fn run_high_keys_long((key, ..): Run, ctx: JobContext) -> JobResult {
         ctx.cancelled().await;
     }
     Ok(())
+}
+
+async fn until_health_says(worker: &Running, words: &str) {
+    until(words, || worker.handle.health().checks.iter().any(|check| check.detail.contains(words))).await;
 }
 
 async fn enqueue<J: Job>(world: &World, jobs: impl IntoIterator<Item = J>) {
@@ -157,9 +164,7 @@ pub(crate) async fn health_reports_a_key_that_fills_the_prefetch(world: World) {
         Ok(())
     };
     let worker = start::<Book, _>(&world, &Log::default(), handle).await;
-    let is_reported =
-        || worker.handle.health().checks.iter().any(|check| check.detail.contains("fill the prefetch"));
-    until("health reports the shard", is_reported).await;
+    until_health_says(&worker, "fill the prefetch").await;
     worker.stop().await;
 }
 
@@ -220,5 +225,66 @@ pub(crate) async fn a_job_of_another_producer_gets_the_key_of_its_payload(world:
         .await;
     sleep(Duration::from_millis(200)).await;
     assert_eq!(numbers(&runs, 100), [0]);
+    worker.stop().await;
+}
+
+pub(crate) async fn a_return_to_an_earlier_number_of_shards_keeps_the_order(world: World) {
+    ordered!(Set, Book, |queue| queue.shards(2));
+    next_release!(Some(1), Some(2));
+    world.backend.declare(&[Set::Work.config().shards(1)]).await.unwrap();
+    enqueue(&world, (0..3).map(|number| Book(0, number))).await;
+    enqueue(&world, (3..6).map(|number| NextBook(0, number))).await;
+    let runs = Log::default();
+    let worker = start::<NextBook, _>(&world, &runs, succeed).await;
+    worker.until_ended(6).await;
+    worker.stop().await;
+    assert_eq!(numbers(&runs, 0), Vec::from_iter(0..6));
+}
+
+pub(crate) async fn health_reports_jobs_that_wait_for_other_shards(world: World) {
+    ordered!(Set, Book, |queue| queue.shards(1));
+    next_release!(Some(2));
+    let runs = Log::default();
+    enqueue(&world, [Book(100, 0), Book(100, 1)]).await;
+    let old = start::<Book, _>(&world, &runs, run_high_keys_long).await;
+    until("the long job runs", || noted(&runs).len() == 1).await;
+    enqueue(&world, [NextBook(100, 2)]).await;
+    let new = start::<NextBook, _>(&world, &runs, run_high_keys_long).await;
+    until_health_says(&new, "the shards of another").await;
+    assert_eq!(numbers(&runs, 100), [0]);
+    tokio::join!(old.stop(), new.stop());
+}
+
+/// Starts a worker that records the size of each call.
+async fn start_batches<J: Job>(world: &World, sizes: &Log<usize>, within: Duration) -> Running {
+    let handler = FnBatchHandler::<J, _>::with(4, sizes.clone(), async |sizes, jobs: JobBatch<J>| {
+        note(&sizes, jobs.len());
+        Ok(())
+    });
+    Running::start(Worker::<J::Queue>::builder(world.backend.clone()).batch_handler(handler.within(within)))
+        .await
+}
+
+pub(crate) async fn batches_of_ordered_jobs_stay_whole_after_a_crash(world: World) {
+    ordered!(Set, Book, |queue| queue.shards(1).prefetch(8));
+    enqueue(&world, (0..8).map(|key| Book(key, 0))).await;
+    let (runs, sizes) = (Log::default(), Log::default());
+    let crashing = start::<Book, _>(&world, &runs, |_, _| pending()).await;
+    until("all jobs run", || noted(&runs).len() == 8).await;
+    crashing.cut_off().await;
+    let worker = start_batches::<Book>(&world, &sizes, Duration::from_secs(3)).await;
+    worker.until_ended(8).await;
+    worker.stop().await;
+    // A call may also count the redeliveries of other jobs, and then has fewer jobs.
+    assert!(noted(&sizes).len() <= 4, "{:?}", noted(&sizes));
+}
+
+pub(crate) async fn the_jobs_of_one_key_wait_for_their_batches_together(world: World) {
+    ordered!(Set, Book, |queue| queue.shards(1).prefetch(64));
+    let (within, sizes, began) = (Duration::from_secs(1), Log::default(), tokio::time::Instant::now());
+    enqueue(&world, (0..60).map(|number| Book(0, number))).await;
+    let worker = start_batches::<Book>(&world, &sizes, within).await;
+    worker.until_ended(60).await;
+    assert!(began.elapsed() < within * 60, "each job has waited by itself");
     worker.stop().await;
 }

@@ -20,6 +20,11 @@ pub(crate) fn shard_of(delivery: &dyn Delivery) -> Option<&ShardState> {
     (delivery as &dyn Any).downcast_ref::<OrderedDelivery>().map(|ordered| &*ordered.shard)
 }
 
+/// Returns the time at which the worker received an ordered job, or `None` for other deliveries.
+pub(crate) fn received_from_shard_at(delivery: &dyn Delivery) -> Option<Instant> {
+    Some((delivery as &dyn Any).downcast_ref::<OrderedDelivery>()?.job().received_at)
+}
+
 /// Notes that a delivery has reached the backlog, and returns the lease of its shard, if it has one.
 pub(crate) fn accept_from_shard(delivery: &dyn Delivery) -> Option<Arc<Lease>> {
     let ordered = (delivery as &dyn Any).downcast_ref::<OrderedDelivery>()?;

@@ -22,4 +22,4 @@ mod report;
 pub(crate) mod sequencer;
 pub(crate) mod forward;
 
-pub(crate) use delivery::{accept_from_shard, shard_of};
+pub(crate) use delivery::{accept_from_shard, received_from_shard_at, shard_of};

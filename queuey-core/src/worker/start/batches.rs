@@ -21,7 +21,7 @@ use crate::{
             batch::{BatchMember, BatchPermit},
             registry::RegisteredHandler,
         },
-        order::shard_of,
+        order::{received_from_shard_at, shard_of},
         settings::ConsumedQueue,
     },
 };
@@ -31,6 +31,9 @@ const SHUFFLE_WAIT: Duration = Duration::from_millis(100);
 
 /// Number of random priorities that shuffle those jobs.
 const SHUFFLE_PRIORITIES: u8 = 16;
+
+/// Shortest wait of an ordered job. The next jobs of the last call's keys arrive within this time.
+const NEXT_OF_KEY_WAIT: Duration = Duration::from_millis(20);
 
 impl Arrival {
     /// Chooses the role of a job that has a batch handler. Leaves other jobs and suspects unchanged.
@@ -45,9 +48,12 @@ impl Arrival {
         // `build()` has checked that both numbers fit.
         let single = BatchRole::Single { slots: handler.concurrency.unwrap_or(1) as u16 };
         let member = BatchRole::Member { size: batch.size as u16 };
+        // The time behind a key counts, or a busy key would run one job per `within`.
+        let waited = received_from_shard_at(delivery).map_or(Duration::ZERO, |at| now - at);
+        let within = batch.within.saturating_sub(waited).max(batch.within.min(NEXT_OF_KEY_WAIT));
         let (role, wait) = match self.poison_risk {
-            PoisonRisk::None => (member, batch.within),
-            PoisonRisk::Redelivered if keeps_batch(queue, delivery) => (member, batch.within),
+            PoisonRisk::None => (member, within),
+            PoisonRisk::Redelivered if keeps_batch(queue, delivery) => (member, within),
             // A quorum queue counts each crash for all waiting jobs. In a fixed order, the whole prefetch
             // would stay behind the poison job and need isolation too.
             PoisonRisk::Redelivered if delivery.delivery_count() > Some(1) => {
