@@ -129,3 +129,33 @@ async fn a_short_pause_hands_the_shards_over() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!((owner.stats().succeeded, other.stats().succeeded), (1, 3));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_late_job_in_a_former_shard_runs_with_a_warning() {
+    macro_rules! release {
+        ($set:ident, $job:ident, $shards:literal) => {
+            #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+            enum $set {
+                #[queue(name = "ledger", kind = "quorum", shards = $shards)]
+                Work,
+            }
+            #[derive(Serialize, Deserialize, Job)]
+            #[job(queue = $set::Work, name = "book", key = key)]
+            struct $job {
+                key: u8,
+            }
+        };
+    }
+    release!(Old, OldBook, 1);
+    release!(New, NewBook, 2);
+    let (backend, (log, _guard)) = (Arc::new(MemoryBackend::new()), queuey_tests::captured());
+    let old_producer = Producer::<Old>::new(backend.clone()).await.unwrap();
+    old_producer.enqueue(&OldBook { key: 0 }).await.unwrap();
+    let handler = FnHandler::<NewBook, _>::new(async |_, _| Ok(()));
+    let worker = Running::start(Worker::<New>::builder(backend).handler(handler)).await;
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!((worker.ended(), log.lines_with(&["former shards"])), (1, 0));
+    old_producer.enqueue(&OldBook { key: 0 }).await.unwrap();
+    worker.until_ended(2).await;
+    assert_eq!(log.lines_with(&["WARN", "arrived in former shards"]), 1);
+}

@@ -66,6 +66,11 @@ impl Survey {
         self.levels[..self.own].iter().any(|level| level.count == count)
     }
 
+    /// Returns `true` if the shards of a number before `count` have jobs.
+    pub(super) fn has_jobs_before(&self, count: u16) -> bool {
+        self.levels.iter().take_while(|level| level.count != count).any(|level| level.ready > 0)
+    }
+
     /// Returns the number whose shards the worker should subscribe to, or `None` if it must wait.
     pub(super) fn choose(&self) -> Option<u16> {
         let current = &self.levels[self.own..];

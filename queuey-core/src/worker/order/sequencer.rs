@@ -368,6 +368,13 @@ impl Sequencer<'_> {
         let is_running = first.shards.iter().any(|shard| !shard.active.is_empty());
         let step = self.survey.step(first.count(), is_idle);
         self.holds_up = !is_extended && step != Step::Stay;
+        if self.survey.has_jobs_before(first.count()) {
+            warn!(
+                queue = self.queue.name,
+                "jobs have arrived in former shards, and later jobs of their keys may have run; \
+                 give all producers the current `shards`"
+            );
+        }
         match step {
             Step::Leave if is_extended && is_idle => self.sessions[0].leave(),
             Step::Leave => self.leave(),
