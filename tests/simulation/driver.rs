@@ -302,6 +302,7 @@ impl<W: World> Driver<W> {
     /// Deploys the producer, and then replaces one worker after the other.
     async fn deploy(&self, release: Release, ms: u64) {
         let _guard = self.deploying.lock().await;
+        self.recorder.record(Event::Deploying { release });
         SETTINGS.set((self.scenario.queue, release));
         self.world.backend().declare(&[Work.config()]).await.unwrap();
         self.release.replace(release);

@@ -109,6 +109,10 @@ pub(crate) enum Event {
         release: Release,
         round_trip: u64,
     },
+    /// The producer begins to change to this release.
+    Deploying {
+        release: Release,
+    },
     Stopping {
         worker: WorkerId,
     },

@@ -2,15 +2,12 @@
 
 use super::{
     Report, Rule,
-    timeline::{JobLine, NEVER, Run, Timeline},
+    timeline::{JOIN_MS, JobLine, NEVER, Run, Timeline},
 };
 use crate::scenario::Shape;
 
 /// Round trip from which a job may start shortly after its cancellation.
 const SLOW_LINK_MS: u64 = 250;
-
-/// Time within which a due job must have joined its key.
-const JOIN_MS: u64 = 1_000;
 
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     for (job, run) in timeline.runs() {

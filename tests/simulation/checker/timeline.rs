@@ -22,6 +22,8 @@ pub(super) struct Timeline<'a> {
     pub(super) jobs: Vec<JobLine>,
     pub(super) workers: Vec<WorkerLine>,
     pub(super) alarms: Vec<Range<u64>>,
+    /// Time of the first deploy of a release without shards.
+    unordered_from: Option<u64>,
     /// Time of [`Event::Finished`].
     pub(super) end: u64,
     pub(super) tolerance: Tolerance,
@@ -63,8 +65,8 @@ pub(super) struct WorkerLine {
     pub(super) health: Vec<(u64, Vec<String>)>,
 }
 
-/// Time from the deploy of the producer within which the first worker of its release joins.
-const DEPLOY_MS: u64 = 3_000;
+/// Time within which a due job must have joined its key.
+pub(super) const JOIN_MS: u64 = 1_000;
 
 /// Time after an alarm within which a worker has repeated its failed saves.
 const SAVE_AGAIN_MS: u64 = 2_500;
@@ -88,7 +90,8 @@ impl<'a> Timeline<'a> {
         });
         let (events, workers, alarms) = (&history.events[..], Vec::new(), Vec::new());
         let (jobs, tolerance) = (jobs.collect(), history.tolerance);
-        let mut timeline = Timeline { scenario, events, jobs, workers, alarms, end: 0, tolerance };
+        let mut timeline =
+            Timeline { scenario, events, jobs, workers, alarms, unordered_from: None, end: 0, tolerance };
         for (position, (ms, event)) in events.iter().enumerate() {
             timeline.add(Moment { ms: *ms, position }, event);
         }
@@ -122,6 +125,9 @@ impl<'a> Timeline<'a> {
                 let (joined, leaving, left) = (now.ms, NEVER.ms, NEVER.ms);
                 let (faults, health) = Default::default();
                 self.workers.push(WorkerLine { release, round_trip, joined, leaving, left, faults, health });
+            }
+            Event::Deploying { release } => {
+                self.unordered_from = self.unordered_from.or(release.shards.is_none().then_some(now.ms));
             }
             Event::Stopping { worker } => self.workers[worker].leaving = now.ms,
             Event::Left { worker, .. } => self.workers[worker].left = now.ms,
@@ -178,13 +184,11 @@ impl<'a> Timeline<'a> {
         self.scenario.is_ordered() && ends.any(is_hit)
     }
 
-    /// Returns `true` if the job joins a key on a shard. A release without shards ends that shortly before its first
-    /// worker joins.
+    /// Returns `true` if the job joins a key on a shard. The deploy of a release without shards ends that.
     pub(super) fn has_key(&self, job: &JobLine) -> bool {
-        let unordered = self.workers.iter().find(|worker| worker.release.shards.is_none());
         let is_later_link = job.plan.after.is_some();
-        unordered.is_none_or(|worker| {
-            !is_later_link && !job.is_replayed && job.due.is_some_and(|due| due + DEPLOY_MS < worker.joined)
+        self.unordered_from.is_none_or(|deployed| {
+            !is_later_link && !job.is_replayed && job.due.is_some_and(|due| due + JOIN_MS < deployed)
         })
     }
 
