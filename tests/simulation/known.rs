@@ -18,13 +18,6 @@ pub(crate) fn known_fault(
     let is_slow_link =
         |(ms, event): &(u64, Event)| *ms <= at && matches!(event, Event::Joined { round_trip: 300.., .. });
     let queue = &scenario.queue;
-    let is_redelivery = |(ms, event): &(u64, Event)| {
-        *ms <= at && matches!(event, Event::Settled { outcome: "redelivered", .. })
-    };
-    let has_suspect = queue.redelivery_limit == 4 && history.events.iter().any(is_redelivery);
-    if rule == Rule::SilentStall && has_suspect && queue.ack_timeout_ms.is_some() {
-        return Some("a job waits for its isolation behind a long job, and health names no reason");
-    }
     let has_shared_schedule = queue.shares_rate && queue.schedule_ms.is_some();
     (rule == Rule::Recovery
         && jobs.is_empty()

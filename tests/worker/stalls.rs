@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey::{
-    Check, CheckState, QueueSet,
+    Check, CheckState, Envelope, QueueSet,
     observe::{Observation, Observer},
 };
 use queuey_tests::{Captured, Running, captured, queue_set, shared_rate};
@@ -247,4 +247,27 @@ async fn jobs_that_end_inside_a_layer_do_not_end_a_stall() {
     fixture.backend.set(SILENT);
     sleep(SECOND * 30).await;
     assert_eq!(noted(&fixture.reports.0), [("cancel_log", true)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_names_an_isolation_that_holds_other_jobs_back() {
+    calls!(|queue| queue.redelivery_limit(4));
+    let handler = FnHandler::<Call, _>::new(async |job: Call, _| {
+        sleep(SECOND * job.key.into()).await;
+        Ok(())
+    });
+    let (backend, mut suspect) = (Arc::new(MemoryBackend::new()), Envelope::new(&Call { key: 50 }).unwrap());
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    suspect.redeliveries = 3;
+    backend.publish(&suspect, None).await.unwrap();
+    let worker = Running::start(Worker::<Set>::builder(backend).handler(handler)).await;
+    let detail = || worker.handle.health().checks.pop().unwrap().detail;
+    sleep(SECOND * 20).await;
+    assert_eq!(detail(), "");
+    producer.enqueue(&Call::default()).await.unwrap();
+    sleep(SECOND * 10).await;
+    assert!(detail().starts_with("no job starts: the worker isolates"), "{}", detail());
+    worker.until_ended(2).await;
+    sleep(SECOND * 2).await;
+    assert_eq!(detail(), "");
 }

@@ -22,16 +22,19 @@ pub enum StallReason {
     Handover,
     /// Jobs wait for the shards of another number of shards.
     OtherShards,
+    /// A suspected poison job waits for the running jobs, or runs as the worker's only job.
+    Isolation,
 }
 
 impl StallReason {
     /// Every reason, the gravest first.
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::CancelLog,
         Self::ShardLease,
         Self::Permits,
         Self::NoLeader,
         Self::Layer,
+        Self::Isolation,
         Self::Shard,
         Self::Rate,
         Self::Handover,
@@ -53,6 +56,7 @@ impl StallReason {
             Self::Shard => {
                 ("shard", "busy or waiting keys fill the prefetch of a shard and block its other keys")
             }
+            Self::Isolation => ("isolation", "the worker isolates a job that may have crashed a worker"),
             Self::Rate => ("rate", "its rate is used up"),
             Self::ShardLease => ("shard_lease", "the broker does not answer on the connection of the shards"),
             Self::Handover => {

@@ -334,18 +334,21 @@ impl Starter {
         for &queue in &self.shared.settings.batch_queues {
             states[queue].waiting_for_batches.store(backlog.count(queue) as u64, Relaxed);
         }
-        let reason = |queue| match backlog.blocks.get(queue)? {
+        let is_isolating = self.scheduler.is_isolating();
+        let reason = |queue| match backlog.blocks.get(queue) {
             // The claims are outside the backlog. Their request times out within a second.
-            Block::Permits => Some(StallReason::Rate),
-            Block::Lease(reason) => Some(reason),
+            Some(Block::Permits) => Some(StallReason::Rate),
+            Some(Block::Lease(reason)) => Some(reason),
             _ if backlog.count(queue) == 0 => None,
-            Block::Rate(_) => Some(StallReason::Rate),
-            Block::NoLeader => Some(StallReason::NoLeader),
+            Some(Block::Rate(_)) => Some(StallReason::Rate),
+            Some(Block::NoLeader) => Some(StallReason::NoLeader),
+            None => is_isolating.then_some(StallReason::Isolation),
         };
         if !self.waits.is_empty() {
             self.waits.retain(|queue, wait| reason(*queue) == Some(wait.reason));
         }
-        for (queue, reason) in backlog.blocks.queues().filter_map(|queue| Some((queue, reason(queue)?))) {
+        let waiting = backlog.blocks.queues().chain(0..if is_isolating { states.len() } else { 0 });
+        for (queue, reason) in waiting.filter_map(|queue| Some((queue, reason(queue)?))) {
             self.waits.entry(queue).or_insert_with(|| states[queue].waits.begin(reason));
         }
     }

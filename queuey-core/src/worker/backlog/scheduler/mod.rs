@@ -204,6 +204,11 @@ impl<T> Scheduler<T> {
         Some(job_id)
     }
 
+    /// Returns `true` if a suspect keeps the other jobs from starting.
+    pub(crate) fn is_isolating(&self) -> bool {
+        !matches!(self.phase, Phase::Open { .. })
+    }
+
     /// Returns the time at which the executor must call the scheduler again. `None` if no timer is needed.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let phase = match self.phase {
