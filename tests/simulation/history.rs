@@ -91,6 +91,7 @@ pub(crate) enum Event {
         job: JobId,
         worker: WorkerId,
         turn: Turn,
+        redeliveries: u32,
         ending: Ending,
     },
     /// The job of the schedule that was due at this number of periods has started.

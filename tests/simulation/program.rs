@@ -142,12 +142,12 @@ pub(crate) struct Program {
 }
 
 /// Guard that records the end of a run.
-struct Run<'a>(&'a Program, JobId, Turn, Ending);
+struct Run<'a>(&'a Program, JobId, Turn, u32, Ending);
 
 impl Drop for Run<'_> {
     fn drop(&mut self) {
-        let Run(program, job, turn, ending) = *self;
-        program.recorder.record(Event::Ended { job, worker: program.worker, turn, ending });
+        let Run(program, job, turn, redeliveries, ending) = *self;
+        program.recorder.record(Event::Ended { job, worker: program.worker, turn, redeliveries, ending });
     }
 }
 
@@ -199,7 +199,7 @@ impl Program {
         let (job, worker, redeliveries) = (task.job, self.worker, ctx.redeliveries);
         let turn = Turn { replays: ctx.replays, attempt: ctx.attempt, deferrals: ctx.deferrals };
         self.recorder.record(Event::Started { job, worker, turn, redeliveries });
-        let mut run = Run(self, job, turn, Ending::Aborted);
+        let mut run = Run(self, job, turn, redeliveries, Ending::Aborted);
         // A job that always exceeds the ack timeout would never end.
         let is_end =
             |(_, event): &(u64, Event)| matches!(event, Event::Ended { job: ended, .. } if *ended == job);
@@ -228,7 +228,7 @@ impl Program {
             }
             _ => (Ending::Succeeded, None),
         };
-        run.3 = ending;
+        run.4 = ending;
         if may_panic && (task.behavior, ending) == (Behavior::PanicOnce, Ending::Failed) {
             // Unlike `panic!`, this prints nothing.
             std::panic::resume_unwind(Box::new("panicked"));

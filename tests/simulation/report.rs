@@ -32,7 +32,7 @@ pub(crate) fn describe(scenario: &Scenario, history: &History, violation: &Viola
     let is_shown = |(at, event): &&(u64, Event)| {
         *at <= violation.at
             && (shows_health || !matches!(event, Event::Health { .. }))
-            && event.concerns(|job| violation.jobs.contains(&job))
+            && event.concerns(|job| violation.rule == Rule::SilentStall || violation.jobs.contains(&job))
     };
     let events: Vec<_> = history.events.iter().filter(is_shown).collect();
     for (at, event) in &events[events.len().saturating_sub(TIMELINE_EVENTS)..] {

@@ -65,9 +65,12 @@ fn had_handler(timeline: &Timeline<'_>, job: &JobLine) -> bool {
     let Some((died, ..)) = settlements.find(|(.., outcome)| *outcome == "no-handler") else { return false };
     let mut able =
         timeline.workers.iter().filter(|worker| !worker.release.lacks_handler && worker.faults.is_empty());
+    // The shard may pass through each worker without the handler first.
+    let passing_ms =
+        6_000 * timeline.workers.iter().filter(|worker| worker.release.lacks_handler).count() as u64;
     timeline.scenario.is_ordered()
         && !timeline.scenario.changes_shards()
-        && able.any(|worker| worker.joined + 6_000 < died.ms && died.ms < worker.leaving)
+        && able.any(|worker| worker.joined + passing_ms < died.ms && died.ms < worker.leaving)
 }
 
 /// Returns the number of events until `ms` that may count as a redelivery. An orderly handover of shards must not.
@@ -88,9 +91,12 @@ fn returns_until(timeline: &Timeline<'_>, ms: u64) -> u32 {
 }
 
 fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) {
-    // A worker moves a delayed or chained job to its shard with a publish and an ack.
+    // A worker moves a job that is delayed, chained, replayed or from a release without shards, and acks it then.
     let is_moved = timeline.scenario.is_ordered()
-        && (matches!(job.plan.shape, Shape::Delayed { .. }) || job.plan.after.is_some());
+        && (matches!(job.plan.shape, Shape::Delayed { .. })
+            || job.plan.after.is_some()
+            || job.is_replayed
+            || timeline.unordered_from.is_some());
     let faults = timeline.workers.iter().flat_map(|worker| &worker.faults);
     let faults_during_move = faults.filter(|(time, _)| is_moved && job.due <= Some(time.end)).count();
     // A pause, a rate or a redelivery republishes a job without a run, and a fault may come before the ack.
@@ -102,8 +108,10 @@ fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) 
     let copies = job.settlements.iter().filter(is_copied).count() + timeline.tolerance.republishes;
     // A predecessor in a chain that runs again publishes the job again.
     let before = job.plan.after.map(|before| &timeline.jobs[before]);
-    let lost_links = before
-        .map_or(0, |before| before.runs.iter().filter(|run| timeline.is_result_lost(before, run)).count());
+    let lost_links = before.map_or(0, |before| {
+        let successes = before.runs.iter().filter(|run| run.ending == Ending::Succeeded).count();
+        before.runs.iter().filter(|run| timeline.is_result_lost(before, run)).count().max(successes - 1)
+    });
     for (index, run) in job.runs.iter().enumerate() {
         let twins: Vec<_> = job.runs[..=index].iter().filter(|other| other.turn == run.turn).collect();
         // A run whose result is lost can repeat all later turns too.

@@ -23,7 +23,14 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     if queue.ttl_ms.is_some() || queue.key_rate.is_some() {
         return;
     }
-    let mut starts = Vec::from_iter(timeline.runs().map(|(_, run)| run.start.ms).chain([0, timeline.end]));
+    let is_progress = |(_, event): &&(u64, Event)| {
+        matches!(
+            event,
+            Event::Started { .. } | Event::Scheduled { .. } | Event::Settled { outcome: "dead", .. }
+        )
+    };
+    let progress = timeline.events.iter().filter(is_progress).map(|(ms, _)| *ms);
+    let mut starts = Vec::from_iter(progress.chain([0, timeline.end]));
     starts.sort_unstable();
     let max_silence_ms = MAX_SILENCE_MS + timeline.tolerance.lag_ms;
     for gap in starts.windows(2).filter(|gap| gap[1] - gap[0] > MAX_SILENCE_MS) {
@@ -88,7 +95,15 @@ fn could_start(timeline: &Timeline<'_>, job: &JobLine, now: u64) -> bool {
             || job.runs.iter().any(|run| (run.start.ms..until(run)).contains(&now))
     };
     let shares_key = |other: &&JobLine| timeline.scenario.is_ordered() && other.plan.key == job.plan.key;
+    // Only the settlement of its predecessor publishes a later job of a chain.
+    let is_published = job.plan.after.is_none_or(|before| {
+        timeline.jobs[before]
+            .settlements
+            .iter()
+            .any(|(at, _, outcome)| at.ms <= now && *outcome == "succeeded")
+    });
     is_open(job)
+        && is_published
         && !job.is_question()
         && !is_busy(job)
         && !timeline.jobs.iter().filter(shares_key).any(is_busy)

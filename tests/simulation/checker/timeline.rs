@@ -23,7 +23,7 @@ pub(super) struct Timeline<'a> {
     pub(super) workers: Vec<WorkerLine>,
     pub(super) alarms: Vec<Range<u64>>,
     /// Time of the first deploy of a release without shards.
-    unordered_from: Option<u64>,
+    pub(super) unordered_from: Option<u64>,
     /// Time of [`Event::Finished`].
     pub(super) end: u64,
     pub(super) tolerance: Tolerance,
@@ -109,9 +109,11 @@ impl<'a> Timeline<'a> {
                 let run = Run { worker, turn, redeliveries, start: now, end: NEVER, ending: Ending::Aborted };
                 self.jobs[job].runs.push(run);
             }
-            Event::Ended { job, worker, turn, ending } => {
-                let mut runs = self.jobs[job].runs.iter_mut();
-                let run = runs.find(|run| (run.worker, run.turn, run.end) == (worker, turn, NEVER)).unwrap();
+            Event::Ended { job, worker, turn, redeliveries, ending } => {
+                let mut open = self.jobs[job].runs.iter_mut().filter(|run| run.end == NEVER);
+                let run = open
+                    .find(|run| (run.worker, run.turn, run.redeliveries) == (worker, turn, redeliveries))
+                    .unwrap();
                 (run.end, run.ending) = (now, ending);
                 let next = self.jobs.get_mut(job + 1).filter(|next| next.plan.after == Some(job));
                 if let Some(next) = next.filter(|_| ending == Ending::Succeeded) {
