@@ -252,7 +252,7 @@ impl Shared {
             self.record_shard_counts(config);
             let new = || Arc::new(MemoryQueue::new(config.clone()));
             let queue = queues.entry(config.name.clone()).or_insert_with(new);
-            self.shard_routes.switch(queue, self.shard_queues(config));
+            self.switch_shard_routes(queue, config);
         }
         Ok(())
     }

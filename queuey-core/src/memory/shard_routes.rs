@@ -1,7 +1,7 @@
 //! Routes of delayed jobs into their shards.
 //!
-//! A delayed job waits in its shard, and so joins its key at its due time. It waits in the work queue if the
-//! last declare had another number of shards.
+//! A delayed job waits in its shard, and so joins its key at its due time. It waits in the work queue if a
+//! later number of shards was declared.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,10 +10,10 @@ use parking_lot::RwLock;
 use super::{Shared, queue::MemoryQueue};
 use crate::{Envelope, QueueConfig};
 
-/// The shards of one number, by name.
+/// Shards by name.
 pub(super) type ShardQueues = BTreeMap<String, Arc<MemoryQueue>>;
 
-/// The shards of each ordered queue's last declare.
+/// The shards of each ordered queue that take delayed jobs.
 #[derive(Default)]
 pub(super) struct ShardRoutes(RwLock<BTreeMap<String, ShardQueues>>);
 
@@ -32,25 +32,30 @@ impl ShardRoutes {
             .is_some_and(|shards| shards.values().any(|shard| !shard.delayed().is_empty()))
     }
 
-    /// Routes the delayed jobs of `queue` to `shards`. As on RabbitMQ, a declare without shards changes nothing.
-    pub(super) fn switch(&self, queue: &MemoryQueue, shards: ShardQueues) {
-        if shards.is_empty() {
-            return;
-        }
+    /// Routes the delayed jobs of `queue` to `shards` instead of the `former` shards.
+    fn switch(&self, queue: &MemoryQueue, shards: ShardQueues, former: &[String]) {
         let mut all = self.0.write();
         let current = all.entry(queue.config().name.clone()).or_default();
-        if current.len() == shards.len() {
-            return;
+        for shard in former.iter().filter_map(|name| current.remove(name)) {
+            shard.move_delayed(queue, |_| true);
         }
-        current.values().for_each(|former| former.move_delayed(queue, |_| true));
         for (name, shard) in &shards {
             queue.move_delayed(shard, |job| job.shard().as_ref() == Some(name));
         }
-        *current = shards;
+        current.extend(shards);
     }
 }
 
 impl Shared {
+    /// Routes delayed jobs to the shards of `config`. As on RabbitMQ, a declare without shards changes nothing.
+    pub(super) fn switch_shard_routes(&self, queue: &MemoryQueue, config: &QueueConfig) {
+        let Some(own) = config.shards else { return };
+        let counts = self.shard_counts.read().get(&config.name).cloned().unwrap_or_default().0;
+        let earlier = counts.into_iter().take_while(|count| *count != own);
+        let former = Vec::from_iter(earlier.flat_map(|count| config.clone().shards(count).shard_names()));
+        self.shard_routes.switch(queue, self.shard_queues(config), &former);
+    }
+
     /// Returns the declared shards of `config`.
     pub(super) fn shard_queues(&self, config: &QueueConfig) -> ShardQueues {
         let with_queue = |name: String| self.shard(&name).ok().map(|shard| (name, shard.queue.clone()));

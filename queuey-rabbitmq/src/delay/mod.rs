@@ -127,11 +127,13 @@ impl DelayQueues {
         Ok(false)
     }
 
-    /// Routes due jobs to the shards of `config` instead of those of the other `counts`. Logs a refusal.
+    /// Routes due jobs to the shards of `config` instead of those of the earlier `counts`. Later counts stay
+    /// bound, because `config` may belong to a program of a former release. Logs a refusal.
     pub(crate) async fn switch_shards(&self, config: &QueueConfig, mut counts: Vec<u16>) {
+        let has_others = counts.len() > 1 || config.drains_shards.is_some();
+        counts.truncate(counts.iter().take_while(|count| Some(**count) != config.shards).count());
         counts.extend(config.drains_shards.filter(|former| !counts.contains(former)));
-        counts.retain(|count| Some(*count) != config.shards);
-        if !counts.is_empty() {
+        if has_others {
             self.levels.switch_shards(config, &counts).await;
         }
     }

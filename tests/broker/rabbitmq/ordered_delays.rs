@@ -44,6 +44,8 @@ async fn jobs_of_a_deleted_shard_reach_the_queue_and_a_cleanup_deletes_their_rou
     let new = old.clone().shards(2);
     let (later, _) = connect(&url, RabbitMqOptions::default()).await;
     later.declare(std::slice::from_ref(&new)).await.unwrap();
+    // Nor may a program of the former release unbind them.
+    connect(&url, RabbitMqOptions::default()).await.0.declare(std::slice::from_ref(&old)).await.unwrap();
     let (shard, lowest) = (keyed(&new).shard().unwrap(), delay_level_name(&old.name, 0));
     let channel = admin.channel().await;
     let key = format!("{}.k0", &shard[old.name.len() + 1..]);
