@@ -32,7 +32,6 @@ use super::RabbitMqBackend;
 use crate::{
     amqp::{channels::Channel, connection::LiveConnection, message::Message},
     error::{failure, format_error_chain},
-    options::TopologyMode,
     topology::{DeclareError, MAX_COUNT_MESSAGES, QueueSpec, declare_queue, shard_counts_spec},
 };
 
@@ -63,6 +62,7 @@ struct Declared {
     /// Declares that `counts` still lacks, each with its time.
     pending: Vec<(u64, QueueConfig)>,
     refused_at: Option<Instant>,
+    has_warned: bool,
 }
 
 /// The content of a record.
@@ -136,6 +136,14 @@ impl RabbitMqBackend {
         let ((link, declared), mut other) = (&mut *self.0.shard_counts.0.lock().await, Declared::default());
         let declared = declared.get_mut(queue).unwrap_or(&mut other);
         self.update(link, queue, declared, Purpose::Read).await?;
+        let is_refused = declared.refused_at.is_some() && !declared.counts.shards.is_empty();
+        if is_refused && !std::mem::replace(&mut declared.has_warned, true) {
+            warn!(
+                queue,
+                "the broker's user needs access to `{}`; without it, a change of `prefetch` can reorder a key, and a change of `shards` needs `drains_shards`",
+                shard_counts_name(queue)
+            );
+        }
         Ok(declared.counts.clone())
     }
 
@@ -153,8 +161,7 @@ impl RabbitMqBackend {
             declared.add_pending();
             return Ok(());
         };
-        let is_own = !declared.pending.is_empty() || !declared.counts.shards.is_empty();
-        let creates = is_own && self.0.context.options.topology == TopologyMode::Declare;
+        let creates = !declared.pending.is_empty() || !declared.counts.shards.is_empty();
         let updating = async {
             // A link that is dropped in the middle of an update requeues its messages.
             let mut link = match kept.take().filter(Link::is_usable) {

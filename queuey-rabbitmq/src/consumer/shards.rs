@@ -62,6 +62,8 @@ struct ShardChannel {
     source: Arc<DeliverySource>,
 }
 
+type Consuming = (Channel, Option<Consumer>);
+
 enum Event {
     Received(usize, Box<Received>),
     /// A malformed message of this shard was dead-lettered.
@@ -92,35 +94,36 @@ impl ShardSubscription {
             lost.run_until_cancelled(closed.cancelled()).await;
             Event::Lost
         });
-        new.services
-            .context
-            .topology
-            .redeclare_queue(&mut new.query_channel, &new.live.channels, config)
-            .await?;
+        // Only the mode `Declare` brings back the retired shards of another number.
+        let context = new.services.context.clone();
+        let is_other =
+            context.topology.declared_config(&config.name).is_some_and(|own| own.shards != config.shards);
+        let is_retired =
+            |error: &DeclareError| is_other && matches!(error, DeclareError::Refused { missing: true, .. });
+        match context.topology.redeclare_queue(&mut new.query_channel, &new.live.channels, config).await {
+            Err(error) if !is_retired(&error) => return Err(error),
+            _ => {}
+        }
         for (index, name) in config.shard_names().iter().enumerate() {
-            let consuming = consume(&new.live, name, config.prefetch).await;
-            let shard = new.add(
-                index,
-                name.as_str().into(),
-                consuming.map_err(|error| DeclareError::of(error, name))?,
-            );
+            let failed = |error| DeclareError::of(error, name);
+            let consuming = match consume(&new.live, name, config.prefetch).await.map_err(failed) {
+                Err(error) if is_retired(&error) => (new.live.channel().await.map_err(failed)?, None),
+                consuming => consuming?,
+            };
+            let shard = new.add(index, name.as_str().into(), consuming);
             new.shards.push(shard);
         }
         Ok(new)
     }
 
-    /// Adds the deliveries of a new consumer to the events.
-    fn add(
-        &mut self,
-        index: usize,
-        name: ShortString,
-        (channel, mut consumer): (Channel, Consumer),
-    ) -> ShardChannel {
+    /// Adds the deliveries of a new consumer to the events. A retired shard has no consumer.
+    fn add(&mut self, index: usize, name: ShortString, (channel, mut consumer): Consuming) -> ShardChannel {
         let lost = self.live.lost.child_token();
         let acks = Acks::Shard(channel.clone(), self.live.clone());
         let source = DeliverySource::new(self.services.clone(), &self.target, acks, &self.live, lost.clone());
         // This stream outlives the channel, because lapin cancels a consumer that is dropped.
         let events = stream::poll_fn(move |cx| {
+            let Some(consumer) = &mut consumer else { return Poll::Ready(None) };
             Poll::Ready(Some(match ready!(consumer.poll_next_unpin(cx)) {
                 Some(Ok(delivery)) => Event::Received(index, Box::new(delivery.into())),
                 _ => Event::Lost,
@@ -259,10 +262,10 @@ pub(crate) async fn read_latest_state(channel: &Channel, queue: &str) -> lapin::
 }
 
 /// Subscribes to a shard on a new channel.
-async fn consume(live: &LiveConnection, shard: &str, prefetch: u16) -> lapin::Result<(Channel, Consumer)> {
+async fn consume(live: &LiveConnection, shard: &str, prefetch: u16) -> lapin::Result<Consuming> {
     let channel = live.channel().await?;
     let consumer = channel.consume(shard, shard, prefetch, shard_consumer_arguments()).await?;
-    Ok((channel, consumer))
+    Ok((channel, Some(consumer)))
 }
 
 impl Drop for ShardSubscription {

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 
 use futures_util::future::join_all;
 use lapin::types::{AMQPValue, FieldTable};
-use queuey::{Backend, Envelope, Error, RabbitMqBackend, prelude::*};
-use queuey_broker_tests::{Admin, ClosedPort, Node, eventually, queue_set, shared_broker, unique};
+use queuey::{Backend, Envelope, Error, RabbitMqBackend, TopologyMode, prelude::*};
+use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, shared_broker, unique};
 
 use crate::{
     command_line::run,
@@ -108,6 +108,43 @@ async fn commands_find_former_shards_without_the_management_api() {
     assert!(!admin.exists(&format!("{queue}.shard-counts")).await);
     admin.delete_all(&queue, &[]).await;
     std::fs::remove_file(spec).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_retired() {
+    let Some(url) = shared_broker() else { return };
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "late")]
+    struct Late;
+    let (admin, own, former) = (Admin::new(&url), Set::Work.config(), Set::Work.config().shards(2));
+    let record = queuey::backend::shard_counts_name(&own.name);
+    let connect = async |mode| {
+        RabbitMqBackend::with_options(&url, RabbitMqOptions::default().topology(mode)).await.unwrap()
+    };
+    for config in [&former, &own] {
+        connect(TopologyMode::Declare).await.declare(std::slice::from_ref(config)).await.unwrap();
+    }
+    // The mode of the former release must not keep it from recording its number.
+    admin.delete(&record).await;
+    connect(TopologyMode::Verify).await.declare(std::slice::from_ref(&former)).await.unwrap();
+    admin.delete(&former.shard_names()[0]).await;
+    for mode in [TopologyMode::Verify, TopologyMode::Assume] {
+        let job = Envelope::new(&Late).unwrap().to_bytes();
+        for shard in [&former.shard_names()[1], &own.shard_names()[0]] {
+            admin.publish(shard, &job, Default::default()).await;
+        }
+        let builder = Worker::<Set>::builder(std::sync::Arc::new(connect(mode).await));
+        let worker = Running::start(builder.handler(FnHandler::<Late, _>::new(async |_, _| Ok(())))).await;
+        worker.until_ended(2).await;
+        worker.stop().await;
+    }
+    for shard in [own.shard_names(), former.shard_names()].concat() {
+        admin.delete(&format!("{shard}.state")).await;
+        admin.delete(&shard).await;
+    }
+    admin.delete(&record).await;
+    admin.delete_all(&own.name, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

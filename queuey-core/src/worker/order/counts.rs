@@ -10,19 +10,22 @@ use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use queuey_syntax::queue::shard_name;
 use tokio::time::Instant;
+use tracing::warn;
 
 use crate::{
     Error, QueueConfig, Result,
     backend::{RetryPause, ShardTransport},
 };
 
-/// Pauses before a deleted shard is checked again. They grow, because the broker logs each check as an error.
-const MISSING_PAUSE: RetryPause = RetryPause::new(Duration::from_secs(30), Duration::from_secs(3_600));
+/// Pauses before deleted shards are checked again. They grow, because the broker logs each check as an error.
+const MISSING_PAUSE: RetryPause = RetryPause::new(Duration::from_secs(30), Duration::from_secs(120));
 
 /// Totals of all shards of one number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Level {
     pub(super) count: u16,
+    /// Number of shards that still exist.
+    existing: u64,
     ready: u64,
     consumers: u64,
 }
@@ -103,7 +106,7 @@ impl Survey {
         match next_with_jobs {
             None => Step::Stay,
             Some(next) if next != self.own || level.ready > 0 || self.has_rivals(count) => Step::HoldUp,
-            Some(_) if level.consumers > count.into() => Step::Yield,
+            Some(_) if level.consumers > level.existing => Step::Yield,
             Some(_) => Step::Extend,
         }
     }
@@ -115,8 +118,8 @@ pub(super) struct Surveyor {
     config: QueueConfig,
     /// The last record that was read.
     recorded: Mutex<Vec<u16>>,
-    /// Time of the next check and the following pauses, for each deleted shard.
-    missing: Mutex<BTreeMap<String, (Instant, RetryPause)>>,
+    /// Time of the next check and the following pauses, for each number whose shards are all deleted.
+    missing: Mutex<BTreeMap<u16, (Instant, RetryPause)>>,
 }
 
 impl Surveyor {
@@ -127,37 +130,63 @@ impl Surveyor {
     /// Reads the record and the levels. A worker with shards continues with the last record if the read fails.
     pub(super) async fn survey(&self) -> Result<Survey> {
         match self.transport.shard_counts(&self.config.name).await {
-            Ok(recorded) => *self.recorded.lock() = recorded,
+            Ok(recorded) if recorded == *self.recorded.lock() => {}
+            Ok(recorded) => {
+                *self.recorded.lock() = recorded;
+                self.missing.lock().clear();
+            }
             Err(error) if self.config.shards.or(self.config.drains_shards).is_none() => return Err(error),
             Err(_) => {}
         }
         let (counts, own) = arrange(&self.recorded.lock(), &self.config);
-        let is_alone = counts.len() == 1 && own == 0;
-        let read = counts.into_iter().map(|count| async move {
-            let shards = (0..if is_alone { 0 } else { count }).map(|index| self.level(count, index));
-            let (ready, consumers): (Vec<_>, Vec<_>) = try_join_all(shards).await?.into_iter().unzip();
-            Ok::<_, Error>(Level { count, ready: ready.iter().sum(), consumers: consumers.iter().sum() })
-        });
-        Ok(Survey { levels: try_join_all(read).await?, own })
+        let levels = match counts[..] {
+            [count] if own == 0 => vec![Level::empty(count)],
+            _ => try_join_all(counts.into_iter().map(|count| self.level(count))).await?,
+        };
+        Ok(Survey { levels, own })
     }
 
-    async fn level(&self, count: u16, index: u16) -> Result<(u64, u64)> {
-        let name = shard_name(&self.config.name, count, index);
-        if self.missing.lock().get(&name).is_some_and(|(next, _)| Instant::now() < *next) {
-            return Ok((0, 0));
+    /// Reads the shards of one number. If all were missing, one tells whether a declare has brought them back.
+    async fn level(&self, count: u16) -> Result<Level> {
+        let missing = self.missing.lock().get(&count).copied();
+        let is_missing = match missing {
+            Some((next, _)) if Instant::now() < next => return Ok(Level::empty(count)),
+            Some(_) => self.shard(count, 0, false).await?.is_none(),
+            None => false,
+        };
+        let indexes = 0..if is_missing { 0 } else { count };
+        let shards = try_join_all(indexes.map(|index| self.shard(count, index, index == 0))).await?;
+        let (ready, consumers): (Vec<_>, Vec<_>) = shards.into_iter().flatten().unzip();
+        self.missing.lock().remove(&count);
+        if ready.is_empty() {
+            // A user who names the number expects late jobs.
+            let grows = self.config.drains_shards != Some(count);
+            let mut pause = missing.filter(|_| grows).map_or(MISSING_PAUSE, |(_, pause)| pause);
+            self.missing.lock().insert(count, (Instant::now() + pause.next_pause(), pause));
         }
-        let (level, mut missing) = (self.transport.shard_level(&name).await, self.missing.lock());
-        let mut pause = missing.remove(&name).map_or(MISSING_PAUSE, |(_, pause)| pause);
-        if !matches!(level, Err(Error::NoQueue(_))) {
-            return level;
+        let existing = ready.len() as u64;
+        Ok(Level { count, existing, ready: ready.iter().sum(), consumers: consumers.iter().sum() })
+    }
+
+    /// Returns the ready jobs and the consumers of a shard, or `None` if it is deleted or forbidden.
+    async fn shard(&self, count: u16, index: u16, warns: bool) -> Result<Option<(u64, u64)>> {
+        let shard = shard_name(&self.config.name, count, index);
+        match self.transport.shard_level(&shard).await {
+            Err(Error::NoQueue(_)) => Ok(None),
+            Err(Error::AccessRefused { .. }) if self.config.shards != Some(count) => {
+                if warns {
+                    warn!(shard, "the broker's user may not access former shards; any jobs in them stay");
+                }
+                Ok(None)
+            }
+            level => level.map(Some),
         }
-        let next = Instant::now() + pause.next_pause();
-        // A user who names the number expects late jobs.
-        missing.insert(
-            name,
-            (next, if self.config.drains_shards == Some(count) { MISSING_PAUSE } else { pause }),
-        );
-        Ok((0, 0))
+    }
+}
+
+impl Level {
+    fn empty(count: u16) -> Self {
+        Level { count, existing: 0, ready: 0, consumers: 0 }
     }
 }
 
@@ -180,7 +209,12 @@ mod tests {
 
     /// Returns a survey of the numbers 1, 2 and so on, from their ready jobs and consumers.
     fn survey(levels: &[(u64, u64)], own: usize) -> Survey {
-        let levels = (1..).zip(levels).map(|(count, &(ready, consumers))| Level { count, ready, consumers });
+        let levels = (1..).zip(levels).map(|(count, &(ready, consumers))| Level {
+            count,
+            existing: count.into(),
+            ready,
+            consumers,
+        });
         Survey { levels: levels.collect(), own }
     }
 

@@ -12,6 +12,7 @@ use tokio::{
     task::unconstrained,
     time::{Instant, sleep},
 };
+use tracing::warn;
 
 use super::{
     delivery::ShardJob,
@@ -22,6 +23,7 @@ use super::{
 use crate::{
     BoxFuture, Delivery, Error, QueueConfig, Result,
     backend::{ShardConsumer, ShardMessage, ShardTransport},
+    error::format_error_chain,
     observe::StallReason,
     worker::lease::Lease,
 };
@@ -29,10 +31,10 @@ use crate::{
 /// Time for which a round trip lets jobs start. After a crash, the next worker waits as long.
 const LEASE: Duration = Duration::from_secs(1);
 
-/// Time for which a handover retries its save, if the shard has jobs and the worker keeps running.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for which a handover retries its save, and a takeover its read of the record.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
-const SAVE_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The way from the shards to the rest of the worker.
 pub(super) struct Flow {
@@ -199,8 +201,7 @@ impl Session {
         }
         if !full.is_empty() {
             let (transport, queue) = (self.transport.clone(), self.config.name.clone());
-            // Without the record, all workers probably have the same prefetch.
-            let reading = async move { transport.largest_prefetch(&queue).await.unwrap_or(0) };
+            let reading = largest_prefetch(transport, queue);
             self.requests.push(Box::pin(reading.map(|largest| Event::LargestPrefetch(full, largest))));
         }
         Ok(())
@@ -241,7 +242,7 @@ impl Session {
                 handover.save = Save::Running;
                 let (state, must_pause) = (shard.state.clone(), shard.state.has_failed_save());
                 self.requests.push(Box::pin(async move {
-                    OptionFuture::from(must_pause.then(|| sleep(SAVE_PAUSE))).await;
+                    OptionFuture::from(must_pause.then(|| sleep(RETRY_PAUSE))).await;
                     let is_saved = state.save(has_marker).await;
                     Event::Saved(state, is_saved)
                 }));
@@ -294,6 +295,26 @@ impl Drop for Session {
     }
 }
 
+/// Reads the largest prefetch so far. Returns 0 if that fails for a minute, so that the shards continue.
+async fn largest_prefetch(transport: Arc<dyn ShardTransport>, queue: String) -> u16 {
+    let began = Instant::now();
+    loop {
+        match transport.largest_prefetch(&queue).await {
+            Ok(largest) => return largest,
+            Err(_) if began.elapsed() < RETRY_TIMEOUT => sleep(RETRY_PAUSE).await,
+            Err(error) => {
+                let error = format_error_chain(&error);
+                warn!(
+                    queue,
+                    error,
+                    "cannot read the record of shards; workers with different prefetches can reorder a key"
+                );
+                return 0;
+            }
+        }
+    }
+}
+
 /// Continues a handover after its save. Without the save, the next worker could run a retry early.
 fn on_saved(shard: &mut Shard, is_saved: bool, is_final: bool, flow: &mut Flow) {
     let Some(handover) = &mut shard.handover else { return };
@@ -302,7 +323,7 @@ fn on_saved(shard: &mut Shard, is_saved: bool, is_final: bool, flow: &mut Flow) 
     } else if handover.reason.deadline().is_some() {
         shard.cancel_handover(&mut flow.lanes);
     } else {
-        let gives_up = is_final || handover.since.elapsed() >= SAVE_TIMEOUT;
+        let gives_up = is_final || handover.since.elapsed() >= RETRY_TIMEOUT;
         handover.save = if gives_up { Save::Done } else { Save::Pending };
     }
 }
