@@ -119,6 +119,7 @@ macro_rules! suite {
                 a_shard_that_passes_through_idle_consumers_counts_no_redelivery,
                 a_new_worker_stops_no_key_while_long_jobs_run,
                 health_reports_a_key_that_fills_the_prefetch,
+                health_reports_long_jobs_that_block_one_of_two_shards,
                 a_job_without_a_handler_passes_to_a_worker_with_one,
                 a_job_that_waits_in_a_former_shard_stops_only_its_key,
                 a_queue_without_shards_finishes_its_former_shards,

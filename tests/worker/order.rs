@@ -159,3 +159,26 @@ async fn a_late_job_in_a_former_shard_runs_with_a_warning() {
     worker.until_ended(2).await;
     assert_eq!(log.lines_with(&["WARN", "arrived in former shards"]), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_hanging_job_runs_again_after_a_day_without_an_ack_timeout() {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = key)]
+    struct Hanging {
+        key: u8,
+    }
+    let backend = Arc::new(MemoryBackend::new());
+    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Hanging { key: 0 }).await.unwrap();
+    let handler = FnHandler::<Hanging, _>::new(async |_, ctx: JobContext| {
+        if ctx.redeliveries == 0 {
+            ctx.cancelled().await;
+        }
+        Ok(())
+    });
+    let worker = Running::start(Worker::<Set>::builder(backend).handler(handler)).await;
+    for (hours, starts) in [(23, 1), (2, 2)] {
+        tokio::time::sleep(Duration::from_secs(hours * 3_600)).await;
+        assert_eq!(worker.stats().started, starts);
+    }
+}

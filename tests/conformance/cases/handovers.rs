@@ -168,6 +168,26 @@ pub(crate) async fn health_reports_a_key_that_fills_the_prefetch(world: World) {
     worker.stop().await;
 }
 
+pub(crate) async fn health_reports_long_jobs_that_block_one_of_two_shards(world: World) {
+    ordered!(Set, Book, |queue| queue.shards(2).prefetch(3));
+    let shard = |key| Envelope::new(&Book(key, 0)).unwrap().shard();
+    let neighbour = (101..).find(|key| shard(*key) == shard(100)).unwrap();
+    let elsewhere = (0..).find(|key| shard(*key) != shard(100)).unwrap();
+    enqueue(&world, [Book(100, 0), Book(neighbour, 0), Book(100, 1)]).await;
+    let worker = start::<Book, _>(&world, &Log::default(), run_high_keys_long).await;
+    let busy = async {
+        loop {
+            enqueue(&world, [Book(elsewhere, 0)]).await;
+            sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        () = until_health_says(&worker, "fill the prefetch") => {}
+        () = busy => {}
+    }
+    worker.stop().await;
+}
+
 pub(crate) async fn a_job_without_a_handler_passes_to_a_worker_with_one(world: World) {
     ordered!(Set, Book, |queue| queue.shards(1));
     #[derive(Serialize, Deserialize, Job)]

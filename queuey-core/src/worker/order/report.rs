@@ -19,7 +19,7 @@ const MIN_WAIT: Duration = Duration::from_secs(5);
 pub(super) enum Obstacle {
     /// The prefetch is full, and several keys run. That is a stall only if no job of the queue starts.
     BusyKeys,
-    /// The prefetch is full, and one key runs.
+    /// The prefetch is full, and one key runs, or the shard has started no job for a while.
     BusyKey,
     Handover,
     OtherShards,
@@ -29,7 +29,7 @@ pub(super) enum Obstacle {
 
 impl Obstacle {
     /// Returns the obstacle of a shard, if any. `has_backlog` is true if jobs wait for a slot or a rate anyway.
-    pub(super) fn of(shard: &Shard, has_backlog: bool) -> Option<Self> {
+    pub(super) fn of(shard: &Shard, has_backlog: bool, now: Instant) -> Option<Self> {
         match shard.active.len() {
             active if shard.unsettled == active => None,
             _ if shard.is_changing() => Some(Obstacle::Handover),
@@ -37,6 +37,7 @@ impl Obstacle {
             0 => Some(Obstacle::WaitingKeys),
             _ if has_backlog => None,
             1 => Some(Obstacle::BusyKey),
+            _ if shard.active.back().is_some_and(|at| now - *at >= MIN_WAIT) => Some(Obstacle::BusyKey),
             _ => Some(Obstacle::BusyKeys),
         }
     }

@@ -48,6 +48,9 @@ const LATE_JOBS_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval of the surveys otherwise.
 const NEW_COUNT_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Ack timeout of a queue that sets none, as for other quorum queues on RabbitMQ 4.3.
+const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// Returns the jobs of the shards that a queue has or had, or `None` if there are certainly none. The handover
 /// begins when `stop` fires or the stream is dropped.
 pub(crate) fn consume_shards(
@@ -273,7 +276,7 @@ impl Sequencer<'_> {
 
     /// Returns the time before which a job must have been passed on to exceed the ack timeout by now.
     fn timed_out(&self) -> Option<Instant> {
-        self.queue.config.ack_timeout.and_then(|timeout| Instant::now().checked_sub(timeout))
+        Instant::now().checked_sub(self.queue.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT))
     }
 
     fn leave(&mut self) {
@@ -290,15 +293,12 @@ impl Sequencer<'_> {
         self.flow.lanes.end_delays(now, is_due);
         self.sessions.iter_mut().for_each(Session::save_again);
         self.hand_over_old_jobs(now);
+        // An offer comes after the report, or a blocked shard could pass between workers unreported.
+        self.report_obstacle(now);
         self.offer_shards().await;
-        let shards = || self.sessions.iter().flat_map(|session| &session.shards);
-        if shards().any(|shard| shard.state.is_recalled() && !shard.active.is_empty()) {
+        if self.shards().any(|shard| shard.state.is_recalled() && !shard.active.is_empty()) {
             shared.pauses.recall();
         }
-        let has_backlog = shards().map(|shard| shard.active.len() as u64).sum::<u64>()
-            > self.state.counters.read().in_flight;
-        let obstacles = shards().filter_map(|shard| Obstacle::of(shard, has_backlog));
-        self.report.update(obstacles.chain(self.holds_up.then_some(Obstacle::OtherShards)).max());
         if self.next_survey.is_none() {
             let pause = match self.survey.has_other_counts() {
                 true if self.holds_up || self.survey.is_former(self.sessions[0].count()) => Duration::ZERO,
@@ -311,6 +311,18 @@ impl Sequencer<'_> {
                 surveyor.survey().await
             }));
         }
+    }
+
+    fn shards(&self) -> impl Iterator<Item = &Shard> {
+        self.sessions.iter().flat_map(|session| &session.shards)
+    }
+
+    fn report_obstacle(&mut self, now: Instant) {
+        let active: u64 = self.shards().map(|shard| shard.active.len() as u64).sum();
+        let has_backlog = active > self.state.counters.read().in_flight;
+        let obstacles = self.shards().filter_map(|shard| Obstacle::of(shard, has_backlog, now));
+        let gravest = obstacles.chain(self.holds_up.then_some(Obstacle::OtherShards)).max();
+        self.report.update(gravest);
     }
 
     /// Hands over the shards with a job that has exceeded the ack timeout, or that has waited for a quarter of it.
