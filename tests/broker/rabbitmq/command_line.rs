@@ -354,7 +354,7 @@ async fn bury(yard: &Graveyard, letters: usize, size: usize) {
             match put {
                 Ok(()) => left -= 1,
                 // A busy broker may confirm too late. An extra dead letter does no harm.
-                Err(queuey::Error::Unconfirmed { .. }) => {}
+                Err(queuey::Error::Unconfirmed { .. } | queuey::Error::NotConnected) => {}
                 Err(error) => panic!("{error}"),
             }
         }

@@ -261,7 +261,8 @@ async fn deploy_repeatedly(scene: Scene) {
     scene.enqueue(600, |_| serde_json::json!({"IsSlow": 50})).await;
     while scene.ledger.open() > 0 {
         let (worker, before) = (scene.start(), scene.ledger.ended());
-        until("it is under way", || scene.ledger.ended() > before || scene.ledger.open() == 0).await;
+        // Each stop counts a redelivery for the prefetched jobs, so the next worker needs time to run them.
+        until("it is under way", || scene.ledger.ended() > before + 20 || scene.ledger.open() == 0).await;
         tokio::time::sleep(Duration::from_millis(fastrand::u64(0..200))).await;
         let told = Instant::now();
         worker.signal("-TERM");

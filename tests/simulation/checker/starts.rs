@@ -129,10 +129,12 @@ fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> 
 fn precedes(first: &JobLine, second: &JobLine) -> bool {
     let is_delayed = |job: &JobLine| matches!(job.plan.shape, Shape::Delayed { .. });
     let (Some(first_due), Some(second_due)) = (first.due, second.due) else { return false };
+    // A delay may begin as late as its confirm.
+    let latest_due = first.enqueued.ms + if let Shape::Delayed { ms } = first.plan.shape { ms } else { 0 };
     match (is_delayed(first), is_delayed(second)) {
         _ if first.enqueued == NEVER || second.enqueued == NEVER => false,
-        (true, false) => first_due + JOIN_MS < second_due,
-        (true, true) => first_due < second_due,
+        (true, false) => latest_due + JOIN_MS < second_due,
+        (true, true) => first_due < second_due && latest_due <= second_due,
         (false, true) => first.enqueued.ms < second_due,
         (false, false) => first.enqueued < second.enqueued,
     }
