@@ -22,11 +22,12 @@ use tracing::debug;
 use crate::{
     amqp::{
         channels::{Channel, DIRECT_REPLY_TO},
-        connection::{ConnectionHandle, LiveConnection},
+        connection::{ConnectionHandle, LiveConnection, SideConnection},
         message::{Message as Outgoing, short_name},
     },
     context::BackendContext,
-    error::{Refusal, describe, failure},
+    error::{Refusal, describe, failure, format_error_chain},
+    streams::{StreamConsumer, consume_stream},
     topology::{control_log_spec, pause_marker_name},
 };
 
@@ -76,7 +77,7 @@ pub(crate) async fn prepare_control(
 ///
 /// Fails if [`prepare_control`] or the subscribe fails.
 pub(crate) async fn join_control(
-    consume_connection: &ConnectionHandle,
+    (consume_connection, other_node): (&ConnectionHandle, &SideConnection),
     connection: &ConnectionHandle,
     context: &BackendContext,
     log: &str,
@@ -85,13 +86,16 @@ pub(crate) async fn join_control(
     prepare_control(&live, context, log).await?;
     let publisher =
         ControlPublisher { connection: connection.clone(), cached: Mutex::default(), log: short_name(log)? };
-    let failed = |error| control_log_error(log, &error);
-    let channel = live.channel().await.map_err(failed)?;
     let from = AMQPValue::LongString("first".into());
-    let consumer = channel.consume_stream(&publisher.log, PREFETCH, from).await.map_err(failed)?;
+    let StreamConsumer { consumer, channel, live, side } =
+        consume_stream((live, other_node), log, PREFETCH, from).await.map_err(|error| {
+            failure(format!("cannot access the control log `{log}`: {}", format_error_chain(&error)))
+        })?;
     let log = log.to_owned();
     let entries =
         consumer.and_then(move |received| read_entry(channel.clone(), received)).inspect_err(move |error| {
+            // The connection must last as long as the entries.
+            let _ = &side;
             debug!(log, error = describe(error), "lost the subscription to the control log");
         });
     Ok((Box::new(publisher), live.until_ended(entries)))

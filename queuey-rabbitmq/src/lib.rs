@@ -20,6 +20,7 @@ mod delay;
 mod delivery;
 mod consumer;
 mod schedules;
+mod streams;
 mod control;
 mod permits;
 mod replies;

@@ -88,6 +88,7 @@ pub struct RabbitMqOptions {
     pub(crate) dead_letters: DeadLetters,
     pub(crate) deferred_suffix: String,
     pub(crate) holds: Holds,
+    pub(crate) replicated_permits: bool,
     retry_in_place: bool,
     pub(crate) retry_granularity: Duration,
     pub(crate) deferred_granularity: Duration,
@@ -112,6 +113,7 @@ impl Default for RabbitMqOptions {
             dead_letters: DeadLetters::Declare,
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::AsQueue,
+            replicated_permits: false,
             retry_in_place: false,
             retry_granularity: Duration::from_secs(1),
             deferred_granularity: Duration::from_secs(1),
@@ -189,6 +191,13 @@ impl RabbitMqOptions {
     #[must_use]
     pub fn deferred_suffix(self, suffix: impl Into<String>) -> Self {
         Self { deferred_suffix: suffix.into(), ..self }
+    }
+
+    /// Shares the rates of classic queues through quorum queues, so that no other node's failure stops them.
+    /// Default: `false`. **Upgrade all workers first:** a version without this option then fails to start.
+    #[must_use]
+    pub fn replicated_permits(self, enabled: bool) -> Self {
+        Self { replicated_permits: enabled, ..self }
     }
 
     /// Sets the kind of queue in which delayed jobs wait. Default: [`Holds::AsQueue`].
@@ -347,6 +356,7 @@ impl fmt::Debug for RabbitMqOptions {
             .field("dead_letters", &self.dead_letters)
             .field("deferred_suffix", &self.deferred_suffix)
             .field("holds", &self.holds)
+            .field("replicated_permits", &self.replicated_permits)
             .field("retry_in_place", &self.retry_in_place)
             .field("retry_granularity", &self.retry_granularity)
             .field("deferred_granularity", &self.deferred_granularity)

@@ -1,16 +1,16 @@
 //! A worker's subscription to a permit queue.
 //!
-//! The subscription has its own connection with a short heartbeat, so that the broker replaces a frozen or
-//! unreachable leader within seconds. All operations use one channel, which keeps their order and stops a
+//! All subscriptions share a connection with a short heartbeat, so that the broker replaces a frozen or
+//! unreachable leader within seconds. Each uses one channel, which keeps their order and stops a
 //! replaced leader from replying.
 
-use std::{future::ready, sync::Arc};
+use std::{future::ready, time::Duration};
 
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use lapin::{
-    BasicProperties,
+    BasicProperties, Consumer,
     options::{BasicAckOptions, BasicPublishOptions},
-    types::{FieldTable, ShortString},
+    types::ShortString,
 };
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
@@ -21,15 +21,16 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::{
     amqp::{
         channels::{Channel, DIRECT_REPLY_TO},
-        connection::{Dialler, LiveConnection},
+        connection::SideConnection,
         message::short_name,
     },
     error::{describe, failure},
-    topology::{declare_queue, permit_queue_spec},
+    options::RabbitMqOptions,
+    topology::{declare_either, permit_consumer_arguments, permit_queue_spec},
 };
 
-/// Heartbeat interval. RabbitMQ closes a silent connection after three intervals.
-const HEARTBEAT_SECONDS: u16 = 2;
+/// Time limit for closing a channel. The broker doesn't answer during an alarm.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Delivery mode of a persistent message.
 const PERSISTENT: u8 = 2;
@@ -41,54 +42,46 @@ struct Subscriber {
     _close_guard: DropGuard,
 }
 
-/// Connects, declares the permit queue and subscribes to it. The connection lasts until `closed` fires or the
-/// subscription is dropped.
+/// Declares the permit queue, and subscribes to it.
 ///
 /// # Errors
 ///
 /// Fails if the connection fails or the broker refuses a request.
 pub(crate) async fn join_permits(
-    dialler: &Dialler,
-    closed: &CancellationToken,
+    connection: &SideConnection,
     config: &QueueConfig,
+    options: &RabbitMqOptions,
 ) -> Result<Subscription> {
-    let (spec, closed) = (permit_queue_spec(config)?, closed.child_token());
-    let close_guard = closed.clone().drop_guard();
-    let channel = connect(dialler, closed).await?.channel().await.map_err(|error| lost(&error))?;
-    declare_queue(&channel, &spec).await.map_err(|error| failure(error.why()))?;
-    let subscriber = Subscriber { channel, queue: spec.name, _close_guard: close_guard };
-    let incoming = subscriber.consume().await.map_err(|error| lost(&error))?;
+    let (spec, side, mut kept) = (permit_queue_spec(config, options)?, connection.get().await?, None);
+    let declared = declare_either(&mut kept, &side.live.channels, &spec).await;
+    let arguments = permit_consumer_arguments(declared.map_err(|error| failure(error.why()))?);
+    let channel = side.live.reuse_channel(kept).await.map_err(|error| lost(&error))?;
+    let replies = channel.consume_replies().await.map_err(|error| lost(&error))?;
+    // Without an explicit prefetch, quorum queues apply their own limit.
+    let consuming = channel.consume(spec.name.as_str(), "", u16::MAX, arguments).await;
+    let (consumer, dropped) = (consuming.map_err(|error| lost(&error))?, CancellationToken::new());
+    let subscriber =
+        Subscriber { channel: channel.clone(), queue: spec.name, _close_guard: dropped.clone().drop_guard() };
+    let incoming = merge(replies.clone(), consumer.clone());
+    tokio::spawn(async move {
+        dropped.cancelled().await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, channel.close()).await;
+        // lapin cancels a consumer on drop. The broker would then activate the next leader without the records.
+        drop((replies, consumer, side));
+    });
     Ok((Box::new(subscriber), incoming))
 }
 
-/// Opens a connection that renews its password, and spawns the task that closes it.
-async fn connect(dialler: &Dialler, closed: CancellationToken) -> Result<Arc<LiveConnection>> {
-    let dialler = Dialler { heartbeat: HEARTBEAT_SECONDS, ..dialler.named("rates") };
-    let live = dialler.dial_with_renewal("rates").await?;
-    let open = live.clone();
-    tokio::spawn(async move {
-        closed.cancelled().await;
-        open.close().await;
+/// Merges the replies and the deliveries. The stream ends with the consumer of the permit queue.
+fn merge(replies: Consumer, consumer: Consumer) -> BoxStream<'static, Incoming> {
+    let replies = replies.map(|reply| Some(Incoming::Reply(reply.ok()?.data)));
+    let deliveries = consumer.map(|delivery| {
+        let delivery = delivery.ok()?;
+        let reply_to = delivery.properties.reply_to().as_ref().map(ToString::to_string).unwrap_or_default();
+        Some(Incoming::Delivery { tag: delivery.delivery_tag, reply_to, body: delivery.data })
     });
-    Ok(live)
-}
-
-impl Subscriber {
-    /// Consumes the replies and the permit queue. The stream ends with the consumer of the permit queue.
-    async fn consume(&self) -> lapin::Result<BoxStream<'static, Incoming>> {
-        let replies = self.channel.consume_replies().await?;
-        let replies = replies.map(|reply| Some(Incoming::Reply(reply.ok()?.data)));
-        // Without an explicit prefetch, quorum queues apply their own limit.
-        let consumer = self.channel.consume(self.queue.as_str(), "", u16::MAX, FieldTable::default()).await?;
-        let deliveries = consumer.map(|delivery| {
-            let delivery = delivery.ok()?;
-            let reply_to =
-                delivery.properties.reply_to().as_ref().map(ToString::to_string).unwrap_or_default();
-            Some(Incoming::Delivery { tag: delivery.delivery_tag, reply_to, body: delivery.data })
-        });
-        let both = stream::select(replies, deliveries.chain(stream::iter([None])));
-        Ok(both.scan((), |(), incoming| ready(incoming)).boxed())
-    }
+    let both = stream::select(replies, deliveries.chain(stream::iter([None])));
+    both.scan((), |(), incoming| ready(incoming)).boxed()
 }
 
 impl PermitLink for Subscriber {

@@ -13,16 +13,15 @@ mod world;
 mod driver;
 mod memory;
 mod checker;
-mod known;
 mod report;
+mod slow_links;
 
-use std::{collections::BTreeMap, env, ops::Range, thread};
+use std::{collections::BTreeMap, ops::Range, thread};
 
 use crate::{
     checker::{Rule, Violation, check},
     features::count_pairs,
     history::History,
-    known::known_fault,
     link::Watched,
     report::{chosen_seeds, describe},
     scenario::Scenario,
@@ -35,33 +34,23 @@ fn seeds() -> Range<u64> {
 
 #[test]
 fn fleets_keep_their_promises() {
-    let (mut known, mut unknown) = (BTreeMap::<_, Vec<u64>>::new(), BTreeMap::<_, Vec<u64>>::new());
-    let shows_known = env::var_os("QUEUEY_SHOW_KNOWN").is_some();
-    for (seed, is_ordered, rule, fault) in find_violations() {
-        match fault.filter(|_| !shows_known) {
-            Some(fault) => known.entry(fault).or_default().push(seed),
-            None => unknown.entry((rule, is_ordered)).or_default().push(seed),
-        }
+    let mut broken = BTreeMap::<_, Vec<u64>>::new();
+    for (seed, is_ordered, rule) in find_violations() {
+        broken.entry((rule, is_ordered)).or_default().push(seed);
     }
     let pairs = count_pairs(seeds().map(Scenario::generate));
     println!("{} pairs of features, the rarest first: {pairs:?}", pairs.len());
-    for (fault, seeds) in known {
-        println!("KNOWN in {} seeds, first in {}: {fault}", seeds.len(), seeds[0]);
-    }
-    let failures = unknown.iter().map(|(&(rule, _), seeds)| describe_failure(rule, seeds, shows_known));
-    assert!(unknown.is_empty(), "{}", failures.collect::<String>());
+    let failures = broken.iter().map(|(&(rule, _), seeds)| describe_failure(rule, seeds));
+    assert!(broken.is_empty(), "{}", failures.collect::<String>());
 }
 
-/// Runs all seeds, on all cores. Returns for each violation its seed, `true` if its queue is ordered, its rule
-/// and its known fault.
-fn find_violations() -> Vec<(u64, bool, Rule, Option<&'static str>)> {
+/// Runs all seeds, on all cores. Returns for each violation its seed, `true` if its queue is ordered, and its rule.
+fn find_violations() -> Vec<(u64, bool, Rule)> {
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let run = |seed| {
         let scenario = Scenario::generate(seed);
         let history = memory::run(&scenario);
-        let describe = |found: &Violation| {
-            (seed, scenario.is_ordered(), found.rule, known_fault(&scenario, &history, found))
-        };
+        let describe = |found: &Violation| (seed, scenario.is_ordered(), found.rule);
         Vec::from_iter(check(&scenario, &history).iter().map(describe))
     };
     let mut all = thread::scope(|scope| {
@@ -75,13 +64,10 @@ fn find_violations() -> Vec<(u64, bool, Rule, Option<&'static str>)> {
 }
 
 /// Shrinks the scenario of the first seed, and describes it with the events that lead to its violation.
-fn describe_failure(rule: Rule, seeds: &[u64], shows_known: bool) -> String {
+fn describe_failure(rule: Rule, seeds: &[u64]) -> String {
     let find = |scenario: &Scenario| -> Option<(History, Violation)> {
         let history = memory::run(scenario);
-        let is_wanted = |found: &Violation| {
-            found.rule == rule && (shows_known || known_fault(scenario, &history, found).is_none())
-        };
-        let violation = check(scenario, &history).into_iter().find(is_wanted)?;
+        let violation = check(scenario, &history).into_iter().find(|found| found.rule == rule)?;
         Some((history, violation))
     };
     let smallest = shrink(Scenario::generate(seeds[0]), |scenario| find(scenario).is_some());

@@ -11,10 +11,9 @@ mod world;
 mod driver;
 mod broker;
 mod checker;
-mod known;
 mod report;
 
-use std::{env, sync::Mutex, thread};
+use std::{sync::Mutex, thread};
 
 use queuey_broker_tests::{Cluster, Node, captured_at, is_long, shared_broker};
 use tokio::runtime::Runtime;
@@ -22,7 +21,6 @@ use tokio::runtime::Runtime;
 use crate::{
     broker::{Broker, shorten},
     checker::check,
-    known::known_fault,
     report::{chosen_seeds, describe},
     scenario::{Scenario, Step},
     watched::Watched,
@@ -45,7 +43,7 @@ fn fleets_keep_their_promises_on_one_node() {
 fn fleets_keep_their_promises_on_three_nodes() {
     let Some(cluster) = start_if_long(Cluster::start_with_defaults()) else { return };
     let urls = cluster.members().iter().map(|node| node.url().to_owned()).collect();
-    run_all(&Broker { urls, own_node: None }, chosen_seeds().unwrap_or(60..80), MAX_SCENARIOS / 2);
+    run_all(&Broker { urls, own_node: None }, chosen_seeds().unwrap_or(60..90), MAX_SCENARIOS / 2);
 }
 
 #[test]
@@ -63,7 +61,7 @@ fn start_if_long<T>(start: impl Future<Output = Option<T>>) -> Option<T> {
     is_long().then(|| Runtime::new().unwrap().block_on(start))?
 }
 
-/// Runs each seed on a thread of its own, and fails if a seed has a violation that is no known fault.
+/// Runs each seed on a thread of its own, and fails if a seed has a violation.
 fn run_all(broker: &Broker, seeds: impl Iterator<Item = u64> + Send, at_once: usize) {
     let (seeds, failed) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     let next_seed = || seeds.lock().unwrap().next();
@@ -83,7 +81,7 @@ fn run_all(broker: &Broker, seeds: impl Iterator<Item = u64> + Send, at_once: us
     assert_eq!(failed.into_inner().unwrap(), [0; 0], "these seeds fail");
 }
 
-/// Runs a seed, and prints its violations. Returns `true` if all of them are known faults.
+/// Runs a seed, and prints its violations. Returns `true` if it has none.
 fn passes(broker: &Broker, seed: u64) -> bool {
     let (scenario, (log, _guard)) = (shorten(Scenario::generate(seed)), captured_at("warn,lapin=off"));
     let history = broker.run(&scenario);
@@ -91,14 +89,9 @@ fn passes(broker: &Broker, seed: u64) -> bool {
     let mut text = format!("seed {seed}: {jobs} jobs in {ms} ms, {:?}\n", history.tolerance);
     let mut passes = true;
     for violation in check(&scenario, &history) {
-        let known = known_fault(&scenario, &history, &violation);
-        if let Some(fault) = known.filter(|_| env::var_os("QUEUEY_SHOW_KNOWN").is_none()) {
-            text += &format!("KNOWN in seed {seed}: {fault}\n");
-        } else {
-            passes = false;
-            text += &format!("\n{:?} is broken in seed {seed}: ", violation.rule);
-            text += &describe(&scenario, &history, &violation);
-        }
+        passes = false;
+        text += &format!("\n{:?} is broken in seed {seed}: ", violation.rule);
+        text += &describe(&scenario, &history, &violation);
     }
     if !passes {
         let log = log.text();

@@ -69,6 +69,7 @@ async fn a_suspect_that_waited_in_its_slot_obeys_a_new_pause() {
     worker.until_ended(100).await;
     sleep(SECOND).await;
     backend.set(SILENT);
+    sleep(SECOND).await;
     let mut suspect = queuey::Envelope::new(&Call::default()).unwrap();
     suspect.redeliveries = 3;
     backend.publish(&suspect, None).await.unwrap();
@@ -129,4 +130,12 @@ async fn a_permit_that_arrives_without_a_lease_expires() {
     backend.set(Link::default());
     worker.until_ended(20).await;
     assert_eq!(starts.peak(SECOND / 20), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_job_starts_while_an_unreadable_log_takes_cancellations() {
+    calls!(|queue| queue);
+    let (_, _worker, starts) = start::<Call>(Link { refused: Some(".cancel"), ..Link::default() }).await;
+    sleep(SECOND * 60).await;
+    assert_eq!(starts.count(), 0);
 }

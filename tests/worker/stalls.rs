@@ -271,3 +271,23 @@ async fn health_names_an_isolation_that_holds_other_jobs_back() {
     sleep(SECOND * 2).await;
     assert_eq!(detail(), "");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_leader_holds_back_only_the_limited_jobs() {
+    calls!(|queue| queue, rate = "1000/s");
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "free")]
+    struct Free;
+    let builder = |builder| succeeding::<Free>(succeeding::<Call>(builder));
+    let fixture = Fixture::start::<Call>([Link::default(), SILENT], builder).await;
+    let producer = Producer::<Set>::new(Arc::new(fixture.backend.clone())).await.unwrap();
+    for _ in 0..50 {
+        producer.enqueue(&Free).await.unwrap();
+    }
+    sleep(SECOND * 10).await;
+    assert_eq!(fixture.worker.ended(), 50);
+    assert!(fixture.queue_check().detail.contains("no leader"), "{:?}", fixture.queue_check());
+    restore_link(&fixture).await;
+    fixture.worker.until_ended(70).await;
+    assert_eq!(fixture.queue_check().detail, "");
+}

@@ -134,7 +134,7 @@ impl PermitTransport for Unreliable {
                     (!backend.link.borrow().is_silent).then_some(message)
                 }
             };
-            Ok((link, incoming.filter_map(pass).boxed()))
+            Ok((link, incoming.map(pass).buffered(64).filter_map(ready).boxed()))
         })
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::{HashMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -48,6 +49,11 @@ impl CancelStreams for MemoryStreams {
     fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
         self.streams.lock().entry(stream.to_owned()).or_default();
         Box::pin(async { Ok(()) })
+    }
+
+    /// The queue is an ordinary stream, and never expires.
+    fn announce<'a>(&'a self, queue: &'a str, _: Duration) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.declare(queue).await.map(|()| true) })
     }
 
     fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {

@@ -23,6 +23,8 @@ pub(crate) struct Lease {
     created_at: Instant,
     /// End of the lease, in milliseconds since `created_at`.
     end_ms: AtomicU64,
+    /// Time before the end from which the lease should be renewed, in milliseconds.
+    ahead_ms: AtomicU64,
     late_renewals: AtomicUsize,
     /// Wakes the task that renews the lease. Only starting jobs do that, so an idle worker is silent.
     renewal_wanted: Notify,
@@ -33,13 +35,14 @@ impl Lease {
     /// Creates a lease that has ended.
     pub(crate) fn new(duration: Duration, reason: StallReason) -> Self {
         let (end_ms, late_renewals, renewal_wanted, renewed) = Default::default();
-        Lease { reason, duration, created_at: Instant::now(), end_ms, late_renewals, renewal_wanted, renewed }
+        let (created_at, ahead_ms) = (Instant::now(), clock::millis(duration / 2).into());
+        Lease { reason, duration, created_at, end_ms, ahead_ms, late_renewals, renewal_wanted, renewed }
     }
 
     /// Returns `false` if the lease has ended. Requests a renewal at half of the lease.
     pub(crate) fn is_held(&self) -> bool {
         let left_ms = self.end_ms.load(SeqCst).saturating_sub(clock::millis(self.created_at.elapsed()));
-        if left_ms < clock::millis(self.duration / 2) {
+        if left_ms < self.ahead_ms.load(SeqCst) {
             self.renewal_wanted.notify_one();
         }
         left_ms > 0
@@ -63,7 +66,13 @@ impl Lease {
 
     /// Renews the lease after a round trip that began at `began`.
     pub(crate) fn renew(&self, began: Instant) {
-        let (mut end, now) = (began + self.duration, Instant::now());
+        self.renew_for(began, self.duration);
+    }
+
+    /// Renews the lease with another duration.
+    pub(crate) fn renew_for(&self, began: Instant, duration: Duration) {
+        self.ahead_ms.store(clock::millis(duration / 2), SeqCst);
+        let (mut end, now) = (began + duration, Instant::now());
         if end >= now + Duration::from_millis(1) {
             self.late_renewals.store(0, SeqCst);
         } else if self.late_renewals.fetch_add(1, SeqCst) + 1 >= MAX_LATE_RENEWALS {

@@ -29,8 +29,8 @@ pub(crate) struct QueueState {
     pub(crate) sharing_slots: AtomicU64,
     /// True while the consumers are cancelled for the isolation of a suspected poison job.
     pub(crate) is_suspended: AtomicBool,
-    /// Lasting waits of single shards. Health reports them even if other shards start jobs.
-    pub(crate) shard_waits: Arc<Waits>,
+    /// Lasting waits of single shards or job types. Health reports them even if other jobs start.
+    pub(crate) partial_waits: Arc<Waits>,
     /// True once the worker knows that the queue has no shards, and never had any.
     pub(crate) never_had_shards: AtomicBool,
     /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.

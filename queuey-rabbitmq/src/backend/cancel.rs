@@ -24,11 +24,11 @@ use super::RabbitMqBackend;
 use crate::{
     amqp::{
         channels::{Channel, STREAM_OFFSET},
-        connection::{LiveConnection, not_connected},
-        message::{Message, short_name},
+        connection::{LiveConnection, Side, not_connected},
+        message::Message,
     },
-    error::{Refusal, describe},
-    topology::cancel_stream_spec,
+    streams::{StreamConsumer, consume_stream, stream_error},
+    topology::{announcement_spec, cancel_stream_spec, declare_queue},
 };
 
 /// Maximum number of unacked messages per reader. A message has up to 100 kB.
@@ -36,6 +36,9 @@ const PREFETCH: u16 = 128;
 
 /// Time limit of one read, after which the subscription counts as lost.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Time limit of an announcement. No job starts meanwhile.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Access to the streams. Only appends use the publish connection, which an alarm blocks.
 pub(super) struct Streams(pub(super) RabbitMqBackend);
@@ -45,6 +48,7 @@ struct Reader {
     consumer: Peekable<Consumer>,
     channel: Channel,
     live: Arc<LiveConnection>,
+    _side: Option<Arc<Side>>,
 }
 
 impl CancelStreams for Streams {
@@ -74,14 +78,26 @@ impl CancelStreams for Streams {
     fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>> {
         Box::pin(self.0.with_timeout(async move {
             let live = self.0.0.consume_connection().await?.live().await?;
-            let failed = |error| stream_error(stream, &error);
-            let channel = live.channel().await.map_err(failed)?;
             let from = AMQPValue::LongLongInt(offset.try_into().unwrap_or(0));
-            let consuming = channel.consume_stream(&short_name(stream)?, PREFETCH, from).await;
-            let consumer = consuming.map_err(failed)?.peekable();
-            Ok(Box::new(Reader { stream: stream.to_owned(), consumer, channel, live })
-                as Box<dyn StreamReader>)
+            let StreamConsumer { consumer, channel, live, side } =
+                consume_stream((live, &self.0.0.other_node), stream, PREFETCH, from).await?;
+            let (stream, consumer) = (stream.to_owned(), consumer.peekable());
+            Ok(Box::new(Reader { stream, consumer, channel, live, _side: side }) as Box<dyn StreamReader>)
         }))
+    }
+
+    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let failed = |error| stream_error(queue, &error);
+            let declaring = async {
+                let channel =
+                    self.0.0.consume_connection().await?.live().await?.channel().await.map_err(failed)?;
+                declare_queue(&channel, &announcement_spec(queue, time)?)
+                    .await
+                    .map_err(|error| error.into_error(failed))
+            };
+            timeout(ANNOUNCE_TIMEOUT, declaring).await.map_err(|_| Error::NotConnected)?.map(|()| true)
+        })
     }
 }
 
@@ -128,11 +144,4 @@ impl Reader {
 
 fn offset_of(delivery: &Delivery) -> Option<u64> {
     delivery.properties.headers().as_ref()?.inner().get(STREAM_OFFSET)?.as_long_long_int()?.try_into().ok()
-}
-
-fn stream_error(stream: &str, error: &lapin::Error) -> Error {
-    match Refusal::of(error) {
-        Some(refusal) if refusal.is_forbidden() => refusal.access_refused(),
-        _ => Error::Unavailable { queue: stream.to_owned(), why: describe(error) },
-    }
 }

@@ -33,7 +33,9 @@ mod shards;
 
 use crate::{
     amqp::{
-        connection::{ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress},
+        connection::{
+            ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, SideConnection,
+        },
         message::{Message, short_name},
     },
     consumer::Consumers,
@@ -79,6 +81,10 @@ struct Shared {
     /// Failed attempts to open the consume connection. `None` before the first attempt and after a success.
     consume_connect_failure: Mutex<Option<Reconnecting>>,
     consumers: Consumers,
+    /// Connection for the permit queues.
+    rates: SideConnection,
+    /// Connection for streams that have no replica on the node of the consume connection.
+    other_node: SideConnection,
     shard_counts: shard_counts::ShardCounts,
     /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
@@ -131,6 +137,8 @@ impl RabbitMqBackend {
         let services = Arc::new(SettleServices::new(context.clone(), connection, &dialler));
         let (consuming, consumers) = (OnceCell::new(), Consumers::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
+            rates: SideConnection::new("rates", &dialler, &context.closed),
+            other_node: SideConnection::new("streams", &dialler, &context.closed),
             context,
             dialler,
             replies: Replies::new(services.connection.clone(), services.publisher.clone()),
@@ -334,7 +342,8 @@ impl Backend for RabbitMqBackend {
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         Box::pin(self.with_timeout(async move {
             let consuming = self.0.consume_connection().await?;
-            join_control(consuming, &self.0.services.connection, &self.0.context, log).await
+            join_control((consuming, &self.0.other_node), &self.0.services.connection, &self.0.context, log)
+                .await
         }))
     }
 

@@ -17,6 +17,6 @@ impl PermitTransport for RabbitMqBackend {
     }
 
     fn join_permits<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Subscription>> {
-        Box::pin(self.with_timeout(join_permits(&self.0.dialler, &self.0.context.closed, queue)))
+        Box::pin(self.with_timeout(join_permits(&self.0.rates, queue, &self.0.context.options)))
     }
 }

@@ -287,10 +287,42 @@ pub(crate) fn shard_counts_spec(queue: &str) -> Result<QueueSpec> {
 /// Time without consumers after which the broker deletes a permit queue: twice the longest period of a rate.
 const PERMIT_QUEUE_EXPIRY: Duration = Duration::from_secs(2 * 60 * 60);
 
-/// Returns the spec of a permit queue, which elects a leader and stores records as a schedule queue does.
-pub(crate) fn permit_queue_spec(config: &QueueConfig) -> Result<QueueSpec> {
-    let name = short_name(&format!("{}{PERMIT_QUEUE_SUFFIX}", config.name))?;
-    Ok(QueueSpec { name, ..schedule_queue_spec(config)? }.with(ARG_EXPIRES, millis(PERMIT_QUEUE_EXPIRY)))
+/// Warning for a classic permit queue although `replicated_permits` is set.
+const PERMITS_ON_ONE_NODE: &str =
+    "the permit queue is classic despite `replicated_permits`; delete it once all workers have the option";
+
+/// Returns the spec of a permit queue, which elects a leader and stores records as a schedule queue does. For a
+/// classic work queue, the other kind is the fallback, because workers may differ in `replicated_permits`.
+pub(crate) fn permit_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -> Result<QueueSpec> {
+    let of_kind = |kind| -> Result<QueueSpec> {
+        let name = short_name(&format!("{}{PERMIT_QUEUE_SUFFIX}", config.name))?;
+        let spec = QueueSpec { name, ..schedule_queue_spec(&config.clone().kind(kind))? };
+        Ok(spec.with(ARG_EXPIRES, millis(PERMIT_QUEUE_EXPIRY)))
+    };
+    let (quorum, classic) = (of_kind(QueueKind::Quorum)?, of_kind(QueueKind::Classic)?);
+    let (spec, other) = match config.kind {
+        QueueKind::Quorum => return Ok(quorum),
+        _ if options.replicated_permits => {
+            (quorum, QueueSpec { drawback: Some(PERMITS_ON_ONE_NODE), ..classic })
+        }
+        _ => (classic, quorum),
+    };
+    Ok(QueueSpec { fallback: Some(Box::new(other)), ..spec })
+}
+
+/// Returns the arguments of a consumer of a permit queue. A policy's shorter timeout would cancel the leader.
+pub(crate) fn permit_consumer_arguments(spec: &QueueSpec) -> FieldTable {
+    let mut arguments = FieldTable::default();
+    if spec.value_of(ARG_QUEUE_TYPE) == "quorum" {
+        arguments.insert(ARG_CONSUMER_TIMEOUT.into(), millis(DEFAULT_ACK_TIMEOUT));
+    }
+    arguments
+}
+
+/// Returns the spec of a queue that matters only by its existence, and expires `time` after its last declare.
+pub(crate) fn announcement_spec(queue: &str, time: Duration) -> Result<QueueSpec> {
+    let spec = QueueSpec::new(queue, true, QueueKind::Classic)?.with(ARG_EXPIRES, millis(time));
+    Ok(spec.with("x-max-length", AMQPValue::LongLongInt(0)))
 }
 
 /// Approximate size limit of a control log: a few thousand messages, each with the full control state.

@@ -8,7 +8,9 @@ use super::{
     arguments::{QueueSpec, dead_queue_spec, schedule_queue_spec, shard_specs, work_queue_spec},
     levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
     names::dead_queue_name,
-    queue_declare::{DeclareError, declare_passive, declare_queue, ensure_channel, local_refusal},
+    queue_declare::{
+        DeclareError, declare_either, declare_passive, declare_queue, ensure_channel, local_refusal,
+    },
     registry::Topology,
 };
 use crate::{
@@ -125,30 +127,17 @@ impl Topology {
         channels: &Channels,
         spec: &QueueSpec,
     ) -> Result<(), DeclareError> {
-        let opened = ensure_channel(channel, channels).await?;
         if self.options.topology == TopologyMode::Verify {
-            return verify(opened, spec).await;
+            return verify(ensure_channel(channel, channels).await?, spec).await;
         }
-        let refused = match declare_queue(opened, spec).await {
-            Err(refused @ DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => refused,
-            made => return made,
-        };
-        let Some(other) = &spec.fallback else { return Err(refused) };
-        match declare_queue(ensure_channel(channel, channels).await?, other).await {
-            Err(DeclareError::Refused { .. }) => Err(refused),
-            Ok(()) => {
-                if let Some(dead) = &other.dead_queue {
-                    declare_or_accept(ensure_channel(channel, channels).await?, dead).await?;
-                }
-                if let Some(drawback) = other.drawback
-                    && self.mark_drawback_logged(&other.name)
-                {
-                    warn!(queue = other.name.as_str(), "{drawback}");
-                }
-                Ok(())
-            }
-            lost => lost,
+        let found = declare_either(channel, channels, spec).await?;
+        if let Some(dead) = &found.dead_queue {
+            declare_or_accept(ensure_channel(channel, channels).await?, dead).await?;
         }
+        if let Some(drawback) = found.drawback.filter(|_| self.mark_drawback_logged(&found.name)) {
+            warn!(queue = found.name.as_str(), "{drawback}");
+        }
+        Ok(())
     }
 
     /// Declares the dead-letter queue of `queue`. Does nothing if the options leave that to an operator.

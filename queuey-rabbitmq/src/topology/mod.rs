@@ -49,16 +49,16 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    DEFAULT_ACK_TIMEOUT, MAX_COUNT_MESSAGES, QueueSpec, cancel_stream_spec, consumer_timeout,
-    control_log_spec, hold_queue_spec, job_consumer_arguments, permit_queue_spec,
-    schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
+    DEFAULT_ACK_TIMEOUT, MAX_COUNT_MESSAGES, QueueSpec, announcement_spec, cancel_stream_spec,
+    consumer_timeout, control_log_spec, hold_queue_spec, job_consumer_arguments, permit_consumer_arguments,
+    permit_queue_spec, schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
 };
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
     warn_of_missing_levels,
 };
 pub(crate) use names::{KEYED_LEVEL_SUFFIX, is_delay_level, unbound_shards_exchange_name};
-pub(crate) use queue_declare::{DeclareError, declare_queue};
+pub(crate) use queue_declare::{DeclareError, declare_either, declare_queue};
 pub(crate) use registry::{Suspension, Topology};
 pub(crate) use shard_routes::{ShardRoute, switch_shard_routes};
 pub(crate) use startup::StartupDeclare;

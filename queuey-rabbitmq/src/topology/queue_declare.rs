@@ -95,6 +95,23 @@ pub(crate) async fn declare_queue(channel: &Channel, spec: &QueueSpec) -> Result
     declared.map(drop).map_err(|error| DeclareError::for_spec(error, spec))
 }
 
+/// Declares a queue, or accepts an existing queue that matches its fallback. Returns the spec that applies.
+pub(crate) async fn declare_either<'a>(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    spec: &'a QueueSpec,
+) -> Result<&'a QueueSpec, DeclareError> {
+    let refused = match declare_queue(ensure_channel(channel, channels).await?, spec).await {
+        Err(refused @ DeclareError::Refused { error: Error::QueueMismatch { .. }, .. }) => refused,
+        made => return made.map(|()| spec),
+    };
+    let Some(other) = &spec.fallback else { return Err(refused) };
+    match declare_queue(ensure_channel(channel, channels).await?, other).await {
+        Err(DeclareError::Refused { .. }) => Err(refused),
+        made => made.map(|()| &**other),
+    }
+}
+
 /// Checks that a queue exists, without creating it.
 pub(super) async fn declare_passive(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
     let passive = QueueDeclareOptions { passive: true, ..spec.options() };

@@ -11,7 +11,7 @@ use tracing::{error, warn};
 use super::{
     arguments::permit_queue_spec,
     declare::{MAX_CONCURRENT_DECLARES, ensure_none_missing, skip_unavailable},
-    queue_declare::{DeclareError, declare_queue, local_refusal},
+    queue_declare::{DeclareError, declare_either, ensure_channel, local_refusal},
     registry::Topology,
 };
 use crate::{
@@ -79,16 +79,25 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Declares the permit queue of each queue. It expires, so it is declared in every topology mode.
+    /// Declares the permit queue of each queue. It expires, so it is declared in every topology mode. Also
+    /// checks the permission to read it.
     ///
     /// # Errors
     ///
     /// The first refusal, a lost connection or a timeout.
     pub(crate) async fn declare_permits(&self) -> Result<()> {
-        self.declare_when_ready(|_, live, config| async move {
-            let spec = permit_queue_spec(&config).map_err(local_refusal)?;
-            let channel = live.channel().await.map_err(DeclareError::Lost)?;
-            declare_queue(&channel, &spec).await
+        self.declare_when_ready(|topology, live, config| async move {
+            let (spec, mut kept) =
+                (permit_queue_spec(&config, &topology.options).map_err(local_refusal)?, None);
+            if let Some(drawback) = declare_either(&mut kept, &live.channels, &spec).await?.drawback {
+                warn!(queue = config.name, "{drawback}");
+            }
+            let channel = ensure_channel(&mut kept, &live.channels).await?;
+            let consuming = channel.consume(spec.name.as_str(), "", 1, Default::default()).await;
+            // The consumer must outlast its channel. After a cancel, the next leader would miss its message.
+            let _consumer = consuming.map_err(|error| DeclareError::of(error, spec.name.as_str()))?;
+            channel.close().await;
+            Ok(())
         })
         .await
     }

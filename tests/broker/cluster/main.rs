@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
+mod fleet;
 mod load;
 #[path = "../rabbitmq/ordered_fleet.rs"]
 mod ordered_fleet;

@@ -210,3 +210,45 @@ async fn the_command_cancels_ids_and_tags_and_reports_a_dead_letter() {
     second.stop().await;
     Place::broker(&url).clear::<Set>().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_writes_its_cancellations_back_to_a_deleted_log() {
+    tasks!();
+    let Some(url) = shared_broker() else { return };
+    let (starts, producer) = (Starts::default(), producer::<Set>(&url).await);
+    let ([log, _], first) = (cancel_stream_names(&log_of::<Set>()), worker::<Task>(&url, &starts).await);
+    let job = Envelope::new(&Task).unwrap();
+    producer.cancel(job.job_id).await.unwrap();
+    producer.backend().publish(&job, None).await.unwrap();
+    first.until_ended(1).await;
+    Admin::new(&url).delete(&log).await;
+    eventually("the log has the cancellation again", async || {
+        let mut messages = Vec::new();
+        let Ok(mut reader) = producer.backend().cancel_streams().unwrap().subscribe(&log, 0).await else {
+            return false;
+        };
+        sleep(SECOND / 5).await;
+        let _ = reader.read(&mut messages).await;
+        messages.iter().any(|(_, body)| body.windows(16).any(|bytes| bytes == job.job_id.as_bytes()))
+    })
+    .await;
+    first.stop().await;
+    Place::broker(&url).clear::<Set>().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancellation_waits_for_the_longer_lease_of_a_slow_link() {
+    tasks!();
+    let Some(url) = shared_broker() else { return };
+    let (admin, proxy, producer) = (Admin::new(&url), Proxy::start(&url).await, producer::<Set>(&url).await);
+    let (worker, slow) =
+        (worker::<Task>(proxy.url(), &Starts::default()).await, format!("{}.slow", log_of::<Set>()));
+    proxy.set_latency(queuey_broker_tests::Direction::ToClient, SECOND * 3 / 10);
+    eventually("the slow link is announced", || admin.exists(&slow)).await;
+    let began = Instant::now();
+    producer.cancel(Uuid::now_v7()).await.unwrap();
+    assert!(began.elapsed() > SECOND);
+    worker.stop().await;
+    admin.delete(&slow).await;
+    Place::broker(&url).clear::<Set>().await;
+}

@@ -6,7 +6,9 @@ use std::{
 };
 
 use queuey::{Backend, Envelope, prelude::*};
-use queuey_broker_tests::{Admin, Proxy, Running, clean_up, queue_set, rabbit_world, shared_broker, until};
+use queuey_broker_tests::{
+    Admin, Direction, Proxy, Running, clean_up, queue_set, rabbit_world, shared_broker, until,
+};
 use queuey_tests::{Starts, World, is_long, shared_rate};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -120,4 +122,60 @@ async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     assert!(starts.peak(SECOND) <= 22);
     tokio::join!(leader.stop(), other.stop());
     clean_up(&world, &url).await;
+}
+
+/// Prints the share of the limit in use, for each round trip, without and with the cancel log.
+async fn check_slow_links<J: Job + Default>(limit: usize) {
+    let Some(url) = shared_broker().filter(|_| is_long()) else { return };
+    for (round_trip_ms, has_control) in [0, 100, 300].into_iter().flat_map(|ms| [(ms, false), (ms, true)]) {
+        let (world, starts, proxy) =
+            (fill::<J>(&url, limit * 20).await, Starts::default(), Proxy::start(&url).await);
+        let builder = Worker::<J::Queue>::builder(queuey::connect(proxy.url()).await.unwrap());
+        let worker = Running::start(builder.control(has_control).handler(starts.handler::<J>())).await;
+        worker.until_ended(1).await;
+        for direction in [Direction::ToBroker, Direction::ToClient] {
+            proxy.set_latency(direction, Duration::from_millis(round_trip_ms / 2));
+        }
+        tokio::time::sleep(SECOND * 5).await;
+        let (before, began) = (starts.count(), Instant::now());
+        tokio::time::sleep(SECOND * 8).await;
+        let share = 100.0 * (starts.count() - before) as f64 / limit as f64 / began.elapsed().as_secs_f64();
+        worker.stop().await;
+        clean_up(&world, &url).await;
+        let peak = starts.peak(SECOND);
+        println!("{limit}/s, {round_trip_ms} ms, control {has_control}: {share:.1} % used, peak {peak}");
+        assert!(share > 0.0 && peak <= limit + limit / 10, "{peak}");
+    }
+    crate::Place::broker(&url).clear::<J::Queue>().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_link_keeps_to_10_per_second() {
+    limited!("10/s", 100);
+    check_slow_links::<Call>(10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_link_keeps_to_100_per_second() {
+    limited!("100/s", 100);
+    check_slow_links::<Call>(100).await;
+}
+
+#[tokio::test]
+async fn limited_queues_share_one_connection_whatever_the_kind_of_their_permit_queues() {
+    let Some(url) = shared_broker() else { return };
+    let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
+    let name = |number| queuey_broker_tests::unique("rates", &format!("queue-{number}"));
+    let queues = Vec::from_iter((0..20).map(|number| shared_rate(QueueConfig::new(name(number)), "1/s")));
+    let replicated = RabbitMqBackend::with_options(&url, RabbitMqOptions::default().replicated_permits(true));
+    replicated.await.unwrap().permit_transport().unwrap().prepare_permits(&queues[..1]).await.unwrap();
+    let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();
+    let joins = queues.iter().map(|queue| backend.permit_transport().unwrap().join_permits(queue));
+    let subscriptions = futures_util::future::try_join_all(joins).await.unwrap();
+    assert_eq!(proxy.open(), 2);
+    drop(subscriptions);
+    until("the connection is closed", || proxy.open() == 1).await;
+    for queue in &queues {
+        admin.delete(&format!("{}.rate-permits", queue.name)).await;
+    }
 }

@@ -261,8 +261,15 @@ async fn health_and_a_metric_name_a_permit_queue_that_the_worker_may_not_read() 
     queuey_tests::Scraped::begin();
     let url = user(&node, "unpermitted", [".*", ".*", r"^(?!.*rate-permits)"]).await;
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let builder = Worker::<Limited>::builder(backend.clone()).observer(queuey::metrics::Metrics::new());
-    let worker = Running::start(builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(())))).await;
+    let build = || {
+        let builder = Worker::<Limited>::builder(backend.clone()).observer(queuey::metrics::Metrics::new());
+        builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(()))).build()
+    };
+    assert!(matches!(build().await, Err(Error::AccessRefused { .. })));
+    node.ctl(&["set_permissions", "unpermitted", ".*", ".*", ".*"]).await;
+    let built = build().await.unwrap();
+    node.ctl(&["set_permissions", "unpermitted", ".*", ".*", r"^(?!.*rate-permits)"]).await;
+    let worker = Running::start_built(built);
     Producer::<Limited>::new(backend).await.unwrap().enqueue(&Call).await.unwrap();
     let detail = || worker.handle.health().checks.pop().unwrap().detail;
     let stalled = || {
@@ -276,4 +283,23 @@ async fn health_and_a_metric_name_a_permit_queue_that_the_worker_may_not_read() 
     worker.until_ended(1).await;
     eventually("the stall has ended", async || stalled() == 0.0 && detail().is_empty()).await;
     worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_may_not_read_the_cancel_log_lets_no_cancellation_succeed() {
+    queue_set!(Shop { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Shop::Work, name = "call")]
+    struct Call;
+    let Some(node) = Node::start().await else { return };
+    let narrow = user(&node, "narrow", [".*", ".*", r"^(?!.*\.(cancel|packs)$)"]).await;
+    let build = async |url: &str| {
+        let builder = Worker::<Shop>::builder(queuey::connect(url).await.unwrap()).control(true);
+        builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(()))).build().await
+    };
+    let producer = Producer::<Shop>::new(queuey::connect(node.url()).await.unwrap()).await.unwrap();
+    drop(build(&narrow).await.unwrap());
+    assert!(matches!(producer.cancel_tag("tag").await, Err(Error::CannotCancel(_))));
+    drop(build(node.url()).await.unwrap());
+    assert!(matches!(build(&narrow).await, Err(Error::AccessRefused { .. })));
 }

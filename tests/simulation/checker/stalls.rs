@@ -60,7 +60,10 @@ fn check_recovery(timeline: &Timeline<'_>, report: Report<'_>) {
                     .iter()
                     .filter(|job| job.due.is_some() && !job.is_question() && job.finished().ms > *at);
                 let jobs = Vec::from_iter(unfinished.take(3).map(|job| job.id));
-                report(Rule::Recovery, *at, &jobs, format!("{left} jobs are left"));
+                // On a slow link, the latest run of a schedule may be unsettled at every look.
+                if *left > 1 || !jobs.is_empty() || timeline.scenario.queue.schedule_ms.is_none() {
+                    report(Rule::Recovery, *at, &jobs, format!("{left} jobs are left"));
+                }
             }
             Event::Failed { worker, error } => {
                 report(Rule::Recovery, *at, &[], format!("worker {worker} fails: {error}"));

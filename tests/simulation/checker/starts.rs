@@ -6,9 +6,6 @@ use super::{
 };
 use crate::scenario::Shape;
 
-/// Round trip from which a job may start shortly after its cancellation.
-const SLOW_LINK_MS: u64 = 250;
-
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     for (job, run) in timeline.runs() {
         let (at, id) = (run.start.ms, job.id);
@@ -17,10 +14,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
         {
             report(Rule::Early, at, &[id], format!("job {id} starts early: {:?}", run.turn));
         }
-        if run.start > job.cancelled
-            && run.turn.replays == 0
-            && timeline.workers[run.worker].round_trip < SLOW_LINK_MS
-        {
+        if run.start > job.cancelled && run.turn.replays == 0 {
             report(Rule::Cancelled, at, &[id], format!("job {id} starts after its cancellation"));
         }
     }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use tokio::time::{Instant, sleep_until, timeout};
 use uuid::Uuid;
 
 pub use crate::fleet::cancel::log::transport::{
@@ -13,7 +14,7 @@ use crate::{
     Backend, BoxFuture, Error, Result, clock,
     fleet::cancel::log::{
         record::{CancelMessage, MAX_RECORDS, Record, TAG_PREFIX, is_due_too_late, tag_key},
-        transport::LEASE,
+        transport::{LEASE, SLOW_LEASE, slow_link_name},
     },
 };
 
@@ -35,14 +36,18 @@ pub fn cancel_jobs(
     tags: &[&str],
 ) -> BoxFuture<'static, Result<()>> {
     let ([log, _], streams) = (cancel_stream_names(control_log), backend.cancel_streams());
-    let records = records(ids, tags, clock::now_ms());
+    let (records, slow_link) = (records(ids, tags, clock::now_ms()), slow_link_name(control_log));
     Box::pin(async move {
         let streams =
             streams.ok_or_else(|| Error::CannotCancel("this backend has no cancel log".to_owned()))?;
         for records in records?.chunks(MAX_RECORDS) {
             streams.append(&log, CancelMessage::new(records.to_vec()).to_bytes()).await.map_err(explain)?;
         }
-        tokio::time::sleep(LEASE + LEASE_MARGIN).await;
+        // A worker that announces its slow link after this probe has yet to read the log.
+        let (stored_at, probe) =
+            (Instant::now(), timeout(SLOW_LEASE, streams.append(&slow_link, Vec::new())).await);
+        let lease = if matches!(probe, Ok(Err(Error::NoQueue(_)))) { LEASE } else { SLOW_LEASE };
+        sleep_until(stored_at + lease + LEASE_MARGIN).await;
         Ok(())
     })
 }
@@ -60,6 +65,6 @@ fn records(ids: &[Uuid], tags: &[&str], at_ms: u64) -> Result<Vec<Record>> {
 fn explain(error: Error) -> Error {
     let Error::NoQueue(log) = error else { return error };
     Error::CannotCancel(format!(
-        "the cancel log `{log}` does not exist; build the workers with `WorkerBuilder::control(true)`, which declares it"
+        "the cancel log `{log}` does not exist; build the workers with `WorkerBuilder::control(true)`, and let their user configure and read it"
     ))
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::{ledger::Now, message::Grant};
 
@@ -21,13 +22,20 @@ pub(super) struct Journal(Vec<Record>);
 
 struct Record {
     tag: u64,
+    request: Option<Uuid>,
     received_at: Instant,
     grants: Vec<Grant>,
 }
 
 impl Journal {
-    pub(super) fn push(&mut self, tag: u64, grants: Vec<Grant>, now: Instant) {
-        self.0.push(Record { tag, received_at: now, grants });
+    pub(super) fn push(&mut self, tag: u64, request: Option<Uuid>, grants: Vec<Grant>, now: Instant) {
+        self.0.push(Record { tag, request, received_at: now, grants });
+    }
+
+    /// Removes the record of a request, and returns its tag and grants. `None` if it has no record of its own.
+    pub(super) fn remove(&mut self, request: Uuid) -> Option<(u64, Vec<Grant>)> {
+        let record = self.0.remove(self.0.iter().rposition(|record| record.request == Some(request))?);
+        Some((record.tag, record.grants))
     }
 
     /// Removes expired, old and surplus small records. Returns the grants to republish, and the tags to
@@ -58,7 +66,7 @@ mod tests {
         {
             let mut journal = Journal::default();
             for tag in 0..records {
-                journal.push(tag, vec![Grant { key: tag, count: 1, until_ms: 900_000 }], began);
+                journal.push(tag, None, vec![Grant { key: tag, count: 1, until_ms: 900_000 }], began);
             }
             let (grants, tags) = journal.compact(Now { at: began + Duration::from_millis(ms), ms });
             assert_eq!((grants.len(), tags.len()), (republished, acked));

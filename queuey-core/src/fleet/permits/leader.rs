@@ -1,6 +1,9 @@
 //! Turns the messages of a permit queue into the leader's operations. Pure: time and randomness are arguments.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::{HashMap, VecDeque},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -24,6 +27,12 @@ const JITTER_PER_WORKER: Duration = Duration::from_millis(10);
 /// Maximum wait between a worker's requests, because permits may be returned unused.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
+/// Delay from which a leader lets the requests of other workers time out.
+const MAX_DELAY: Duration = Duration::from_millis(500);
+
+/// Number of such delays, and the time for them, after which a leader resigns.
+const MAX_DELAYS: (usize, Duration) = (3, Duration::from_secs(10));
+
 /// State of one subscription. It stays empty until the broker makes the subscription the active consumer.
 pub(crate) struct Leader {
     term: Uuid,
@@ -35,12 +44,20 @@ pub(crate) struct Leader {
     /// Time by which each waiting worker's next request is expected, by reply address.
     waiting: HashMap<String, Instant>,
     random: fastrand::Rng,
+    /// Own records that have yet to arrive, each with its request and the time of its publish. The flag is true
+    /// if the permits were returned meanwhile.
+    published: VecDeque<(Option<Uuid>, Instant, bool)>,
+    /// Ends of the recent delays above [`MAX_DELAY`].
+    delays: Vec<Instant>,
+    /// Reply address of the first request, and `true` once another worker has made a request.
+    first_worker: Option<(String, bool)>,
 }
 
 impl Leader {
     pub(crate) fn new(term: Uuid, random: fastrand::Rng, now: Instant) -> Self {
         let (ledger, journal) = (Ledger::new(now), Journal::default());
-        Leader { term, ready_at: None, ledger, journal, waiting: HashMap::new(), random }
+        let (waiting, published, delays, first_worker) = Default::default();
+        Leader { term, ready_at: None, ledger, journal, waiting, random, published, delays, first_worker }
     }
 
     /// Handles a message of the permit queue. An unknown message is only acknowledged.
@@ -48,14 +65,15 @@ impl Leader {
         let mut operations = Vec::new();
         match serde_json::from_slice(body) {
             Ok(Message::Request(request)) => operations = self.on_request(&request, reply_to, now),
-            Ok(Message::Report { id, used }) => self.ledger.end_lease(id, used, now.at),
-            Ok(Message::Record { term, grants }) => {
-                if term == self.term {
-                    self.ready_at.get_or_insert(now.at + TAKEOVER_DELAY);
-                } else {
+            Ok(Message::Report { id, used: true }) => _ = self.ledger.end_lease(id, true, now.at),
+            Ok(Message::Report { id, used: false }) => operations.extend(self.on_unused(id, now)),
+            Ok(Message::Record { term, grants, request }) => {
+                if term != self.term {
                     self.ledger.load(&grants, now);
+                } else if self.on_own_record(request, now.at) {
+                    return vec![Outgoing::Ack(tag)];
                 }
-                self.journal.push(tag, grants, now.at);
+                self.journal.push(tag, request, grants, now.at);
                 return operations;
             }
             Err(_) => {}
@@ -69,23 +87,74 @@ impl Leader {
         self.ledger.sweep(now.at);
         self.waiting.retain(|_, until| *until > now.at);
         let (grants, tags) = self.journal.compact(now);
-        let records = grants.chunks(MAX_RECORD_GRANTS).map(|grants| self.record(grants.to_vec()));
+        let records =
+            grants.chunks(MAX_RECORD_GRANTS).map(|grants| self.record(grants.to_vec(), None, now.at));
         records.chain(tags.into_iter().map(Outgoing::Ack)).collect()
     }
 
+    /// Notes a delay of this worker, from its link or from a handler that blocks its runtime.
+    pub(crate) fn on_delay(&mut self, delay: Duration, now: Instant) {
+        self.delays.retain(|at| now - *at < MAX_DELAYS.1);
+        if delay > MAX_DELAY && self.delays.last().is_none_or(|at| now - *at >= MAX_DELAY) {
+            self.delays.push(now);
+        }
+    }
+
+    /// Returns `true` if this worker is too slow to lead, and another worker could take over.
+    pub(crate) fn should_resign(&self) -> bool {
+        self.delays.len() >= MAX_DELAYS.0 && matches!(self.first_worker, Some((_, true)))
+    }
+
     fn on_request(&mut self, request: &Request, reply_to: String, now: Now) -> Vec<Outgoing> {
-        let (decisions, record, wait) = if self.ready_at.is_some_and(|at| at <= now.at) {
-            let (decisions, grants) = self.ledger.decide(request, now);
-            let record = (!grants.is_empty()).then(|| self.record(grants));
-            (decisions, record, self.ledger.queue_wait(request.rate, now.at))
-        } else {
-            (vec![Decision::Wait; request.jobs.len()], Some(self.record(Vec::new())), TAKEOVER_DELAY)
+        let (first, has_rivals) = self.first_worker.get_or_insert_with(|| (reply_to.clone(), false));
+        *has_rivals |= *first != reply_to;
+        let mut reply = Reply { id: request.id, decisions: Vec::new(), wait_ms: 0, share: Some(0) };
+        let is_ready = self.ready_at.is_some_and(|at| at <= now.at);
+        let (grants, wait) = match request.share.zip(request.rate) {
+            _ if !is_ready => {
+                reply.decisions = vec![Decision::Wait; request.jobs.len()];
+                (Vec::new(), TAKEOVER_DELAY)
+            }
+            Some((share, rate)) => {
+                let (size, grants) = self.ledger.share(&reply_to, share, rate, now);
+                reply.share = Some(size);
+                (grants, Duration::ZERO)
+            }
+            None => {
+                let grants;
+                (reply.decisions, grants) = self.ledger.decide(request, now);
+                (grants, self.ledger.queue_wait(request.rate, now.at))
+            }
         };
-        let wait_ms =
-            if wait.is_zero() { 0 } else { self.jittered_ms(wait.min(MAX_WAIT), &reply_to, now.at) };
-        let reply = Outgoing::Reply(reply_to, encode(&Reply { id: request.id, decisions, wait_ms }));
+        if !wait.is_zero() {
+            reply.wait_ms = self.jittered_ms(wait.min(MAX_WAIT), &reply_to, now.at);
+        }
+        let record = (!is_ready || !grants.is_empty()).then(|| self.record(grants, Some(request.id), now.at));
         // The record goes first, so that the next leader knows every permit that a worker has received.
-        record.into_iter().chain([reply]).collect()
+        record.into_iter().chain([Outgoing::Reply(reply_to, encode(&reply))]).collect()
+    }
+
+    /// Frees the permits of a request, however late its report is. Returns the ack of their record, if any.
+    fn on_unused(&mut self, request: Uuid, now: Now) -> Option<Outgoing> {
+        let was_leased = self.ledger.end_lease(request, false, now.at);
+        for (id, _, is_returned) in &mut self.published {
+            *is_returned |= was_leased && *id == Some(request);
+        }
+        let (tag, grants) = self.journal.remove(request)?;
+        if !was_leased {
+            self.ledger.give_back(&grants, now);
+        }
+        Some(Outgoing::Ack(tag))
+    }
+
+    /// Notes the arrival of an own record. Returns `true` if its permits were returned.
+    fn on_own_record(&mut self, request: Option<Uuid>, now: Instant) -> bool {
+        self.ready_at.get_or_insert(now + TAKEOVER_DELAY);
+        let Some(position) = self.published.iter().position(|(id, ..)| *id == request) else { return false };
+        // The broker has dropped the records before this one.
+        let Some((_, at, is_returned)) = self.published.drain(..=position).next_back() else { return false };
+        self.on_delay(now - at, now);
+        is_returned
     }
 
     /// Registers a waiting worker, and returns its wait with a random addition.
@@ -95,7 +164,89 @@ impl Leader {
         clock::millis(wait + range.mul_f64(self.random.f64())) + 1
     }
 
-    fn record(&self, grants: Vec<Grant>) -> Outgoing {
-        Outgoing::Record(encode(&Message::Record { term: self.term, grants }))
+    fn record(&mut self, grants: Vec<Grant>, request: Option<Uuid>, now: Instant) -> Outgoing {
+        self.published.drain(..self.published.len().saturating_sub(MAX_RECORD_GRANTS));
+        self.published.push_back((request, now, false));
+        Outgoing::Record(encode(&Message::Record { term: self.term, grants, request }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::message::KeyLimit, *};
+
+    /// A leader whose records arrive at once.
+    struct Fixture {
+        leader: Leader,
+        began: Instant,
+        /// Unacknowledged records by tag.
+        records: HashMap<u64, Vec<u8>>,
+        tag: u64,
+    }
+
+    impl Fixture {
+        fn new() -> Self {
+            let began = Instant::now();
+            let leader = Leader::new(Uuid::now_v7(), fastrand::Rng::with_seed(0), began);
+            let mut fixture = Fixture { leader, began, records: HashMap::new(), tag: 0 };
+            fixture.ask(Uuid::nil(), "1/s", 0, 0);
+            fixture
+        }
+
+        fn now(&self, ms: u64) -> Now {
+            Now { at: self.began + Duration::from_millis(ms), ms }
+        }
+
+        fn deliver(&mut self, body: &[u8], ms: u64) -> Option<Reply> {
+            self.tag += 1;
+            let (now, mut reply) = (self.now(ms), None);
+            for operation in self.leader.on_delivery(self.tag, String::new(), body, now) {
+                match operation {
+                    Outgoing::Record(record) => {
+                        self.records.insert(self.tag + 1, record.clone());
+                        self.deliver(&record, ms);
+                    }
+                    Outgoing::Ack(tag) => _ = self.records.remove(&tag),
+                    Outgoing::Reply(_, body) => reply = serde_json::from_slice(&body).ok(),
+                    Outgoing::Request(_) => {}
+                }
+            }
+            reply
+        }
+
+        fn ask(&mut self, id: Uuid, rate: &str, priority: u8, ms: u64) -> Decision {
+            let limit = KeyLimit { priority, ..KeyLimit::new("job", "key", rate.parse().unwrap()) };
+            let request = Request { id, rate: None, jobs: vec![Some(limit)], share: None };
+            self.deliver(&encode(&Message::Request(request)), ms).unwrap().decisions[0]
+        }
+
+        /// Asks for one job at 2/s, and reports its start.
+        fn run(&mut self, priority: u8, ms: u64) -> Decision {
+            let id = Uuid::now_v7();
+            let decision = self.ask(id, "2/s", priority, ms);
+            self.deliver(&encode(&Message::Report { id, used: true }), ms);
+            decision
+        }
+    }
+
+    #[test]
+    fn a_late_report_returns_a_permit_also_for_the_next_leader() {
+        let (mut fixture, id) = (Fixture::new(), Uuid::now_v7());
+        let records = fixture.records.len();
+        assert_eq!(fixture.ask(id, "1/h", 0, 100), Decision::Start);
+        assert_ne!(fixture.ask(Uuid::now_v7(), "1/h", 0, 3_000), Decision::Start);
+        fixture.deliver(&encode(&Message::Report { id, used: false }), 4_000);
+        assert_eq!(fixture.records.len(), records);
+        assert_eq!(fixture.ask(Uuid::now_v7(), "1/h", 0, 4_000), Decision::Start);
+    }
+
+    #[test]
+    fn a_backlog_delays_neither_an_urgent_job_nor_the_jobs_after_its_purge() {
+        let mut fixture = Fixture::new();
+        let last = (0..1_000).map(|_| fixture.run(0, 100)).last();
+        assert!(matches!(last, Some(Decision::Defer(256..))), "{last:?}");
+        assert_eq!(fixture.run(9, 100), Decision::Defer(1));
+        let after_purge = [(); 3].map(|()| fixture.run(0, 10_000));
+        assert_eq!(after_purge, [Decision::Start, Decision::Start, Decision::Defer(1)]);
     }
 }

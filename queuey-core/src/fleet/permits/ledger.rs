@@ -9,16 +9,20 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{
-    message::{Decision, Grant, KeyLimit, LEASE, Request},
-    window::{Quota, Window},
+    message::{Decision, Grant, KeyLimit, LEASE, Request, ShareRequest},
+    shares::Shares,
+    window::{MAX_CATCH_UP, Quota, Window},
 };
 use crate::{Rate, clock};
 
 /// Key of the queue's own limit.
 const QUEUE_KEY: u64 = 0;
 
-/// Maximum time for which a queue's unused rate accumulates. It makes up for late requests.
-const MAX_CATCH_UP: Duration = Duration::from_millis(100);
+/// Time after a refused single request for which the shares leave room for more.
+const HUNGER_TIME: Duration = Duration::from_secs(3);
+
+/// Error of a time that has passed through a record, which has whole milliseconds.
+const RECORD_PRECISION: Duration = Duration::from_millis(2);
 
 /// Maximum number of entries in all windows. Beyond it, jobs wait until entries expire.
 const MAX_ENTRIES: usize = 1_000_000;
@@ -40,6 +44,9 @@ pub(super) struct Ledger {
     leases: VecDeque<Lease>,
     /// Time of the queue's next evenly spaced start.
     next_start: Instant,
+    shares: Shares,
+    /// Time at which a single request last found all permits of the queue in use.
+    refused_at: Option<Instant>,
 }
 
 /// The permits of one request.
@@ -58,12 +65,14 @@ impl Ledger {
             entries: 0,
             leases: VecDeque::new(),
             next_start: now,
+            shares: Shares::default(),
+            refused_at: None,
         }
     }
 
     /// Decides on each job of a request. Also returns the grants that the next leader must count.
     pub(super) fn decide(&mut self, request: &Request, now: Now) -> (Vec<Decision>, Vec<Grant>) {
-        self.expire_leases(now.at);
+        self.expire(now.at);
         let mut lease = Lease { id: request.id, ends_at: now.at + LEASE, permits: BTreeMap::new() };
         let decisions =
             request.jobs.iter().map(|job| self.decide_job(request.rate, *job, &mut lease, now.at));
@@ -76,6 +85,34 @@ impl Ledger {
         let grants: Vec<_> = grants.collect();
         self.leases.extend((!grants.is_empty()).then_some(lease));
         (decisions, grants)
+    }
+
+    /// Renews or ends the share of `worker`. Returns its size, and the grants that the next leader must count.
+    pub(super) fn share(
+        &mut self,
+        worker: &str,
+        request: ShareRequest,
+        rate: Rate,
+        now: Now,
+    ) -> (usize, Vec<Grant>) {
+        self.expire(now.at);
+        let quota = Quota::smallest(rate);
+        let wish = match request {
+            ShareRequest::Renew(wish) => wish,
+            ShareRequest::End(starts) => {
+                self.shares.end(worker, starts, quota, now.at);
+                return (0, Vec::new());
+            }
+        };
+        let window = self.window(QUEUE_KEY);
+        let is_full = window.full_until(quota, now.at).is_some();
+        let (single, shared) = (window.single(), window.shared);
+        let free = if is_full { 0 } else { quota.count - single - shared };
+        let is_hungry = self.refused_at.is_some_and(|at| now.at - at < HUNGER_TIME);
+        let others_wish = if is_hungry { single + single / 2 + 1 } else { single };
+        let count = self.shares.renew((worker, wish), quota, (free, others_wish), now.at);
+        let grant = Grant { key: QUEUE_KEY, count, until_ms: now.ms + clock::millis(LEASE + quota.period) };
+        (count, Vec::from_iter((count > 0).then_some(grant)))
     }
 
     /// Returns the time until the queue may start its next job. `rate` is `None` if only jobs have limits.
@@ -91,9 +128,10 @@ impl Ledger {
     }
 
     /// Ends a lease. Its permits count for a period from `now` if they were `used`, and are otherwise free.
-    pub(super) fn end_lease(&mut self, id: Uuid, used: bool, now: Instant) {
+    /// Returns `false` if the lease has expired, or is from another leader.
+    pub(super) fn end_lease(&mut self, id: Uuid, used: bool, now: Instant) -> bool {
         let at = self.leases.iter().position(|lease| lease.id == id);
-        let Some(lease) = at.and_then(|at| self.leases.remove(at)) else { return };
+        let Some(lease) = at.and_then(|at| self.leases.remove(at)) else { return false };
         for ((key, period), count) in lease.permits {
             let window = self.window(key);
             window.leased -= count;
@@ -103,19 +141,26 @@ impl Ledger {
                 self.next_start = self.next_start.min(now);
             }
         }
+        true
+    }
+
+    /// Frees the permits of a record that count as used, because their lease has ended without a report.
+    pub(super) fn give_back(&mut self, grants: &[Grant], now: Now) {
+        for (grant, free_at) in with_ends(grants, now) {
+            self.window(grant.key).give_back(grant.count, free_at + RECORD_PRECISION);
+        }
     }
 
     /// Counts the grants of another leader.
     pub(super) fn load(&mut self, grants: &[Grant], now: Now) {
-        for grant in grants.iter().filter(|grant| grant.until_ms > now.ms) {
-            let left = Duration::from_millis(grant.until_ms - now.ms).min(clock::FAR_FUTURE);
-            self.window(grant.key).add_used(grant.count.min(MAX_ENTRIES), now.at + left);
+        for (grant, free_at) in with_ends(grants, now) {
+            self.window(grant.key).add_used(grant.count.min(MAX_ENTRIES), free_at);
         }
     }
 
     /// Forgets the keys that are idle.
     pub(super) fn sweep(&mut self, now: Instant) {
-        self.expire_leases(now);
+        self.expire(now);
         let second = (now - self.created_at).as_secs();
         self.entries = 0;
         self.windows.retain(|_, window| {
@@ -138,9 +183,15 @@ impl Ledger {
             && let Some(window) = self.windows.get_mut(&key)
             && window.full_until(quota, now).is_some()
         {
-            return Decision::Defer(window.defer(quota, now, (now - self.created_at).as_secs()));
+            let priority = job.map_or(0, |job| job.priority);
+            return Decision::Defer(window.defer(quota, priority, now, (now - self.created_at).as_secs()));
         }
         if !self.queue_wait(rate, now).is_zero() {
+            if rate
+                .is_some_and(|rate| self.window(QUEUE_KEY).full_until(Quota::smallest(rate), now).is_some())
+            {
+                self.refused_at = Some(now);
+            }
             return Decision::Wait;
         }
         if let Some(rate) = rate {
@@ -148,14 +199,16 @@ impl Ledger {
             self.next_start = self.next_start.max(earliest) + rate.duration_of(1);
         }
         for (key, quota) in own.into_iter().chain(rate.map(|rate| (QUEUE_KEY, Quota::smallest(rate)))) {
-            self.window(key).leased += 1;
+            self.window(key).lease();
             *lease.permits.entry((key, quota.period)).or_default() += 1;
         }
         Decision::Start
     }
 
     /// Counts the permits of expired leases as used, because their workers may have crashed before the report.
-    fn expire_leases(&mut self, now: Instant) {
+    /// Also updates the number of permits in shares.
+    fn expire(&mut self, now: Instant) {
+        self.window(QUEUE_KEY).shared = self.shares.total(now);
         while let Some(lease) = self.leases.front().filter(|lease| lease.ends_at <= now) {
             self.end_lease(lease.id, true, now);
         }
@@ -164,6 +217,12 @@ impl Ledger {
     fn window(&mut self, key: u64) -> &mut Window {
         self.windows.entry(key).or_default()
     }
+}
+
+/// Returns the grants that still count, each with the time at which its permits are free.
+fn with_ends(grants: &[Grant], now: Now) -> impl Iterator<Item = (&Grant, Instant)> {
+    let left = move |grant: &Grant| Duration::from_millis(grant.until_ms - now.ms).min(clock::FAR_FUTURE);
+    grants.iter().filter(move |grant| grant.until_ms > now.ms).map(move |grant| (grant, now.at + left(grant)))
 }
 
 #[cfg(test)]
@@ -194,7 +253,7 @@ mod tests {
                 }
                 ledger.sweep(now.at);
                 let jobs = vec![is_keyed.then(|| KeyLimit::new("job", "key", rate)); jobs];
-                let request = Request { id: Uuid::now_v7(), rate: (!is_keyed).then_some(rate), jobs };
+                let request = Request { id: Uuid::now_v7(), rate: (!is_keyed).then_some(rate), jobs, share: None };
                 let (decisions, grants) = ledger.decide(&request, now);
                 records.extend(grants);
                 starts.extend(decisions.iter().filter(|one| **one == Decision::Start).map(|_| ms + latency));

@@ -24,6 +24,9 @@ pub(crate) enum Message {
     Record {
         term: Uuid,
         grants: Vec<Grant>,
+        /// The request whose report may return these permits. `None` if the record has several requests.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        request: Option<Uuid>,
     },
 }
 
@@ -35,6 +38,19 @@ pub(crate) struct Request {
     pub(crate) rate: Option<Rate>,
     /// Limit of each job. `None` for a job without a limit of its own.
     pub(crate) jobs: Vec<Option<KeyLimit>>,
+    /// `None` unless the request is about a share of `rate`. It then has no jobs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<ShareRequest>,
+}
+
+/// A request about a worker's share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ShareRequest {
+    /// The worker could use this number of permits in each period.
+    Renew(usize),
+    /// The worker has stopped using its share, after this number of starts in the last period.
+    End(usize),
 }
 
 /// The limit of a job type, or of one key of a job type.
@@ -42,6 +58,9 @@ pub(crate) struct Request {
 pub(crate) struct KeyLimit {
     pub(crate) key: u64,
     pub(crate) rate: Rate,
+    /// Priority of the job. Its delay ignores the deferred jobs of lower priorities.
+    #[serde(default)]
+    pub(crate) priority: u8,
 }
 
 /// Permits of one key that count until `until_ms`, in milliseconds since the Unix epoch.
@@ -60,6 +79,9 @@ pub(crate) struct Reply {
     pub(crate) decisions: Vec<Decision>,
     /// Pause before the worker's next request.
     pub(crate) wait_ms: u64,
+    /// Size of the requested share, and zero for other requests. `None` if the leader has no shares.
+    #[serde(default)]
+    pub(crate) share: Option<usize>,
 }
 
 /// The leader's decision on one job.
@@ -78,7 +100,7 @@ impl KeyLimit {
     pub(crate) fn new(job: &str, key: &str, rate: Rate) -> Self {
         let bytes = job.bytes().chain([0]).chain(key.bytes());
         let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-        KeyLimit { key: bytes.fold(0xcbf2_9ce4_8422_2325, step), rate }
+        KeyLimit { key: bytes.fold(0xcbf2_9ce4_8422_2325, step), rate, priority: 0 }
     }
 }
 

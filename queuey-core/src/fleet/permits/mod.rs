@@ -8,12 +8,17 @@
 //! 3. The worker reports the starts. A permit is free again one period after this report, so the limit holds
 //!    with any latency. A worker may use a permit for only a second, which covers a missing report.
 //!
+//! Those steps idle each permit for a round trip. A busy worker that is far from the leader therefore renews a
+//! *share* instead: a number of permits that it may use once in each period.
+//!
 //! Before each reply, the leader publishes a record of its permits to the permit queue. The leader leaves
 //! records unacknowledged while they count, so the broker redelivers them to the next leader.
 
 pub(crate) mod message;
 mod transport;
 mod window;
+pub(crate) mod share;
+mod shares;
 pub(crate) mod ledger;
 mod journal;
 pub(crate) mod leader;

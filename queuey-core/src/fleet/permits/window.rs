@@ -13,10 +13,16 @@ use crate::Rate;
 /// Longest deferral, as a power of two in seconds. Delays are powers of two, because each needs a delay queue.
 const MAX_DELAY_EXPONENT: u32 = 12;
 
+/// Maximum time for which a queue's unused rate accumulates. It makes up for late requests.
+pub(super) const MAX_CATCH_UP: Duration = Duration::from_millis(100);
+
+/// Shortest time over which the use of a key's permits is compared with its deferred jobs.
+const MIN_REVIEW_TIME: Duration = Duration::from_secs(4);
+
 /// Maximum number of starts in any `period`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Quota {
-    count: usize,
+    pub(super) count: usize,
     pub(super) period: Duration,
 }
 
@@ -38,10 +44,14 @@ impl Quota {
 pub(super) struct Window {
     /// Number of permits whose use is still unreported.
     pub(super) leased: usize,
+    /// Number of permits in the shares of workers.
+    pub(super) shared: usize,
     /// Times at which the used permits are free again, in ascending order.
     used: VecDeque<Instant>,
-    /// Number of deferred jobs, by the second of their return.
-    returning: BTreeMap<u64, usize>,
+    /// Number of deferred jobs, by the second of their return and their priority.
+    returning: BTreeMap<(u64, u8), usize>,
+    /// Time of the last review of `returning`, and the number of permits granted since.
+    review: Option<(Instant, usize)>,
 }
 
 impl Window {
@@ -51,8 +61,25 @@ impl Window {
         let latest = now + LEASE + quota.period;
         self.used.iter_mut().rev().take_while(|at| **at > latest).for_each(|at| *at = latest);
         self.used.drain(..self.freed_by(now));
-        let excess = (self.leased + self.used.len()).checked_sub(quota.count)?;
+        let excess = (self.single() + self.shared).checked_sub(quota.count)?;
         Some(self.used.get(excess).copied().unwrap_or(now + quota.period))
+    }
+
+    /// Returns the number of permits in use outside the shares.
+    pub(super) fn single(&self) -> usize {
+        self.leased + self.used.len()
+    }
+
+    /// Counts a new permit as leased.
+    pub(super) fn lease(&mut self) {
+        self.leased += 1;
+        self.review = self.review.map(|(since, granted)| (since, granted + 1));
+    }
+
+    /// Frees `count` permits that were counted as used until `free_at`.
+    pub(super) fn give_back(&mut self, count: usize, free_at: Instant) {
+        let end = self.freed_by(free_at);
+        self.used.drain(end.saturating_sub(count)..end);
     }
 
     /// Counts `count` permits as used until `free_at`.
@@ -65,9 +92,12 @@ impl Window {
     ///
     /// A job gets a delay if, with twice that delay, a permit would be free before a job returns for it. The
     /// number of a job's deferrals therefore grows only with the logarithm of its wait.
-    pub(super) fn defer(&mut self, quota: Quota, now: Instant, second: u64) -> u64 {
+    pub(super) fn defer(&mut self, quota: Quota, priority: u8, now: Instant, second: u64) -> u64 {
+        self.review(quota, now);
         let is_needed = |delay: &u64| {
-            let jobs: usize = self.returning.range(second + 1..=second + delay).map(|(_, jobs)| jobs).sum();
+            let returning = self.returning.range((second + 1, 0)..=(second + delay, u8::MAX));
+            let jobs: usize =
+                returning.filter(|((_, other), _)| *other >= priority).map(|(_, jobs)| jobs).sum();
             let (horizon, period) = (2 * delay - 1, quota.period.as_secs());
             let rest = Duration::from_secs(horizon % period) + Duration::from_millis(999);
             jobs < quota
@@ -77,15 +107,27 @@ impl Window {
         };
         let delay = (0..MAX_DELAY_EXPONENT).map(|exponent| 1 << exponent).find(is_needed);
         let delay = delay.unwrap_or(1 << MAX_DELAY_EXPONENT);
-        *self.returning.entry(second + delay).or_default() += 1;
+        *self.returning.entry((second + delay, priority)).or_default() += 1;
         delay
     }
 
     /// Forgets the past, and returns the number of remaining entries.
     pub(super) fn sweep(&mut self, now: Instant, second: u64) -> usize {
         self.used.drain(..self.freed_by(now));
-        self.returning.retain(|at, _| *at > second);
-        self.leased + self.used.len() + self.returning.len()
+        self.returning.retain(|(at, _), _| *at > second);
+        self.single() + self.shared + self.returning.len()
+    }
+
+    /// Forgets the deferred jobs if at most half of the permits were used. Such jobs were purged or cancelled.
+    fn review(&mut self, quota: Quota, now: Instant) {
+        let (since, granted) = *self.review.get_or_insert((now, 0));
+        if now - since >= MIN_REVIEW_TIME.max(2 * quota.period) {
+            let periods = (now - since).div_duration_f64(quota.period) as usize;
+            if granted <= quota.count.saturating_mul(periods) / 2 {
+                self.returning.clear();
+            }
+            self.review = Some((now, 0));
+        }
     }
 
     fn freed_by(&self, time: Instant) -> usize {

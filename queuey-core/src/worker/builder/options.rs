@@ -177,7 +177,7 @@ impl WorkerOptions {
                 None => None,
             };
             let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
-                Some(log) => prepare_cancellations(&*backend, log).await,
+                Some(log) => prepare_cancellations(&*backend, log).await?,
                 None => None,
             };
             let mut settings = Settings {

@@ -1,6 +1,12 @@
 //! Declares the cancel log, and keeps a worker subscribed to it.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use tokio::{
     task::JoinSet,
@@ -11,7 +17,7 @@ use tracing::warn;
 use super::{state::Cancellations, subscription::Subscription};
 use crate::{
     Backend, Error, Result,
-    cancel::{CancelStreams, cancel_stream_names},
+    cancel::{CancelStreams, cancel_stream_names, log::record::CancelMessage},
     error::format_error_chain,
     observe::{Observation, Observers},
     signal::Signal,
@@ -24,20 +30,48 @@ const DECLARE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Outage of a log without cancellations after which jobs start again.
 const MAX_UNUSED_OUTAGE: Duration = Duration::from_secs(10);
 
+/// Time within which a log must confirm a message to count as writable.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An offset behind all messages.
+const END_OFFSET: u64 = i64::MAX as u64;
+
 /// Declares the cancel log. Returns `None` if the backend has no such log or refuses it permanently.
+///
+/// Fails if the log exists and the worker may not read it, because producers rely on the log then.
 pub(crate) async fn prepare_cancellations(
     backend: &dyn Backend,
     control_log: &str,
-) -> Option<Arc<Cancellations>> {
-    let streams = backend.cancel_streams()?;
-    if let Ok(Err(error)) = timeout(DECLARE_TIMEOUT, declare(&*streams, control_log)).await
-        && is_permanent(&error)
-    {
-        let error = format_error_chain(&error);
-        warn!(control_log, error, "cannot declare the cancel log; this worker also runs cancelled jobs");
-        return None;
+) -> Result<Option<Arc<Cancellations>>> {
+    let Some(streams) = backend.cancel_streams() else { return Ok(None) };
+    let mut is_unreadable = false;
+    let preparing = async {
+        // The log comes last, because its existence tells producers that workers follow it.
+        for stream in cancel_stream_names(control_log).iter().rev() {
+            streams.declare(stream).await?;
+            if let Err(error @ Error::AccessRefused { .. }) = streams.subscribe(stream, END_OFFSET).await {
+                is_unreadable = true;
+                return Err(error);
+            }
+        }
+        Ok(())
+    };
+    match timeout(DECLARE_TIMEOUT, preparing).await {
+        Ok(Err(error)) if is_unreadable && is_writable(&*streams, control_log).await => Err(error),
+        Ok(Err(error)) if is_permanent(&error) => {
+            let error = format_error_chain(&error);
+            warn!(control_log, error, "cannot declare the cancel log; this worker also runs cancelled jobs");
+            Ok(None)
+        }
+        _ => Ok(Some(Arc::new(Cancellations::new(control_log.to_owned())))),
     }
-    Some(Arc::new(Cancellations::new(control_log.to_owned())))
+}
+
+/// Returns `true` if the log takes messages, so that cancellations succeed.
+async fn is_writable(streams: &dyn CancelStreams, control_log: &str) -> bool {
+    let [log, _] = cancel_stream_names(control_log);
+    let appending = streams.append(&log, CancelMessage::new(Vec::new()).to_bytes());
+    matches!(timeout(WRITE_TIMEOUT, appending).await, Ok(Ok(())))
 }
 
 /// Spawns the task that follows the log, and waits for its first read or a shutdown. Dropping the result
@@ -62,6 +96,15 @@ pub(crate) async fn spawn_follower(
     task
 }
 
+/// A time without a subscription.
+#[derive(Default)]
+struct Outage {
+    /// `None` before the first subscription.
+    since: Option<Instant>,
+    /// True once the log has taken a message.
+    was_writable: AtomicBool,
+}
+
 /// Resubscribes after each failure, until the backend is closed or has given up.
 async fn follow(
     backend: Arc<dyn Backend>,
@@ -70,26 +113,28 @@ async fn follow(
     mut tries: Resubscribe,
 ) {
     let Some(streams) = backend.cancel_streams() else { return };
-    let mut lost_at = None;
+    let mut outage = Outage::default();
     while let Some(subscription) =
-        tries.next(|| open(&*backend, &*streams, &known, &observers, lost_at)).await
+        tries.next(|| open(&*backend, &*streams, &known, &observers, &outage)).await
     {
         observers.tell(&Observation::CancelLog { is_readable: true });
         let Err(error) = subscription.follow().await;
         tracing::debug!(control_log = known.control_log, %error, "lost the subscription to the cancel log");
         observers.tell(&Observation::CancelLog { is_readable: false });
-        lost_at = Some(Instant::now());
+        outage = Outage { since: Some(Instant::now()), ..Outage::default() };
     }
 }
 
-/// Subscribes to the log. Returns `None` if the backend is closed or has given up. After a lasting failure,
-/// waives the lease on a log without cancellations, because a program that never cancels must not depend on it.
+/// Subscribes to the log. Returns `None` if the backend is closed or has given up.
+///
+/// After a lasting failure, waives the lease on a log that has no cancellations and takes none, because a
+/// program that never cancels must not depend on it.
 async fn open<'a>(
     backend: &'a dyn Backend,
     streams: &'a dyn CancelStreams,
     known: &'a Cancellations,
     observers: &Observers,
-    lost_at: Option<Instant>,
+    outage: &Outage,
 ) -> Result<Option<Subscription<'a>>> {
     let opening = async {
         declare(streams, &known.control_log).await?;
@@ -100,8 +145,12 @@ async fn open<'a>(
         Err(error) => error,
         Ok(subscription) => return Ok(Some(subscription)),
     };
-    let is_lasting = is_permanent(&error) || lost_at.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
-    if is_lasting && !known.is_used() && !known.lease.is_held() {
+    let is_lasting = is_permanent(&error) || outage.since.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
+    let may_waive = is_lasting && !known.is_used() && !outage.was_writable.load(Relaxed);
+    if may_waive && is_writable(streams, &known.control_log).await {
+        outage.was_writable.store(true, Relaxed);
+        known.lease.end();
+    } else if may_waive && !known.lease.is_held() {
         warn!(
             control_log = known.control_log,
             "jobs start without the cancel log, in which this worker has seen no cancellation"
@@ -113,7 +162,6 @@ async fn open<'a>(
 }
 
 async fn declare(streams: &dyn CancelStreams, control_log: &str) -> Result<()> {
-    // The log comes last, because its existence tells producers that workers follow it.
     let [log, packs] = cancel_stream_names(control_log);
     streams.declare(&packs).await?;
     streams.declare(&log).await

@@ -2,5 +2,6 @@
 
 pub(crate) mod state;
 mod unpacked;
+mod pace;
 mod subscription;
 pub(crate) mod follower;

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::SeqCst},
 };
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, futures::Notified};
 
 use crate::{
@@ -26,6 +26,8 @@ pub(crate) struct Cancellations {
     /// the log renews it.
     pub(crate) lease: Arc<Lease>,
     extended: Notify,
+    /// The last record that was read, and an earlier one that the current subscription has yet to read again.
+    witnesses: Mutex<(Option<Record>, Option<Record>)>,
 }
 
 impl Cancellations {
@@ -36,6 +38,7 @@ impl Cancellations {
             is_used: AtomicBool::new(false),
             lease: Arc::new(Lease::new(LEASE, StallReason::CancelLog)),
             extended: Notify::new(),
+            witnesses: Mutex::default(),
         }
     }
 
@@ -53,8 +56,25 @@ impl Cancellations {
         self.is_used.load(SeqCst)
     }
 
+    /// Expects that a new subscription reads the last known cancellation again.
+    pub(super) fn expect_again(&self) {
+        let (last, missing) = &mut *self.witnesses.lock();
+        *missing = missing.or(*last);
+    }
+
+    /// Returns all cancellations if the log has lost the expected one, and otherwise none.
+    pub(super) fn lost_records(&self) -> Vec<Record> {
+        self.witnesses.lock().1.map(|_| self.set.read().records()).unwrap_or_default()
+    }
+
     pub(super) fn extend(&self, records: &[Record]) {
-        if !records.is_empty() {
+        if let Some(last) = records.last() {
+            let covers = |missing: &Record| {
+                records.iter().any(|it| it.key == missing.key && it.at_ms >= missing.at_ms)
+            };
+            let mut witnesses = self.witnesses.lock();
+            *witnesses = (Some(*last), witnesses.1.filter(|missing| !covers(missing)));
+            drop(witnesses);
             self.set.write().extend(records, clock::now_ms());
             if !self.is_used.swap(true, SeqCst) {
                 // The lease may be waived, which is only safe for a log without cancellations.

@@ -4,13 +4,25 @@ use std::{convert::Infallible, time::Duration};
 
 use futures_util::future::OptionFuture;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tracing::debug;
+use tracing::{debug, warn};
 use uuid::Uuid;
 
-use super::{state::Cancellations, unpacked::Unpacked};
+use super::{
+    pace::{Pace, Step},
+    state::Cancellations,
+    unpacked::Unpacked,
+};
 use crate::{
     Backend, Error, Result,
-    cancel::{CancelStreams, StreamReader, cancel_stream_names, log::record::CancelMessage},
+    cancel::{
+        CancelStreams, StreamReader, cancel_stream_names,
+        log::{
+            record::{CancelMessage, MAX_RECORDS},
+            transport::{ANNOUNCEMENT_TIME, slow_link_name},
+        },
+    },
+    clock::scale_for_paused_clock,
+    error::format_error_chain,
 };
 
 /// Time after which a new subscription without a message counts as empty.
@@ -18,6 +30,9 @@ const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum time without a message while the confirmed end marker is still unread.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Interval of the reads of an idle worker. They reveal a frozen node.
+const IDLE_READ_INTERVAL: Duration = Duration::from_secs(1);
 
 const BLOCKED_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -40,6 +55,7 @@ pub(super) struct Subscription<'a> {
     unpacked: Unpacked,
     /// Id of this worker's end marker. `None` once the marker is read, and if the broker blocked its publish.
     marker: Option<Uuid>,
+    pace: Pace,
 }
 
 impl<'a> Subscription<'a> {
@@ -50,6 +66,7 @@ impl<'a> Subscription<'a> {
         known: &'a Cancellations,
     ) -> Result<Self> {
         let [log_name, packs_name] = cancel_stream_names(&known.control_log);
+        known.expect_again();
         let mut packs = streams.subscribe(&packs_name, 0).await?;
         // A new subscription needs a moment for its first message. The first marker's confirm takes as long.
         let mut marker = append_marker(backend, streams, &log_name).await?;
@@ -59,10 +76,21 @@ impl<'a> Subscription<'a> {
             marker = append_marker(backend, streams, &log_name).await?;
         }
         let (log, first) = subscribe_after(streams, &log_name, last_pack).await?;
-        let mut subscription =
-            Self { backend, streams, known, log, packs, unpacked: Unpacked::default(), marker };
+        let mut subscription = Self {
+            backend,
+            streams,
+            known,
+            log,
+            packs,
+            unpacked: Unpacked::default(),
+            marker,
+            pace: Pace::default(),
+        };
         subscription.apply(first);
-        subscription.catch_up().await?;
+        subscription.read_to_end().await?;
+        if marker.is_some() {
+            restore(streams, known, &log_name).await?;
+        }
         Ok(subscription)
     }
 
@@ -85,38 +113,53 @@ impl<'a> Subscription<'a> {
                 }
                 () = self.known.lease.renewal_wanted() => self.read_to_end().await?,
                 () = self.log.readable() => self.read_to_end().await?,
+                () = sleep(scale_for_paused_clock(IDLE_READ_INTERVAL)) => self.read_to_end().await?,
             }
         }
     }
 
-    async fn catch_up(&mut self) -> Result<()> {
-        while self.marker.is_some() {
-            let arrived = timeout(MARKER_TIMEOUT, self.log.readable()).await;
-            arrived.map_err(|_| Error::backend("the stream does not deliver its latest messages"))?;
-            self.read_log().await?;
-        }
-        self.read_to_end().await
-    }
-
+    /// Reads past any marker to the end of the log, and renews the lease.
     async fn read_to_end(&mut self) -> Result<()> {
         loop {
-            let read_at = Instant::now();
-            if self.read_log().await? {
-                self.known.lease.renew(read_at);
-                return Ok(());
+            if self.marker.is_some() {
+                let arrived = timeout(MARKER_TIMEOUT, self.log.readable()).await;
+                arrived.map_err(|_| Error::backend("the stream does not deliver its latest messages"))?;
+            }
+            let (began, mut messages) = (Instant::now(), Vec::new());
+            let is_at_end = self.log.read(&mut messages).await?;
+            let step = self.pace.on_read(began, Instant::now());
+            self.apply(messages);
+            if !is_at_end && self.unpacked.full_packs() >= MAX_UNWRITTEN_PACKS {
+                self.write_pack().await;
+            }
+            match step {
+                Step::Trust(lease) if is_at_end && self.marker.is_none() => {
+                    self.known.lease.renew_for(began, lease);
+                    return Ok(());
+                }
+                Step::Prove if self.marker.is_none() => {
+                    let [log, _] = cancel_stream_names(&self.known.control_log);
+                    self.marker = append_marker(self.backend, self.streams, &log).await?;
+                }
+                Step::Announce => self.announce().await,
+                Step::Trust(_) | Step::Prove => {}
             }
         }
     }
 
-    /// Applies the next messages. Returns `true` at the end of the log.
-    async fn read_log(&mut self) -> Result<bool> {
-        let mut messages = Vec::new();
-        let is_at_end = self.log.read(&mut messages).await?;
-        self.apply(messages);
-        if !is_at_end && self.unpacked.full_packs() >= MAX_UNWRITTEN_PACKS {
-            self.write_pack().await;
+    async fn announce(&mut self) {
+        let queue = slow_link_name(&self.known.control_log);
+        match self.streams.announce(&queue, ANNOUNCEMENT_TIME).await {
+            Ok(true) => self.pace.on_announced(Instant::now()),
+            Ok(false) => {}
+            Err(error) => {
+                let error = format_error_chain(&error);
+                warn!(
+                    queue,
+                    error, "cannot announce the slow link; a job may start shortly after its cancellation"
+                );
+            }
         }
-        Ok(is_at_end)
     }
 
     fn apply(&mut self, messages: Vec<(u64, Vec<u8>)>) {
@@ -154,6 +197,18 @@ impl<'a> Subscription<'a> {
         }
         is_written
     }
+}
+
+/// Writes all known cancellations to the log if it has lost them.
+async fn restore(streams: &dyn CancelStreams, known: &Cancellations, log: &str) -> Result<()> {
+    let records = known.lost_records();
+    if !records.is_empty() {
+        warn!(log, count = records.len(), "the cancel log has lost cancellations; writing them back");
+    }
+    for records in records.chunks(MAX_RECORDS) {
+        streams.append(log, CancelMessage::new(records.to_vec()).to_bytes()).await?;
+    }
+    Ok(())
 }
 
 /// Appends an end marker and returns its id. A replica that has just restarted may otherwise seem complete.

@@ -103,7 +103,7 @@ impl HealthMonitor {
                     .borrow()
                     .map(|(since, reason)| (now.saturating_duration_since(since), reason)),
                 outage: self.outages.find(|_, queue| queue == name),
-                shard_wait: state.shard_waits.reason(0),
+                partial_wait: state.partial_waits.reason(0),
                 recent: runs_between(baseline, &stats, name),
                 paused: pause.map(|pause| pause.told(clock::now_ms())),
             }

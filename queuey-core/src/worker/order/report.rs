@@ -79,7 +79,7 @@ impl<'a> Report<'a> {
         if before == lasting {
             return;
         }
-        self.lasting = lasting.map(|reason| self.state.shard_waits.begin(reason));
+        self.lasting = lasting.map(|reason| self.state.partial_waits.begin(reason));
         if [before, lasting].contains(&Some(StallReason::Shard)) {
             let is_blocked = lasting == Some(StallReason::Shard);
             self.queue.notify(&Observation::ShardBlocked { queue, is_blocked });

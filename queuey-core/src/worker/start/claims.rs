@@ -1,7 +1,7 @@
 //! Jobs that have a slot and wait for the leader's permit.
 //!
 //! A worker requests permits only for jobs that can start at once, so an idle or busy worker takes nothing
-//! from the other workers. Each queue has at most one request in flight.
+//! from the other workers. Each queue has at most one such request in flight.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,13 +10,17 @@ use uuid::Uuid;
 
 use crate::{
     Backend, Rate,
-    permits::message::{KeyLimit, LEASE, Message, Reply, Request},
+    permits::{
+        message::{KeyLimit, LEASE, Message, Reply, Request},
+        share::Share,
+    },
     worker::{
         backlog::{queues::Entry, scheduler::Slot},
         delivery::Pending,
         shared::WorkerShared,
         start::{permit_task::PermitTask, timer::Timer},
         subscription::{Resubscribe, Topic},
+        waits::Wait,
     },
 };
 
@@ -50,6 +54,12 @@ pub(super) struct QueueClaims {
     pub(super) in_flight: Option<(Uuid, Instant)>,
     /// True if the last request got no reply in time.
     pub(super) has_timed_out: bool,
+    /// `None` if any job has a limit of its own, because that needs a request for each job.
+    pub(super) share: Option<Share>,
+    /// True if some job types of the queue need no permit.
+    pub(super) has_free_jobs: bool,
+    /// Guard for the time in which limited jobs are deferred for lack of a leader.
+    pub(super) deferring: Option<Wait>,
     messages: mpsc::Sender<Message>,
 }
 
@@ -63,9 +73,25 @@ impl Claims {
             let (messages, outbox) = mpsc::channel(MAX_BUFFERED_MESSAGES);
             let (backend, config, rate) =
                 (backend.clone(), consumed.config.clone(), consumed.config.shared_rate());
+            let has_handler = |is_limited| {
+                let mut handlers = settings.registry.iter();
+                handlers.any(|handler| handler.queue == consumed.name && handler.rate.is_some() == is_limited)
+            };
+            let share = rate.filter(|_| !has_handler(true)).map(Share::new);
+            let has_free_jobs = rate.is_none() && has_handler(false);
+            let (waiting, in_flight, has_timed_out, deferring) = Default::default();
             claims.queues.insert(
                 queue,
-                QueueClaims { rate, waiting: Vec::new(), in_flight: None, has_timed_out: false, messages },
+                QueueClaims {
+                    rate,
+                    waiting,
+                    in_flight,
+                    has_timed_out,
+                    share,
+                    has_free_jobs,
+                    deferring,
+                    messages,
+                },
             );
             let task = PermitTask { queue, messages: outbox, replies: replies.clone() };
             let tries = Resubscribe::new(&shared.outages, Topic::Permits, consumed.name);
@@ -85,9 +111,18 @@ impl Claims {
             if queue.in_flight.is_none() && (queue.has_timed_out || !queue.waiting.is_empty()) {
                 let (id, jobs) = (Uuid::now_v7(), queue.waiting.iter().map(|claim| claim.limit).collect());
                 queue.in_flight = Some((id, now + LEASE));
-                queue.publish(Message::Request(Request { id, rate: queue.rate, jobs }));
+                queue.publish(Message::Request(Request { id, rate: queue.rate, jobs, share: None }));
+                queue.share.iter_mut().for_each(|share| share.on_single_request(now));
+            }
+            if let Some(request) = queue.share.as_mut().and_then(|share| share.next_request(now)) {
+                queue.publish(Message::Request(request));
             }
         }
+    }
+
+    /// Returns the time of the next request for a share, if any.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.queues.values().filter_map(|queue| queue.share.as_ref()?.deadline()).min()
     }
 
     /// Waits for a reply, and returns it with its queue's index. The reply is `None` after a timeout.

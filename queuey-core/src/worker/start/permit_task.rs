@@ -7,7 +7,7 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
 };
-use tracing::debug;
+use tracing::{debug, warn};
 use uuid::Uuid;
 
 use crate::{
@@ -41,20 +41,28 @@ impl PermitTask {
         mut tries: Resubscribe,
     ) {
         loop {
-            self.serve(tries.next(|| transport.join_permits(config)).await).await;
-            debug!(queue = config.name, "lost the subscription to the permit queue");
+            if self.serve(tries.next(|| transport.join_permits(config)).await).await {
+                warn!(
+                    queue = config.name,
+                    "another worker takes over as the leader of the shared rate; this worker's link is slow, or a handler blocks its runtime"
+                );
+            } else {
+                debug!(queue = config.name, "lost the subscription to the permit queue");
+            }
         }
     }
 
-    /// Forwards requests and replies, and handles deliveries, until the subscription is lost.
-    async fn serve(&mut self, (link, mut incoming): Subscription) {
+    /// Forwards requests and replies, and handles deliveries, until the subscription ends. Returns `true` if
+    /// the worker has resigned.
+    async fn serve(&mut self, (link, mut incoming): Subscription) -> bool {
         let now = || Now { at: Instant::now(), ms: clock::now_ms() };
         let mut leader = Leader::new(Uuid::now_v7(), fastrand::Rng::new(), Instant::now());
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
-        loop {
+        while !leader.should_resign() {
             let operations = tokio::select! {
                 biased;
                 () = &mut sweep => {
+                    leader.on_delay(sweep.deadline().elapsed(), Instant::now());
                     sweep.set(sleep(clock::scale_for_paused_clock(SWEEP_INTERVAL)));
                     leader.sweep(now())
                 }
@@ -70,14 +78,15 @@ impl PermitTask {
                         }
                         continue;
                     }
-                    None => return,
+                    None => return false,
                 },
             };
             for operation in operations {
                 if link.write(operation).await.is_err() {
-                    return;
+                    return false;
                 }
             }
         }
+        true
     }
 }

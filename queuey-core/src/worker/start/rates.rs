@@ -7,8 +7,8 @@ use tokio::time::Instant;
 use crate::{
     Backend,
     clock::deadline_after,
-    observe::Observation,
-    permits::message::{Decision, KeyLimit, Message, Reply},
+    observe::{Observation, StallReason},
+    permits::message::{Decision, KeyLimit, LEASE, Message, Reply},
     queue::rate::RateLimiter,
     worker::{
         backlog::{
@@ -32,6 +32,21 @@ use crate::{
 /// Maximum number of claims of one queue.
 const MAX_CLAIMS: usize = 1_000;
 
+/// Delay of a limited job that makes room for other job types while no leader replies.
+const NO_LEADER_DELAY: Duration = Duration::from_secs(2);
+
+/// The way in which a job gets its permit.
+pub(super) enum Permit {
+    /// The job needs none, or the worker's share covers it.
+    Granted,
+    /// The worker's share is used up until this time.
+    Later(Instant),
+    /// The job needs a reply of the leader.
+    Request,
+    /// No leader replies, so the job must make room for the job types without a limit.
+    Missing(Skip),
+}
+
 /// Limiters and claims of all queues.
 pub(super) struct Rates {
     shared: Arc<WorkerShared>,
@@ -51,20 +66,38 @@ impl Rates {
         Rates { limiters, claims: Claims::connect(backend, &shared), shared }
     }
 
-    /// Counts a start against the queue's own rate, and blocks the queue if that rate is used up.
+    /// Counts a start against the queue's own rate or its share, and blocks the queue if that is used up.
     pub(super) fn record_start(&mut self, queue: usize, blocks: &mut Blocks, now: Instant) {
-        let Some(limiter) = &mut self.limiters[queue] else { return };
-        limiter.record(1, now);
-        if limiter.next_allowed() > now {
-            blocks.set(queue, Block::Rate(limiter.next_allowed()));
+        let next = if let Some(limiter) = &mut self.limiters[queue] {
+            limiter.record(1, now);
+            Some(limiter.next_allowed())
+        } else {
+            self.claims.queues.get_mut(&queue).and_then(|claims| claims.share.as_mut()).and_then(|share| {
+                share.record_start(now);
+                share.next_start(now)
+            })
+        };
+        if let Some(next) = next.filter(|next| *next > now) {
+            blocks.set(queue, Block::Rate(next));
         }
     }
 
-    /// Returns `true` if a shared rate applies to the job.
-    pub(super) fn needs_permit(&self, job: &Execution) -> bool {
+    /// Returns the way in which a job gets its permit.
+    #[inline]
+    pub(super) fn permit(&self, job: &Execution, now: Instant) -> Permit {
         let has_own_rate = |handler| self.shared.settings.registry.get(handler).rate.is_some();
         let claims = self.claims.queues.get(&job.queue);
-        claims.is_some_and(|queue| queue.rate.is_some() || job.handler.is_some_and(has_own_rate))
+        let Some(claims) =
+            claims.filter(|queue| queue.rate.is_some() || job.handler.is_some_and(has_own_rate))
+        else {
+            return Permit::Granted;
+        };
+        match self.next_in_share(job.queue, now) {
+            Some(next) if next <= now => Permit::Granted,
+            Some(next) => Permit::Later(next),
+            None if claims.deferring.is_some() => Permit::Missing(Skip::OverRate(NO_LEADER_DELAY)),
+            None => Permit::Request,
+        }
     }
 
     /// Adds a job to its queue's next request. Blocks the queue once its claims amount to one burst.
@@ -87,9 +120,19 @@ impl Rates {
         scheduler: &mut Scheduler<Pending>,
     ) -> Vec<(Claim, Option<Skip>)> {
         let now = Instant::now();
-        let is_current =
-            self.claims.queues[&queue].in_flight.is_some_and(|(id, end)| id == reply.id && now < end);
-        let answered = if is_current { self.apply_reply(queue, reply, scheduler, now) } else { Vec::new() };
+        let claims = self.claims.queues.get_mut(&queue).expect("the queue has made a request");
+        if claims.share.as_mut().is_some_and(|share| share.on_reply(reply)) {
+            if let Some(next) = self.next_in_share(queue, now) {
+                scheduler.backlog.blocks.set(queue, Block::Rate(next));
+            }
+            return Vec::new();
+        }
+        // The timeout of a request returns its permits.
+        let Some((_, end)) = claims.in_flight.filter(|(id, end)| *id == reply.id && now < *end) else {
+            return Vec::new();
+        };
+        claims.share.iter_mut().for_each(|share| share.on_single_reply(reply, LEASE - (end - now), now));
+        let answered = self.apply_reply(queue, reply, scheduler, now);
         if reply.decisions.contains(&Decision::Start) {
             let used = answered.iter().any(|(_, skip)| skip.is_none());
             self.claims.queues[&queue].publish(Message::Report { id: reply.id, used });
@@ -97,12 +140,23 @@ impl Rates {
         answered
     }
 
-    /// Frees a queue's slots for the other queues, and blocks the queue until a leader replies.
+    /// Returns any permits of a request that has timed out, and frees its slots. Holds the queue's limited jobs
+    /// back until a leader replies.
     pub(super) fn on_timeout(&mut self, queue: usize, scheduler: &mut Scheduler<Pending>) {
+        let claims = self.claims.queues.get_mut(&queue).expect("the queue has made a request");
+        if let Some((id, _)) = claims.in_flight.filter(|_| !claims.waiting.is_empty()) {
+            claims.publish(Message::Report { id, used: false });
+        }
+        if claims.has_free_jobs {
+            let waits = &self.shared.states[queue].partial_waits;
+            claims.deferring.get_or_insert_with(|| waits.begin(StallReason::NoLeader));
+            scheduler.backlog.blocks.set(queue, Block::Rate(self.next_own(queue, Instant::now())));
+        } else {
+            scheduler.backlog.blocks.set(queue, Block::NoLeader);
+        }
         self.end_request(queue, true)
             .into_iter()
             .for_each(|claim| scheduler.withdraw(claim.entry, claim.slot));
-        scheduler.backlog.blocks.set(queue, Block::NoLeader);
         self.notify_limited(queue, "no_leader");
     }
 
@@ -120,8 +174,9 @@ impl Rates {
         scheduler: &mut Scheduler<Pending>,
         now: Instant,
     ) -> Vec<(Claim, Option<Skip>)> {
-        let own_limit = self.limiters[queue].as_ref().map_or(now, RateLimiter::next_allowed);
-        let until = deadline_after(Duration::from_millis(reply.wait_ms)).max(own_limit);
+        let wait_until =
+            || deadline_after(Duration::from_millis(reply.wait_ms)).max(self.next_own(queue, now));
+        let until = self.next_in_share(queue, now).unwrap_or_else(wait_until);
         scheduler.backlog.blocks.set(queue, Block::Rate(until));
         if reply.wait_ms > 0 {
             self.notify_limited(queue, "queue");
@@ -144,10 +199,21 @@ impl Rates {
         answered
     }
 
+    /// Returns the time from which the queue's own rate allows a start.
+    fn next_own(&self, queue: usize, now: Instant) -> Instant {
+        self.limiters[queue].as_ref().map_or(now, RateLimiter::next_allowed)
+    }
+
+    /// Returns the time from which the worker's share allows a start, or `None` without a share.
+    fn next_in_share(&self, queue: usize, now: Instant) -> Option<Instant> {
+        self.claims.queues[&queue].share.as_ref()?.next_start(now)
+    }
+
     /// Ends the request in flight, and takes the queue's claims.
     fn end_request(&mut self, queue: usize, has_timed_out: bool) -> Vec<Claim> {
         let claims = self.claims.queues.get_mut(&queue).expect("the queue has made a request");
         (claims.in_flight, claims.has_timed_out) = (None, has_timed_out);
+        claims.deferring.take_if(|_| !has_timed_out);
         std::mem::take(&mut claims.waiting)
     }
 
@@ -162,5 +228,6 @@ impl Rates {
 fn key_limit(handler: &RegisteredHandler, job: &Execution) -> Option<KeyLimit> {
     let (rate, read_key) = handler.rate?;
     let key = catch_panic(|| read_key(&job.delivery.envelope().payload)).unwrap_or(Ok(None)).ok()?;
-    Some(KeyLimit::new(handler.job, &key.unwrap_or_default(), rate))
+    let priority = job.delivery.envelope().priority;
+    Some(KeyLimit { priority, ..KeyLimit::new(handler.job, &key.unwrap_or_default(), rate) })
 }

@@ -33,7 +33,7 @@ use crate::{
         start::{
             batches::{BatchCalls, CallShare},
             decide::{Facts, Skip, StartDecision, decide},
-            rates::Rates,
+            rates::{Permit, Rates},
             timer::Timer,
         },
         waits::Wait,
@@ -162,7 +162,8 @@ impl Starter {
 
     /// Waits for a leader's reply or a lease, and applies it. Returns `true` at the scheduler's deadline.
     pub(crate) async fn wait_for_change(&mut self) -> bool {
-        let deadline = self.scheduler.deadline().into_iter().chain(self.renew_ahead()).min();
+        let deadline = self.scheduler.deadline().into_iter().chain(self.renew_ahead());
+        let deadline = deadline.chain(self.rates.claims.deadline()).min();
         let renewed = async { select_all(self.awaited.iter().map(|lease| Box::pin(lease.wait()))).await.1 };
         tokio::select! {
             biased;
@@ -203,13 +204,18 @@ impl Starter {
         match self.decide(&mut entry.item, now) {
             StartDecision::Wait(block) => self.block(entry, slot, block),
             StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
-            StartDecision::Run if self.rates.needs_permit(&entry.item.0) => {
-                self.rates.claim(entry, slot, &mut self.scheduler.backlog.blocks);
-            }
-            StartDecision::Run => {
-                self.record_start(queue, now);
-                return self.start(entry.item, None, slot, now);
-            }
+            StartDecision::Run => match self.rates.permit(&entry.item.0, now) {
+                Permit::Granted => {
+                    self.record_start(queue, now);
+                    return self.start(entry.item, None, slot, now);
+                }
+                Permit::Missing(skip) => return self.start(entry.item, Some(skip), slot, now),
+                Permit::Request => self.rates.claim(entry, slot, &mut self.scheduler.backlog.blocks),
+                Permit::Later(until) => {
+                    self.scheduler.backlog.blocks.set(queue, Block::Rate(until));
+                    self.scheduler.withdraw(entry, slot);
+                }
+            },
         }
         None
     }

@@ -20,11 +20,13 @@ mod peer;
 mod dial;
 mod outage;
 mod password_renewal;
+mod side;
 mod liveness;
 mod supervise;
 
 pub(crate) use dial::{Dialler, FailedAddresses, LastAddress};
 pub(crate) use report::EventReporter;
+pub(crate) use side::{Side, SideConnection};
 pub(crate) use supervise::MIN_HEALTHY_UPTIME;
 
 use crate::{

@@ -35,6 +35,10 @@ impl CancelSet {
         }
     }
 
+    pub(crate) fn records(&self) -> Vec<Record> {
+        self.latest_ms.iter().map(|(key, &at_ms)| Record { key: Uuid::from_u128(*key), at_ms }).collect()
+    }
+
     /// Returns `true` if the job's id was cancelled, or one of its tags since the enqueue. A replay overrides
     /// earlier cancellations.
     pub(crate) fn contains(&self, job: &Envelope) -> bool {

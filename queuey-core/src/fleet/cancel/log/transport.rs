@@ -10,6 +10,17 @@ pub const CANCEL_RETENTION: Duration = Duration::from_secs(400 * 86_400);
 /// Time for which a worker trusts its last read of the log. It must be equal in all versions.
 pub(crate) const LEASE: Duration = Duration::from_millis(250);
 
+/// Longest lease of a worker that has announced its slow link. It must be equal in all versions.
+pub(crate) const SLOW_LEASE: Duration = Duration::from_secs(1);
+
+/// Time for which the announcement of a slow link lasts.
+pub(crate) const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(5 * 60);
+
+/// Returns the name of the queue that exists while a worker has a slow link.
+pub(crate) fn slow_link_name(control_log: &str) -> String {
+    format!("{control_log}.slow")
+}
+
 /// Returns the names of the cancel log and of its stream of packs.
 pub fn cancel_stream_names(control_log: &str) -> [String; 2] {
     ["cancel", "packs"].map(|suffix| format!("{control_log}.{suffix}"))
@@ -25,6 +36,13 @@ pub trait CancelStreams: Send + Sync {
 
     /// Subscribes from `offset`, or from the oldest message if that is later.
     fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>>;
+
+    /// Makes a queue exist for at least `time`, so that an [`append`](Self::append) to it no longer fails with
+    /// `NoQueue`. The queue may drop its messages. Returns `false` if that is unsupported, which is the default.
+    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<bool>> {
+        let _ = (queue, time);
+        Box::pin(async { Ok(false) })
+    }
 }
 
 /// A subscription to one of the [`CancelStreams`].

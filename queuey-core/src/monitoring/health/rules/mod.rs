@@ -110,7 +110,7 @@ pub(crate) struct QueueFacts {
     /// Duration and reason, if the worker can't subscribe to a companion, such as the schedule queue.
     pub(crate) outage: Option<(Duration, String)>,
     /// Reason for which a shard of the queue stands still, if any.
-    pub(crate) shard_wait: Option<StallReason>,
+    pub(crate) partial_wait: Option<StallReason>,
     pub(crate) recent: RunCounts,
     /// Description of the active pause, if any.
     pub(crate) paused: Option<String>,
@@ -231,7 +231,7 @@ fn check_slots(SlotUsage { total, full_for }: SlotUsage) -> Finding {
 fn check_queue(facts: &QueueFacts) -> Finding {
     let RunCounts { succeeded, failed } = facts.recent;
     if let Some(paused) = &facts.paused {
-        facts.shard_wait.map_or_else(
+        facts.partial_wait.map_or_else(
             || Finding(Severity::Ok, None, paused.clone()),
             |reason| Finding(Degraded, None, format!("{}; {paused}", reason.label_and_detail().1)),
         )
@@ -248,7 +248,7 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         problem(Degraded, since, format!("no job starts: {}{cause}", reason.label_and_detail().1))
     } else if let Some((since, why)) = &facts.outage {
         problem(Degraded, *since, why)
-    } else if let Some(reason) = facts.shard_wait {
+    } else if let Some(reason) = facts.partial_wait {
         Finding(Degraded, None, reason.label_and_detail().1.into())
     } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
         Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))

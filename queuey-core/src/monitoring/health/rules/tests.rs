@@ -18,7 +18,7 @@ fn well() -> HealthFacts {
         no_consumer: None,
         stall: None,
         outage: None,
-        shard_wait: None,
+        partial_wait: None,
         settle_blocked: None,
         recent: RunCounts { succeeded: 100, failed: 2 },
         paused: None,

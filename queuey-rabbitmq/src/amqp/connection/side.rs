@@ -1,0 +1,64 @@
+//! An extra connection that several subscriptions share, and that is open only while one of them lasts.
+
+use std::sync::{Arc, Weak};
+
+use queuey_core::Result;
+use tokio::sync::Mutex;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::{Dialler, LiveConnection};
+
+/// Heartbeat interval. RabbitMQ closes a silent connection after three intervals.
+const HEARTBEAT_SECONDS: u16 = 2;
+
+/// Source of the current [`Side`]. Each new connection begins with the next address.
+pub(crate) struct SideConnection {
+    label: &'static str,
+    pub(crate) dialler: Dialler,
+    closed: CancellationToken,
+    current: Mutex<Weak<Side>>,
+}
+
+/// A connection that closes on drop.
+pub(crate) struct Side {
+    pub(crate) live: Arc<LiveConnection>,
+    _close_guard: DropGuard,
+}
+
+impl SideConnection {
+    /// Creates a source whose connections end when `closed` fires.
+    pub(crate) fn new(label: &'static str, dialler: &Dialler, closed: &CancellationToken) -> Self {
+        let dialler = Dialler { heartbeat: HEARTBEAT_SECONDS, ..dialler.named(label) };
+        SideConnection { label, dialler, closed: closed.clone(), current: Mutex::default() }
+    }
+
+    /// Returns the current connection, or opens one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no address connects.
+    pub(crate) async fn get(&self) -> Result<Arc<Side>> {
+        let mut current = self.current.lock().await;
+        let is_usable =
+            |side: &Arc<Side>| side.live.is_connected() && !side.live.channels.running_low.is_cancelled();
+        if let Some(side) = current.upgrade().filter(is_usable) {
+            return Ok(side);
+        }
+        let (live, closed) = (self.dialler.dial_with_renewal(self.label).await?, self.closed.child_token());
+        let side = Arc::new(Side { live: live.clone(), _close_guard: closed.clone().drop_guard() });
+        tokio::spawn(async move {
+            closed.cancelled().await;
+            live.close().await;
+        });
+        *current = Arc::downgrade(&side);
+        Ok(side)
+    }
+
+    /// Makes the next call of [`get`](Self::get) open another connection than `side`.
+    pub(crate) async fn leave(&self, side: &Arc<Side>) {
+        let mut current = self.current.lock().await;
+        if current.ptr_eq(&Arc::downgrade(side)) {
+            *current = Weak::new();
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The use of a shared rate over simulated links. The checker sees only whether a rate is exceeded.
+
+use std::{sync::Arc, time::Duration};
+
+use queuey::{MemoryBackend, prelude::*};
+use queuey_tests::{Running, Starts, queue_set, shared_rate};
+use tokio::time::sleep;
+
+use crate::link::{Link, Watched};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Declares `Set` with one queue, and its job `Call`.
+macro_rules! limited {
+    ($rate:literal) => {
+        queue_set!(Set { Work: |queue| shared_rate(queue, $rate).prefetch(100) });
+        #[derive(Default, Serialize, Deserialize, Job)]
+        #[job(queue = Set::Work, name = "call")]
+        struct Call {}
+    };
+}
+
+fn builder<Q: QueueSet>(broker: &MemoryBackend, round_trip_ms: u64) -> WorkerBuilder<Q> {
+    let link = Link::new(broker.clone(), 0, Watched::new(0), Duration::from_millis(round_trip_ms));
+    Worker::<Q>::builder(Arc::new(link))
+}
+
+async fn fill<J: Job + Default>(jobs: usize) -> MemoryBackend {
+    let broker = MemoryBackend::new();
+    let producer = Producer::<J::Queue>::new(Arc::new(broker.clone())).await.unwrap();
+    for _ in 0..jobs {
+        producer.enqueue(&J::default()).await.unwrap();
+    }
+    broker
+}
+
+/// Returns the percentage of `limit` that the workers use in ten seconds, after a time to settle.
+async fn percent_used(starts: &Starts, limit: usize) -> usize {
+    sleep(SECOND * 10).await;
+    let before = starts.count();
+    sleep(SECOND * 10).await;
+    assert!(starts.peak(SECOND) <= limit, "{}", starts.peak(SECOND));
+    (starts.count() - before) * 10 / limit
+}
+
+async fn check_fleets<J: Job + Default>(limit: usize) {
+    let mut low = Vec::new();
+    for round_trips in [&[0][..], &[100], &[300], &[100; 3], &[300; 3], &[300, 0, 100]] {
+        for has_control in [false, true] {
+            let (broker, starts, mut workers) =
+                (fill::<J>(limit * 30 + 400).await, Starts::default(), Vec::new());
+            for &ms in round_trips {
+                let builder = builder::<J::Queue>(&broker, ms).control(has_control);
+                workers.push(Running::start(builder.handler(starts.handler::<J>())).await);
+            }
+            let percent = percent_used(&starts, limit).await;
+            println!("{limit}/s, round trips {round_trips:?}, control {has_control}: {percent} %");
+            low.extend((percent < 90).then_some((round_trips, has_control, percent)));
+            futures_util::future::join_all(workers.into_iter().map(Running::cut_off)).await;
+        }
+    }
+    assert!(low.is_empty(), "{low:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn far_workers_use_a_rate_of_10_per_second() {
+    limited!("10/s");
+    check_fleets::<Call>(10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn far_workers_use_a_rate_of_100_per_second() {
+    limited!("100/s");
+    check_fleets::<Call>(100).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_far_worker_leaves_the_rest_of_its_share_to_the_others() {
+    limited!("100/s");
+    let (broker, starts) = (fill::<Call>(3_000).await, Starts::default());
+    let slow = FnHandler::<Call, _>::new(async |_, _| {
+        sleep(SECOND / 4).await;
+        Ok(())
+    });
+    let _busy = Running::start(builder::<Set>(&broker, 300).concurrency(1).handler(slow)).await;
+    let _free = Running::start(builder::<Set>(&broker, 300).handler(starts.handler::<Call>())).await;
+    let percent = percent_used(&starts, 100).await;
+    assert!(percent >= 85, "{percent}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_too_far_away_resigns() {
+    limited!("10/s");
+    let (broker, starts) = (fill::<Call>(500).await, Starts::default());
+    let _far = Running::start(builder::<Set>(&broker, 1_200).handler(starts.handler::<Call>())).await;
+    sleep(SECOND * 5).await;
+    let _near = Running::start(builder::<Set>(&broker, 0).handler(starts.handler::<Call>())).await;
+    let percent = percent_used(&starts, 10).await;
+    assert!(percent >= 50, "{percent}");
+}
