@@ -16,10 +16,11 @@ use std::{
     path::PathBuf,
     process::{Child, Command, Stdio},
     sync::LazyLock,
+    time::Duration,
 };
 
 use futures_util::FutureExt;
-use queuey_broker_tests::{Admin, is_long, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, Direction, Proxy, is_long, shared_broker, unique, until};
 
 use crate::ledger::Ledger;
 
@@ -53,6 +54,48 @@ async fn a_deploy_and_a_rollback_keep_the_order_and_repeat_nothing() {
 #[tokio::test]
 async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
     with_fleet("kills", async |fleet| deploy_and_roll_back(fleet, true).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_releases_keep_one_rate_and_honour_all_cancellations() {
+    with_fleet(program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
+}
+
+/// Lets each release lead in turn, over a link that is slow enough for shares.
+async fn share_a_rate(fleet: &Fleet) {
+    let (url, config) = (shared_broker().unwrap(), program::config(&fleet.queue));
+    let (backend, proxy) = (queuey::connect(&url).await.unwrap(), Proxy::start(&url).await);
+    backend.declare(&[config]).await.unwrap();
+    let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
+    for _ in 0..program::RATE * 10 {
+        backend.publish(&queuey::Envelope::raw("call", &fleet.queue, payload.clone()), None).await.unwrap();
+    }
+    proxy.set_latency(Direction::ToClient, Duration::from_millis(60));
+    fleet.url.replace(proxy.url().to_owned());
+    let ledger = || fs::read_to_string(&fleet.ledger).unwrap();
+    let starts = |process: &Process| ledger().lines().filter(|line| line.starts_with(&process.name)).count();
+    let mut leader = fleet.spawn(Release::Old, None);
+    until("the log exists", || starts(&leader) > 0).await;
+    let producers = [Release::Old, Release::New].map(|release| fleet.spawn(release, Some(0)));
+    for release in [Release::New, Release::Old, Release::New] {
+        let (next, before) = (fleet.spawn(release, None), starts(&leader));
+        until("both releases run jobs", || starts(&next).min(starts(&leader) - before) > 3 * program::RATE)
+            .await;
+        fleet.stop(mem::replace(&mut leader, next)).await;
+    }
+    drop((leader, producers));
+    let ledger = ledger();
+    assert!(!ledger.contains("cancelled"));
+    let time = |line: &str| line.strip_suffix(" called")?.split_once(' ')?.1.parse::<u64>().ok();
+    let mut micros = Vec::from_iter(ledger.lines().filter_map(time));
+    micros.sort_unstable();
+    let limit = program::RATE + program::RATE / 10;
+    assert!(micros.windows(limit + 1).all(|run| run[limit] - run[0] >= 1_000_000));
+    let control = queuey::control::control_name([fleet.queue.as_str()]);
+    let others = [format!("{}.rate-permits", fleet.queue), control.clone()];
+    for name in queuey::cancel::cancel_stream_names(&control).iter().chain(&others) {
+        Admin::new(&url).delete(name).await;
+    }
 }
 
 async fn deploy_and_roll_back(fleet: &Fleet, kills: bool) {
@@ -100,7 +143,8 @@ async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
     fs::create_dir(&folder).unwrap();
     File::create(&ledger).unwrap();
     println!("ledger and logs: {}", folder.display());
-    let fleet = Fleet { queue, folder, ledger, old_program, processes: Cell::new(0) };
+    let fleet =
+        Fleet { url: url.clone().into(), queue, folder, ledger, old_program, processes: Cell::new(0) };
     let result = AssertUnwindSafe(test(&fleet)).catch_unwind().await;
     let admin = Admin::new(&url);
     for shard in program::config(&fleet.queue).shard_names() {
@@ -114,8 +158,10 @@ async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
     fs::remove_dir_all(&fleet.folder).unwrap();
 }
 
-/// An ordered queue, and the ledger of its processes.
+/// A queue, and the ledger of its processes.
 struct Fleet {
+    /// Address for new processes.
+    url: RefCell<String>,
     queue: String,
     folder: PathBuf,
     ledger: PathBuf,
@@ -149,6 +195,7 @@ impl Fleet {
         // The old program ignores its arguments.
         command.args(["--exact", "new_program", "--nocapture"]);
         command
+            .env("AMQP_URL", &*self.url.borrow())
             .env(program::QUEUE, &self.queue)
             .env(program::LEDGER, &self.ledger)
             .env(program::PROCESS, &name);

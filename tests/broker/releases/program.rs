@@ -1,4 +1,4 @@
-//! A worker or a producer of an ordered queue. It runs until its standard input closes, and appends one line per
+//! A worker or a producer of an ordered or a limited queue. It runs until its standard input closes, and appends one line per
 //! event to a ledger. It logs to its standard error.
 //!
 //! This file is also compiled against an earlier release, so it uses only the items of that release.
@@ -21,6 +21,12 @@ pub(crate) const PROCESS: &str = "QUEUEY_TEST_PROCESS";
 
 /// Environment variable that makes the process a producer, with the number of its first job.
 pub(crate) const FIRST_JOB: &str = "QUEUEY_TEST_FIRST_JOB";
+
+/// End of the name of a queue that has a shared rate and cancellations in place of shards.
+pub(crate) const LIMITED: &str = "limited";
+
+/// Starts per second of that queue.
+pub(crate) const RATE: usize = 20;
 
 /// Number of keys. The key of a job is its number modulo this.
 pub(crate) const KEYS: u32 = 24;
@@ -53,6 +59,10 @@ impl QueueSet for Shop {
 }
 
 pub(crate) fn config(name: &str) -> QueueConfig {
+    if name.ends_with(LIMITED) {
+        let rate = format!("{RATE}/s").parse().expect("a rate");
+        return QueueConfig::new(name).rate(rate).rate_over(queuey::RateOver::AllWorkers);
+    }
     let config = QueueConfig::new(name).kind(QueueKind::Quorum).shards(8).prefetch(16);
     config.redelivery_limit(20).retry(RetryPolicy::fixed(3, RETRY_DELAY))
 }
@@ -62,6 +72,12 @@ pub(crate) fn config(name: &str) -> QueueConfig {
 struct Book {
     key: u32,
     number: u32,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, name = "call")]
+struct Call {
+    is_cancelled: bool,
 }
 
 fn variable(name: &str) -> String {
@@ -91,15 +107,31 @@ async fn book(Book { number, .. }: Book, ctx: JobContext) -> JobResult {
     result
 }
 
+async fn call(Call { is_cancelled }: Call, _: JobContext) -> JobResult {
+    record(if is_cancelled { "cancelled" } else { "called" });
+    Ok(())
+}
+
 async fn run() -> queuey::Result<()> {
     let backend = queuey::connect(&variable("AMQP_URL")).await?;
     let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
+    let is_limited = Shop::Orders.name().ends_with(LIMITED);
     let Ok(first) = env::var(FIRST_JOB) else {
-        let worker =
-            Worker::<Shop>::builder(backend).handler(FnHandler::<Book, _>::new(book)).build().await?;
+        let builder = Worker::<Shop>::builder(backend);
+        let builder = if is_limited {
+            builder.control(true).handler(FnHandler::<Call, _>::new(call))
+        } else {
+            builder.handler(FnHandler::<Book, _>::new(book))
+        };
+        let worker = builder.build().await?;
         return worker.run_until(async { drop(closed.await) }).await.map(drop);
     };
     let producer = Producer::<Shop>::new(backend).await?;
+    while is_limited && !closed.is_finished() {
+        // The backlog keeps the first job waiting until it is cancelled.
+        producer.cancel(producer.enqueue(&Call { is_cancelled: true }).await?).await?;
+        producer.enqueue_many(&[(); RATE / 2].map(|()| Call { is_cancelled: false })).await;
+    }
     for number in (first.parse().expect("a number")..).take_while(|_| !closed.is_finished()) {
         producer.enqueue(&Book { key: number % KEYS, number }).await?;
         record(&format!("enqueued {number}"));
