@@ -19,6 +19,8 @@ pub(crate) enum QueueRole {
     ShardCounts,
     /// Acts as a lock, so that only one scan reads a queue at a time: `q.scan`.
     Scan,
+    /// Belongs to the control log of a prefix, for workers on slow links: `prefix.control.slow`.
+    Control,
 }
 
 /// Returns the queue that `name` belongs to, and the role of `name`. `None` if it has no known suffix.
@@ -29,6 +31,7 @@ pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'
         (".rate-permits", QueueRole::Permits),
         (SHARD_COUNTS_SUFFIX, QueueRole::ShardCounts),
         (".scan", QueueRole::Scan),
+        (".control.slow", QueueRole::Control),
     ] {
         if let Some(owner) = name.strip_suffix(suffix).filter(|owner| !owner.is_empty()) {
             return Some((owner, role));
@@ -102,6 +105,8 @@ mod tests {
             ("app.mails.delay.000", Some(("app.mails", QueueRole::Hold))),
             ("app.mails.cron", Some(("app.mails", QueueRole::Schedules))),
             ("app.mails.rate-permits", Some(("app.mails", QueueRole::Permits))),
+            ("app.control.slow", Some(("app", QueueRole::Control))),
+            ("app.slow", None),
             ("app.deferred.soon", None),
             (".dead", None),
             ("app.mails.7", None),

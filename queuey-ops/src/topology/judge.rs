@@ -351,6 +351,20 @@ mod tests {
     }
 
     #[test]
+    fn the_queue_for_slow_links_is_neither_unknown_nor_an_orphan() {
+        let queue = |name: &str| QueueSeen { name: name.to_owned(), ..QueueSeen::default() };
+        let known = KnownQueues {
+            existing: HashSet::new(),
+            declared: HashSet::from(["app.mails"]),
+            replaced_by: BTreeMap::new(),
+            dead_suffix: ".dead",
+        };
+        assert_eq!(known.judge_queue(&queue("app.control.slow")), None);
+        assert!(known.judge_queue(&queue("app.slow")).is_some());
+        assert_eq!(owners_of_orphans(&[queue("app.control.slow")]), BTreeSet::new());
+    }
+
+    #[test]
     fn a_missing_count_is_unknown_instead_of_zero() {
         let holds =
             |messages| [level("q.deferred.1000", 1_000, Some(2)), level("q.deferred.2000", 2_000, messages)];
