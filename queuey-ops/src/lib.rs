@@ -36,6 +36,7 @@ mod fleet;
 mod management;
 mod queue_role;
 mod version;
+mod policy_scope;
 mod policies;
 mod shards;
 mod doctor;

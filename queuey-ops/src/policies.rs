@@ -1,12 +1,18 @@
 //! Finds broker policies that drop jobs or release them early.
 
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 
-use queuey_core::backend::{SHARD_COUNTS_SUFFIX, shard_owner};
+use queuey_core::{
+    backend::{SHARD_COUNTS_SUFFIX, shard_owner},
+    cancel::CANCEL_RETENTION,
+    permits::PERMIT_QUEUE_SUFFIX,
+};
 use regex::Regex;
 use serde_json::Value;
 
-use crate::{management::Policy, queue_role::QueuesByRole, version::major_and_minor};
+use crate::{
+    management::Policy, policy_scope::PolicyScope, queue_role::QueuesByRole, version::major_and_minor,
+};
 
 /// Policy keys that are harmful on delay queues, with their effects.
 const HARMFUL_ON_DELAY_QUEUES: [(&str, &str); 6] = [
@@ -36,21 +42,51 @@ const HARMFUL_ON_WORK_QUEUES: [(&str, &str); 5] = [
     ("consumer-timeout", "runs jobs again that take longer, up to RabbitMQ 4.2"),
 ];
 
+/// Policy key that makes a quorum queue hide requeued messages for a while.
+const DELAYED_RETRY: &str = "delayed-retry-type";
+
 /// Policy keys that are harmful on shards, beyond those of all work queues.
-const HARMFUL_ON_SHARDS: [(&str, &str); 1] =
-    [("delivery-limit", "gives up on jobs that never ran, because each handover counts as a delivery")];
+const HARMFUL_ON_SHARDS: [(&str, &str); 2] = [
+    ("delivery-limit", "gives up on jobs that never ran, because each handover counts as a delivery"),
+    (DELAYED_RETRY, "lets later jobs overtake the jobs that a handover requeues"),
+];
 
 /// Effect of a policy that removes the message of a state queue.
 const LOSES_STATE: &str = "loses the attempts and due times of ordered jobs, or the former numbers of shards";
 
 /// Policy keys that are harmful on the state queues of ordered queues.
-const HARMFUL_ON_STATE_QUEUES: [(&str, &str); 5] = [
+const HARMFUL_ON_STATE_QUEUES: [(&str, &str); 6] = [
     ("message-ttl", LOSES_STATE),
     ("expires", LOSES_STATE),
     ("max-length", LOSES_STATE),
     ("max-length-bytes", LOSES_STATE),
     ("delivery-limit", LOSES_STATE),
+    (DELAYED_RETRY, LOSES_STATE),
 ];
+
+/// Effect of a policy that removes or hides the records in a permit queue.
+const LOSES_PERMITS: &str = "loses the record of granted permits, so the next leader exceeds the rate";
+
+/// Policy keys that are harmful on permit queues.
+const HARMFUL_ON_PERMIT_QUEUES: [(&str, &str); 6] = [
+    ("message-ttl", LOSES_PERMITS),
+    ("expires", LOSES_PERMITS),
+    ("max-length", LOSES_PERMITS),
+    ("max-length-bytes", LOSES_PERMITS),
+    ("delivery-limit", LOSES_PERMITS),
+    (DELAYED_RETRY, LOSES_PERMITS),
+];
+
+/// Age after which the records of a permit queue are useless: twice the longest period of a rate.
+const MAX_PERMIT_AGE_MS: u64 = 2 * 60 * 60 * 1_000;
+
+/// Effect of a policy that shortens a cancel log.
+const LOSES_CANCELLATIONS: &str = "drops cancellations, so cancelled jobs run";
+
+/// Policy keys that are harmful on the streams of a cancel log. A control log needs only its latest segment,
+/// which the broker always keeps.
+const HARMFUL_ON_CANCEL_STREAMS: [(&str, &str); 2] =
+    [("max-age", LOSES_CANCELLATIONS), ("max-length-bytes", LOSES_CANCELLATIONS)];
 
 /// Size that the message of a state queue is assumed to stay below.
 const MAX_STATE_BYTES: u64 = 1 << 20;
@@ -63,6 +99,13 @@ fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
         // A state queue needs only its latest message.
         "max-length" if is_state => value.as_u64() == Some(0),
         "max-length-bytes" if is_state => value.as_u64().is_some_and(|bytes| bytes < MAX_STATE_BYTES),
+        "message-ttl" | "expires" if queue.ends_with(PERMIT_QUEUE_SUFFIX) => {
+            value.as_u64().is_some_and(|ms| ms < MAX_PERMIT_AGE_MS)
+        }
+        "max-age" => {
+            value.as_str().and_then(age_in_seconds).is_none_or(|age| age < CANCEL_RETENTION.as_secs())
+        }
+        DELAYED_RETRY => value != "disabled",
         // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument,
         // but only the lowest delay level and the classic hold queues also have a routing key.
         "dead-letter-routing-key" => queue.contains(".delay.") && !queue.ends_with(".delay.00"),
@@ -72,19 +115,12 @@ fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
     }
 }
 
-/// Removes the keys of policies that are harmless on this version of the broker.
-///
-/// Since 4.3 a message that was only read doesn't count as delivered, and the consumers of workers set their
-/// own timeout.
-pub(crate) fn effective_policies(mut policies: Vec<Policy>, version: Option<&str>) -> Vec<Policy> {
-    if version.and_then(major_and_minor).is_some_and(|version| version >= (4, 3)) {
-        for policy in &mut policies {
-            policy
-                .definition
-                .retain(|key, _| !["delivery-limit", "consumer-timeout"].contains(&key.as_str()));
-        }
-    }
-    policies
+/// Parses the `max-age` of a stream, such as `7D`.
+fn age_in_seconds(age: &str) -> Option<u64> {
+    let units = [('s', 1), ('m', 60), ('h', 3_600), ('D', 86_400), ('M', 30 * 86_400), ('Y', 365 * 86_400)];
+    let (number, seconds) =
+        units.into_iter().find_map(|(unit, seconds)| Some((age.strip_suffix(unit)?, seconds)))?;
+    Some(number.parse::<u64>().ok()?.saturating_mul(seconds))
 }
 
 /// Default acknowledgement timeout of RabbitMQ.
@@ -96,68 +132,61 @@ pub(crate) type HarmfulPolicy = (String, String);
 /// Name of a kind of queue, the queues of that kind, and the policy keys that harm them.
 type QueueGroup<'a> = (&'a str, &'a [String], &'a [(&'a str, &'a str)]);
 
-/// Finds [effective](effective_policies) policies that harm work queues, delay queues or dead-letter queues.
-pub(crate) fn harmful_policies(policies: &[Policy], queues: &QueuesByRole) -> Vec<HarmfulPolicy> {
-    let groups: [QueueGroup<'_>; 3] = [
-        ("work queues", &queues.work, &HARMFUL_ON_WORK_QUEUES),
+/// Finds the policies that harm `queues` on this version of the broker.
+pub(crate) fn harmful_policies(
+    scope: &PolicyScope<'_>,
+    queues: &QueuesByRole,
+    version: Option<&str>,
+) -> Vec<HarmfulPolicy> {
+    // Since 4.3 a message that was only read doesn't count as delivered, and the consumers of workers set
+    // their own timeout.
+    let is_recent = version.and_then(major_and_minor).is_some_and(|version| version >= (4, 3));
+    let on_this_version = |keys: [(&'static str, &'static str); 5]| -> Vec<_> {
+        let is_harmless = |key: &str| is_recent && ["delivery-limit", "consumer-timeout"].contains(&key);
+        keys.into_iter().filter(|(key, _)| !is_harmless(key)).collect()
+    };
+    let (on_work, on_dead) =
+        (on_this_version(HARMFUL_ON_WORK_QUEUES), on_this_version(HARMFUL_ON_DEAD_LETTER_QUEUES));
+    let groups: [QueueGroup<'_>; 7] = [
+        ("work queues", &queues.work, &on_work),
         ("hold queues", &queues.hold, &HARMFUL_ON_DELAY_QUEUES),
-        ("dead-letter queues", &queues.dead, &HARMFUL_ON_DEAD_LETTER_QUEUES),
-    ];
-    find_harms(policies, queues, &groups)
-}
-
-/// Finds policies that harm shards or their state queues. Takes the policies with all their keys.
-pub(crate) fn harmful_on_shards(policies: &[Policy], queues: &QueuesByRole) -> Vec<HarmfulPolicy> {
-    let groups: [QueueGroup<'_>; 2] = [
+        ("dead-letter queues", &queues.dead, &on_dead),
         ("shards", &queues.shards, &HARMFUL_ON_SHARDS),
         ("state queues", &queues.states, &HARMFUL_ON_STATE_QUEUES),
+        ("permit queues", &queues.permits, &HARMFUL_ON_PERMIT_QUEUES),
+        ("cancel streams", &queues.cancel_streams, &HARMFUL_ON_CANCEL_STREAMS),
     ];
-    find_harms(policies, queues, &groups)
+    let mut harms: Vec<_> = groups.into_iter().flat_map(|group| find_harms(scope, group)).collect();
+    harms.sort_by(|one, other| one.0.cmp(&other.0));
+    harms
 }
 
-/// Finds policies that harm `groups`. Only the matching policy and operator policy with the highest priority
-/// apply to a queue.
-fn find_harms(policies: &[Policy], roles: &QueuesByRole, groups: &[QueueGroup<'_>]) -> Vec<HarmfulPolicy> {
-    let ordered: HashSet<&str> = roles.shards.iter().chain(&roles.states).map(String::as_str).collect();
-    let matchers: Vec<_> = policies.iter().map(|policy| Regex::new(&policy.pattern).ok()).collect();
-    let matches = |index: usize, queue: &str| {
-        let is_for_queues = match &*policies[index].apply_to {
-            "exchanges" | "streams" => false,
-            // Delay levels and shards are quorum queues, and hold queues are classic queues.
-            "classic_queues" => !queue.contains(".delay.") && !ordered.contains(queue),
-            "quorum_queues" => !queue.contains(".deferred."),
-            _ => true,
-        };
-        is_for_queues && matchers[index].as_ref().is_some_and(|matcher| matcher.is_match(queue))
-    };
-    let applies = |index: usize, queue: &str| {
-        let beats = |other: &usize| policies[*other].outranks(&policies[index]);
-        matches(index, queue) && !(0..policies.len()).filter(beats).any(|other| matches(other, queue))
-    };
-    let mut harms = Vec::new();
-    for (index, Policy { name, pattern, definition, .. }) in policies.iter().enumerate() {
-        for &(kind, queues, harmful) in groups {
-            let affected: Vec<_> = queues.iter().filter(|queue| applies(index, queue)).collect();
+/// Describes each harmful key of the policies that apply to one group of queues.
+fn find_harms(scope: &PolicyScope<'_>, (kind, queues, harmful): QueueGroup<'_>) -> Vec<HarmfulPolicy> {
+    // Map from a policy's name and a harm to the number of affected queues.
+    let mut affected = BTreeMap::<_, usize>::new();
+    for queue in queues {
+        for Policy { name, pattern, definition, .. } in scope.applying(queue) {
             // A full queue that refuses jobs loses none.
-            let refuses = definition
-                .get("overflow")
-                .and_then(|value| value.as_str())
-                .is_some_and(|value| value.starts_with("reject-publish") && kind != "hold queues");
-            let harmful = harmful.iter().filter(|(key, _)| !(refuses && key.starts_with("max-length")));
-            for (key, harm) in harmful {
-                let Some(value) = definition.get(*key) else { continue };
-                let affected = affected.iter().filter(|queue| is_harmful(key, value, queue)).count();
-                if affected == 0 {
-                    continue;
+            let overflow = definition.get("overflow").and_then(Value::as_str).unwrap_or_default();
+            let refuses =
+                overflow.starts_with("reject-publish") && !["hold queues", "permit queues"].contains(&kind);
+            let delays = definition.contains_key("delayed-retry-min") && !scope.is_classic(queue);
+            for (index, &(key, harm)) in harmful.iter().enumerate() {
+                let is_inert = refuses && key.starts_with("max-length") || key == DELAYED_RETRY && !delays;
+                if let Some(value) =
+                    definition.get(key).filter(|value| !is_inert && is_harmful(key, value, queue))
+                {
+                    let setting = format!("({pattern}) sets {key} {value}");
+                    *affected.entry((name, index, setting, harm)).or_default() += 1;
                 }
-                let detail = format!(
-                    "({pattern}) sets {key} {value} on {affected} {kind}: {harm}; narrow its pattern"
-                );
-                harms.push((name.clone(), detail));
             }
         }
     }
-    harms
+    let described = affected.into_iter().map(|((name, _, setting, harm), count)| {
+        (name.clone(), format!("{setting} on {count} {kind}: {harm}; narrow its pattern"))
+    });
+    described.collect()
 }
 
 /// Effect of a length limit. RabbitMQ 4.3.6 loops forever if `drop-head` finds only delayed jobs to drop.

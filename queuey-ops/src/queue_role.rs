@@ -48,6 +48,11 @@ pub(crate) fn delay_queue_owner(name: &str) -> Option<&str> {
     (is_number && !owner.is_empty()).then_some(owner)
 }
 
+/// Returns `true` for the names of the two streams of a cancel log.
+pub(crate) fn is_cancel_stream(name: &str) -> bool {
+    name.ends_with(".control.cancel") || name.ends_with(".control.packs")
+}
+
 /// Queue names grouped by role.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct QueuesByRole {
@@ -61,6 +66,10 @@ pub(crate) struct QueuesByRole {
     pub(crate) shards: Vec<String>,
     /// State queues of shards, and records of shard counts.
     pub(crate) states: Vec<String>,
+    /// Queues that carry the permits of shared rates.
+    pub(crate) permits: Vec<String>,
+    /// Streams of cancel logs.
+    pub(crate) cancel_streams: Vec<String>,
 }
 
 impl QueuesByRole {
@@ -69,6 +78,7 @@ impl QueuesByRole {
         let existing: HashSet<&str> = names.iter().map(String::as_str).collect();
         let (mut work, mut hold, mut dead) = (Vec::new(), Vec::new(), Vec::new());
         let (mut shards, mut states) = (Vec::new(), Vec::new());
+        let (mut permits, mut cancel_streams) = (Vec::new(), Vec::new());
         let is_shard = |name: &str| shard_owner(name).is_some_and(|owner| existing.contains(owner));
         for name in names {
             match owner_and_role(name, dead_suffix) {
@@ -81,13 +91,15 @@ impl QueuesByRole {
                 }
                 Some((_, QueueRole::ShardCounts)) => states.push(name.clone()),
                 _ if name.strip_suffix(".state").is_some_and(is_shard) => states.push(name.clone()),
+                Some((_, QueueRole::Permits)) => permits.push(name.clone()),
+                _ if is_cancel_stream(name) => cancel_streams.push(name.clone()),
                 _ => {}
             }
         }
         let expected =
             work.iter().flat_map(|name| [format!("{name}.deferred.1000"), format!("{name}.delay.00")]);
         hold.splice(0..0, expected.filter(|name| !existing.contains(&**name)).collect::<Vec<_>>());
-        QueuesByRole { work, hold, dead, shards, states }
+        QueuesByRole { work, hold, dead, shards, states, permits, cancel_streams }
     }
 }
 

@@ -15,7 +15,8 @@ use finding::{finding, quoted};
 
 use crate::{
     management::{Management, ManagementError, Permissions, Policy, QueueSeen},
-    policies::{effective_policies, harmful_on_shards, harmful_policies},
+    policies::harmful_policies,
+    policy_scope::PolicyScope,
     queue_role::QueuesByRole,
     version::{major_and_minor, supports_retry_in_place},
 };
@@ -94,7 +95,9 @@ async fn check_broker(
         Err(error) => unseen("permissions", error),
     });
     findings.extend(match (api.policies().await, queues) {
-        (Ok(all), Ok(queues)) => check_policies_on(known_version.as_deref(), &all, &queues),
+        (Ok(all), Ok(queues)) => {
+            check_policies_on(known_version.as_deref(), &all, &queues, listed.as_deref().unwrap_or_default())
+        }
         (Err(error), _) | (_, Err(error)) => unseen("policies", error),
     });
     findings
@@ -224,16 +227,20 @@ fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesBy
 }
 
 /// Reports harmful policies, and policies whose pattern can't be parsed.
-fn check_policies_on(version: Option<&str>, all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
+fn check_policies_on(
+    version: Option<&str>,
+    all: &[Policy],
+    queues: &QueuesByRole,
+    listed: &[QueueSeen],
+) -> Vec<Finding> {
     let unread = all.iter().filter(|policy| Regex::new(&policy.pattern).is_err()).map(
         |Policy { name, pattern, .. }| {
             let detail = format!("`{name}`: its pattern `{pattern}` could not be read");
             finding(Severity::Unseen, "policies", detail)
         },
     );
-    let harms = harmful_policies(&effective_policies(all.to_vec(), version), queues)
+    let harms = harmful_policies(&PolicyScope::new(all, listed), queues, version)
         .into_iter()
-        .chain(harmful_on_shards(all, queues))
         .map(|(name, detail)| finding(Severity::Problem, "policies", format!("policy `{name}` {detail}")));
     let mut findings: Vec<Finding> = unread.chain(harms).collect();
     if findings.is_empty() {
@@ -244,12 +251,12 @@ fn check_policies_on(version: Option<&str>, all: &[Policy], queues: &QueuesByRol
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     use super::*;
 
     fn policy(pattern: &str, key: &str) -> Policy {
-        let definition = serde_json::json!({ key: 60_000 }).as_object().unwrap().clone();
+        let definition = json!({ key: 60_000 }).as_object().unwrap().clone();
         Policy {
             name: "all".into(),
             pattern: pattern.into(),
@@ -260,7 +267,7 @@ mod tests {
     }
 
     fn check_policies(all: &[Policy], queues: &QueuesByRole) -> Vec<Finding> {
-        check_policies_on(None, all, queues)
+        check_policies_on(None, all, queues, &[])
     }
 
     #[test]
@@ -277,8 +284,48 @@ mod tests {
             ("state", "overflow", false),
             ("counts", "expires", true),
         ] {
-            let found = check_policies_on(Some("4.3.6"), &[policy(pattern, key)], &there);
+            let found = check_policies_on(Some("4.3.6"), &[policy(pattern, key)], &there, &[]);
             assert_eq!(found[0].severity == Severity::Problem, is_harmful, "{pattern} {key}");
+        }
+    }
+
+    #[test]
+    fn policies_that_lose_permits_cancellations_or_order_are_reported() {
+        let there = queues(&[
+            "q",
+            "q.dead",
+            "q.s1.0",
+            "q.s1.0.state",
+            "q.rate-permits",
+            "a.control",
+            "a.control.packs",
+        ]);
+        let listed: Vec<QueueSeen> = serde_json::from_value(json!([
+            { "name": "a.control", "arguments": { "x-queue-type": "stream" } },
+            { "name": "a.control.packs", "arguments": { "x-queue-type": "stream" } },
+        ]))
+        .unwrap();
+        let retry = |kind: &str| json!({ "delayed-retry-type": kind, "delayed-retry-min": 1_000 });
+        for (pattern, definition, is_harmful) in [
+            ("packs", json!({ "max-age": "7D" }), true),
+            ("packs", json!({ "max-age": "2Y" }), false),
+            ("packs", json!({ "max-length-bytes": 1_000 }), true),
+            ("packs", json!({ "max-length-bytes": 1_000, "message-ttl": 1 }), false),
+            ("control$", json!({ "max-age": "1s" }), false),
+            ("permits", json!({ "message-ttl": 1_000 }), true),
+            ("permits", json!({ "expires": 86_400_000 }), false),
+            ("permits", json!({ "max-length": 9, "overflow": "reject-publish" }), true),
+            ("permits", retry("all"), true),
+            ("state", retry("returned"), true),
+            ("0$", retry("all"), true),
+            ("0$", retry("disabled"), false),
+            ("0$", json!({ "delayed-retry-type": "all" }), false),
+            ("^q$", retry("all"), false),
+        ] {
+            let policy =
+                Policy { definition: definition.as_object().unwrap().clone(), ..policy(pattern, "") };
+            let found = check_policies_on(Some("4.3.6"), &[policy], &there, &listed);
+            assert_eq!(found[0].severity == Severity::Problem, is_harmful, "{pattern} {definition}");
         }
     }
 
@@ -309,14 +356,16 @@ mod tests {
             Severity::Fine,
             "a rejected publisher retries"
         );
-        let narrower = Policy { priority: 1, ..policy(r"\.deferred|\.delay|\.dead|mails$", "ha-mode") };
+        let narrower =
+            Policy { priority: 1, ..policy(r"\.deferred|\.delay|\.dead|mails$", "queue-leader-locator") };
         let both = [policy(".*", "message-ttl"), narrower.clone()];
         assert_eq!(
             check_policies(&both, &there)[0].severity,
             Severity::Fine,
             "a policy hides those below it"
         );
-        let other_kind = Policy { apply_to: "quorum_queues".into(), priority: 1, ..policy(".*", "ha-mode") };
+        let other_kind =
+            Policy { apply_to: "quorum_queues".into(), priority: 1, ..policy(".*", "queue-leader-locator") };
         let early = &check_policies(&[policy(r"\.deferred", "message-ttl"), other_kind], &there)[0];
         assert_eq!(
             early.severity,
@@ -333,7 +382,7 @@ mod tests {
 
     #[test]
     fn a_timeout_that_the_broker_ignores_is_a_problem() {
-        let queue = serde_json::json!({ "name": "q", "arguments": { "x-consumer-timeout": 60_000 } });
+        let queue = json!({ "name": "q", "arguments": { "x-consumer-timeout": 60_000 } });
         let queues = [serde_json::from_value::<QueueSeen>(queue).unwrap()];
         assert!(check_ack_timeouts(&queues, Some("3.11.28")).is_some());
         assert_eq!(
@@ -360,7 +409,7 @@ mod tests {
     #[test]
     fn dead_letters_of_a_quorum_queue_in_a_classic_queue_are_a_problem() {
         let queue = |name: &str, kind: &str| {
-            let queue = serde_json::json!({ "name": name, "arguments": { "x-queue-type": kind } });
+            let queue = json!({ "name": name, "arguments": { "x-queue-type": kind } });
             serde_json::from_value::<QueueSeen>(queue).unwrap()
         };
         let both = |kind, of_dead| {
@@ -389,14 +438,8 @@ mod tests {
             assert_eq!(severity(key, value, &there), expected, "{key}");
         }
         let limit = || vec![policy(".*", "delivery-limit")];
-        assert_eq!(
-            check_policies(&effective_policies(limit(), Some("4.3.0")), &there)[0].severity,
-            Severity::Fine
-        );
-        assert_eq!(
-            check_policies(&effective_policies(limit(), Some("4.2.5")), &there)[0].severity,
-            Severity::Problem
-        );
+        assert_eq!(check_policies_on(Some("4.3.0"), &limit(), &there, &[])[0].severity, Severity::Fine);
+        assert_eq!(check_policies_on(Some("4.2.5"), &limit(), &there, &[])[0].severity, Severity::Problem);
         let leveled = queues(&["app.mails.delay.01"]);
         assert_eq!(severity("dead-letter-routing-key", "lost".into(), &leveled), Severity::Problem);
     }

@@ -134,8 +134,8 @@ impl Management {
     /// Returns all queues without message counts. Uses a single request, because queues can move between
     /// pages.
     async fn list_queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
-        let path =
-            format!("queues/{}?disable_stats=true&columns=name,durable,arguments", self.encoded_vhost());
+        let columns = "name,durable,arguments,node,members,policy,operator_policy";
+        let path = format!("queues/{}?disable_stats=true&columns={columns}", self.encoded_vhost());
         self.get(&path, "the queues").await
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use queuey_core::operate::Message;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 
 /// A queue in the answers of the management API.
@@ -24,6 +24,28 @@ pub struct QueueSeen {
     /// Total number of messages: ready, unacknowledged, delayed in place, and expired but stuck in a delay
     /// queue because the destination queue is missing.
     pub messages: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) placement: Placement,
+}
+
+/// The nodes and the policies of a queue. The JSON types vary with the queue type and the broker's version.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub(crate) struct Placement {
+    /// Name of the node that hosts a classic queue.
+    pub(crate) node: Value,
+    /// Names of the nodes that have a replica.
+    pub(crate) members: Value,
+    /// Name of the policy that applies, or null if no policy applies. `None` if the broker omits the field.
+    #[serde(deserialize_with = "keep_null")]
+    pub(crate) policy: Option<Value>,
+    /// Name of the operator policy, in the same form.
+    #[serde(deserialize_with = "keep_null")]
+    pub(crate) operator_policy: Option<Value>,
+}
+
+fn keep_null<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(field).map(Some)
 }
 
 impl QueueSeen {
@@ -46,6 +68,10 @@ impl QueueSeen {
         self.argument("x-queue-type").is_some_and(|kind| kind == "quorum")
     }
 
+    pub(crate) fn is_stream(&self) -> bool {
+        self.argument("x-queue-type").is_some_and(|kind| kind == "stream")
+    }
+
     /// Returns the value of an argument, or `None` if the queue was declared without it.
     pub(crate) fn argument(&self, name: &str) -> Option<&Value> {
         self.arguments.as_ref()?.get(name)
@@ -66,7 +92,13 @@ pub(super) fn merge_queue_lists(listed: Vec<QueueSeen>, counted: Vec<QueueSeen>)
     let counted: BTreeMap<String, QueueSeen> = by_name(counted).collect();
     let is_complete = listed.iter().all(|queue| counted.contains_key(&queue.name));
     let mut merged: BTreeMap<String, QueueSeen> = by_name(listed).collect();
-    merged.extend(counted);
+    for (name, mut queue) in counted {
+        // The list with counts omits the policies of classic queues and streams, and the members of streams.
+        if let Some(listed) = merged.remove(&name) {
+            queue.placement = listed.placement;
+        }
+        merged.insert(name, queue);
+    }
     (merged.into_values().collect(), is_complete)
 }
 

@@ -12,17 +12,17 @@ use serde_json::Value;
 use super::report::{Planned, Standing};
 use crate::{
     management::{Policy, QueueSeen},
-    policies::{harmful_on_shards, harmful_policies},
+    policies::harmful_policies,
+    policy_scope::PolicyScope,
     queue_role::{QueueRole, QueuesByRole, delay_queue_owner, owner_and_role},
     shards::Shard,
 };
 
-/// The queues and the effective policies that the management API lists.
+/// The queues and the policies that the management API lists.
 pub(super) struct BrokerListing {
     pub(super) queues: Vec<QueueSeen>,
     pub(super) policies: Vec<Policy>,
-    /// The policies with all keys, because shards are affected on every version of the broker.
-    pub(super) shard_policies: Vec<Policy>,
+    pub(super) version: Option<String>,
 }
 
 /// The declared queues, each with the result of its inspection on the broker.
@@ -44,8 +44,8 @@ pub(super) fn judge(
         let expected = inspections.iter().flat_map(|(_, both)| both.iter().map(|one| &one.queue));
         names.extend(expected.filter(|name| !names.contains(name)).cloned().collect::<Vec<_>>());
         let roles = QueuesByRole::new(&names, dead_suffix);
-        let mut harms = harmful_policies(&listing.policies, &roles);
-        harms.extend(harmful_on_shards(&listing.shard_policies, &roles));
+        let scope = PolicyScope::new(&listing.policies, &listing.queues);
+        let harms = harmful_policies(&scope, &roles, listing.version.as_deref());
         planned.extend(harms.into_iter().map(|(policy, detail)| entry(Standing::Problem, policy, detail)));
     }
     planned
@@ -231,7 +231,7 @@ impl KnownQueues<'_> {
 
 /// Returns `true` for a stream. Streams carry control messages and never jobs.
 pub fn is_stream(queue: &QueueSeen) -> bool {
-    queue.argument("x-queue-type").is_some_and(|kind| kind == "stream")
+    queue.is_stream()
 }
 
 /// Returns the part of a name before the first dot, which identifies the application.

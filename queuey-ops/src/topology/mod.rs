@@ -14,7 +14,6 @@ pub use report::{Plan, Planned, Standing};
 
 use crate::{
     management::{Management, ManagementError, QueueSeen},
-    policies::effective_policies,
     shards::{listed_or_recorded, recorded_counts},
 };
 
@@ -38,16 +37,11 @@ pub(crate) fn delay_queues_of(queues: &[QueueSeen], queue: &str) -> Vec<String> 
     names
 }
 
-/// Lists the queues and the effective policies over the management API.
+/// Lists the queues and the policies over the management API.
 async fn fetch_listing(management: Option<&Management>) -> Result<BrokerListing, ManagementError> {
     let Some(api) = management else { return Err(ManagementError::NotAsked) };
     let (queues, policies, overview) = (api.queues().await?, api.policies().await?, api.overview().await?);
-    let shard_policies = policies.clone();
-    Ok(BrokerListing {
-        queues,
-        shard_policies,
-        policies: effective_policies(policies, overview.rabbitmq_version.as_deref()),
-    })
+    Ok(BrokerListing { queues, policies, version: overview.rabbitmq_version })
 }
 
 /// Compares the `known` queues with those on the broker without changing anything.

@@ -233,6 +233,21 @@ async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_doctor_reports_the_policy_that_the_broker_applies() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
+    backend.declare(&[QueueConfig::new("applied.work")]).await.unwrap();
+    // The broker skips the first policy, because classic queues have no `delivery-limit`.
+    node.ctl(&["set_policy", "skipped", "work$", r#"{"delivery-limit":-1}"#, "--priority", "9"]).await;
+    node.ctl(&["set_policy", "applied", "work$", r#"{"message-ttl":1000}"#]).await;
+    let findings = examine(&backend, Some(&api)).await;
+    let is_reported =
+        findings.iter().any(|one| one.detail.starts_with("policy `applied` (work$) sets message-ttl"));
+    assert!(is_reported, "{findings:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_detects_an_alarm_on_an_idle_connection() {
     let Some(node) = Node::start().await else { return };
     let about = async || {
