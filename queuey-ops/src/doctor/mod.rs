@@ -8,13 +8,14 @@ use uuid::Uuid;
 
 mod finding;
 mod in_place;
+mod permissions;
 mod shards;
 
 pub use finding::{Finding, Severity};
 use finding::{finding, quoted};
 
 use crate::{
-    management::{Management, ManagementError, Permissions, Policy, QueueSeen},
+    management::{Management, ManagementError, Policy, QueueSeen},
     policies::harmful_policies,
     policy_scope::PolicyScope,
     queue_role::QueuesByRole,
@@ -91,7 +92,10 @@ async fn check_broker(
         QueuesByRole::new(&names, &backend.dead_letter_queue(""))
     });
     findings.extend(match api.permissions().await {
-        Ok(granted) => check_permissions(api.user(), &granted, queues.as_ref().ok()),
+        Ok(granted) => {
+            let listed = listed.as_deref().unwrap_or_default();
+            permissions::check(api.user(), &granted, listed, &backend.dead_letter_queue(""))
+        }
         Err(error) => unseen("permissions", error),
     });
     findings.extend(match (api.policies().await, queues) {
@@ -182,48 +186,6 @@ fn check_durability(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> 
         "not durable: {names}. A restart of the broker deletes them with their jobs, and RabbitMQ 4.3 does not start while such a queue exists, unless it is set up to; declare them with `durable = true` under a new name"
     );
     Some(finding(Severity::Problem, "durability", detail))
-}
-
-/// Name of the default exchange in permission patterns.
-const DEFAULT_EXCHANGE: &str = "amq.default";
-
-/// Checks that the user has configure, write and read permission on all work and delay queues, and write
-/// permission on the default exchange.
-fn check_permissions(user: &str, granted: &Permissions, queues: Option<&QueuesByRole>) -> Vec<Finding> {
-    let queues: Vec<&str> =
-        queues.iter().flat_map(|queues| queues.hold.iter().chain(&queues.work)).map(String::as_str).collect();
-    let and_exchange = || queues.iter().copied().chain([DEFAULT_EXCHANGE]).collect();
-    let (mut lacking, mut unseen) = (Vec::new(), Vec::new());
-    for (right, pattern, tried) in [
-        ("configure", &*granted.configure, queues.clone()),
-        ("write", &*granted.write, and_exchange()),
-        ("read", &*granted.read, queues.clone()),
-    ] {
-        // In RabbitMQ, an empty pattern matches no name.
-        let Ok(matcher) = Regex::new(if pattern.is_empty() { "^$" } else { pattern }) else {
-            unseen.push(format!("the pattern `{pattern}` for `{right}` could not be read"));
-            continue;
-        };
-        lacking.extend(
-            tried.iter().find(|name| !matcher.is_match(name)).map(|name| format!("`{right}` on `{name}`")),
-        );
-    }
-    if !lacking.is_empty() {
-        let detail =
-            format!("`{user}` lacks {}: grant it with `rabbitmqctl set_permissions`", lacking.join(", "));
-        return vec![finding(Severity::Problem, "permissions", detail)];
-    }
-    if queues.is_empty() {
-        unseen.push("found no work queue to check the permissions against".to_owned());
-    }
-    if unseen.is_empty() {
-        return vec![finding(
-            Severity::Fine,
-            "permissions",
-            format!("`{user}` has all required permissions"),
-        )];
-    }
-    unseen.into_iter().map(|why| finding(Severity::Unseen, "permissions", why)).collect()
 }
 
 /// Reports harmful policies, and policies whose pattern can't be parsed.
@@ -442,29 +404,6 @@ mod tests {
         assert_eq!(check_policies_on(Some("4.2.5"), &limit(), &there, &[])[0].severity, Severity::Problem);
         let leveled = queues(&["app.mails.delay.01"]);
         assert_eq!(severity("dead-letter-routing-key", "lost".into(), &leveled), Severity::Problem);
-    }
-
-    #[test]
-    fn a_missing_permission_is_reported_with_the_queue_name() {
-        let there = queues(&["app.mails", "app.mails.dead"]);
-        let granted = |configure: &str| Permissions {
-            configure: configure.into(),
-            write: ".*".into(),
-            read: ".*".into(),
-        };
-        assert_eq!(check_permissions("me", &granted(r"^app\."), Some(&there))[0].severity, Severity::Fine);
-        let lacking = &check_permissions("me", &granted(r"^app\.mails$"), Some(&there))[0];
-        assert!(
-            lacking.detail.starts_with("`me` lacks `configure` on `app.mails.deferred.1000`"),
-            "{lacking:?}"
-        );
-        // An empty pattern matches nothing in RabbitMQ, but everything in the `regex` crate.
-        assert_eq!(check_permissions("me", &granted(""), Some(&there))[0].severity, Severity::Problem);
-        assert_eq!(check_permissions("me", &granted("(?!a)"), Some(&there))[0].severity, Severity::Unseen);
-        assert_eq!(check_permissions("me", &granted(".*"), None)[0].severity, Severity::Unseen);
-        let no_exchange = Permissions { write: r"^app\.".into(), ..granted(".*") };
-        let lacking = &check_permissions("me", &no_exchange, Some(&there))[0];
-        assert!(lacking.detail.starts_with("`me` lacks `write` on `amq.default`"), "{lacking:?}");
     }
 
     #[test]

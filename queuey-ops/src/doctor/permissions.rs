@@ -1,0 +1,136 @@
+//! Compares the permissions of a user with the table in `docs/security.md`.
+
+use std::collections::HashSet;
+
+use queuey_core::{backend::shard_owner, cancel::cancel_stream_names};
+use regex::Regex;
+
+use super::finding::{Finding, Severity, finding};
+use crate::{
+    management::{Permissions, QueueSeen},
+    queue_role::{QueueRole, owner_and_role},
+};
+
+/// Name of the default exchange in permission patterns.
+const DEFAULT_EXCHANGE: &str = "amq.default";
+
+/// Names of permissions.
+type Rights = &'static [&'static str];
+
+const ALL: Rights = &["configure", "write", "read"];
+const CONSUME: Rights = &["configure", "read"];
+
+/// Checks that the user has the permissions that workers need for the `listed` queues.
+pub(super) fn check(
+    user: &str,
+    granted: &Permissions,
+    listed: &[QueueSeen],
+    dead_suffix: &str,
+) -> Vec<Finding> {
+    let existing = listed.iter().map(|queue| &*queue.name).collect();
+    let mut needed: Vec<_> = listed.iter().flat_map(|queue| needs(queue, &existing, dead_suffix)).collect();
+    let (mut lacking, mut unseen) = (Vec::new(), Vec::new());
+    if needed.is_empty() {
+        unseen.push("found no work queue to check the permissions against".to_owned());
+    }
+    needed.push((DEFAULT_EXCHANGE.to_owned(), &["write"]));
+    for (right, pattern) in
+        [("configure", &*granted.configure), ("write", &*granted.write), ("read", &*granted.read)]
+    {
+        // In RabbitMQ, an empty pattern matches no name.
+        let Ok(matcher) = Regex::new(if pattern.is_empty() { "^$" } else { pattern }) else {
+            unseen.push(format!("the pattern `{pattern}` for `{right}` could not be read"));
+            continue;
+        };
+        let refused = needed.iter().find(|(name, rights)| rights.contains(&right) && !matcher.is_match(name));
+        lacking.extend(refused.map(|(name, _)| format!("`{right}` on `{name}`")));
+    }
+    if !lacking.is_empty() {
+        let detail =
+            format!("`{user}` lacks {}: grant it with `rabbitmqctl set_permissions`", lacking.join(", "));
+        return vec![finding(Severity::Problem, "permissions", detail)];
+    }
+    if unseen.is_empty() {
+        return vec![finding(
+            Severity::Fine,
+            "permissions",
+            format!("`{user}` has all required permissions"),
+        )];
+    }
+    unseen.into_iter().map(|why| finding(Severity::Unseen, "permissions", why)).collect()
+}
+
+/// Returns the permissions that workers need on `queue`, and on the queues that they create for it on demand.
+fn needs(queue: &QueueSeen, existing: &HashSet<&str>, dead_suffix: &str) -> Vec<(String, Rights)> {
+    let name = &*queue.name;
+    let own = |rights: Rights| vec![(name.to_owned(), rights)];
+    let is_shard = |name: &str| shard_owner(name).is_some_and(|owner| existing.contains(owner));
+    match owner_and_role(name, dead_suffix) {
+        Some((owner, QueueRole::Dead)) if existing.contains(owner) => own(&["configure"]),
+        Some((_, QueueRole::Hold)) => own(ALL),
+        _ if existing.contains(&*format!("{name}{dead_suffix}")) => {
+            let delay_queue = if queue.is_quorum() { "delay.00" } else { "deferred.1000" };
+            vec![(name.to_owned(), CONSUME), (format!("{name}.{delay_queue}"), ALL)]
+        }
+        Some((owner, QueueRole::Schedules)) if existing.contains(owner) => own(ALL),
+        Some((owner, QueueRole::Permits)) if existing.contains(owner) => own(CONSUME),
+        _ if is_shard(name) => own(ALL),
+        _ if name.strip_suffix(".state").is_some_and(is_shard) => own(CONSUME),
+        _ if queue.is_stream() && name.ends_with(".control") => {
+            own(ALL).into_iter().chain(cancel_stream_names(name).map(|stream| (stream, CONSUME))).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    /// The documented minimum of the write permission for the queues of `examine`.
+    const WRITE: &str = r"^(amq\.default|app\.(mails\.(deferred\..*|cron)|safe\.(delay\..*|s1\.0)|control))$";
+
+    fn examine(configure: &str, write: &str, read: &str) -> Finding {
+        let queue = |name: &str, kind: &str| json!({ "name": format!("app.{name}"), "arguments": { "x-queue-type": kind } });
+        let classic = ["mails", "mails.dead", "mails.cron", "mails.rate-permits", "other"];
+        let quorum = ["safe", "safe.dead", "safe.s1.0", "safe.s1.0.state", "safe.shard-counts"];
+        let queues = classic
+            .map(|name| queue(name, "classic"))
+            .into_iter()
+            .chain(quorum.map(|name| queue(name, "quorum")));
+        let listed: Vec<QueueSeen> =
+            from_value(queues.chain([queue("control", "stream")]).collect()).unwrap();
+        let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
+        check("me", &granted, &listed, ".dead").remove(0)
+    }
+
+    #[test]
+    fn the_documented_minimum_is_enough() {
+        let read = r"(mails|safe|cron|permits|0|state|control|cancel|packs)$";
+        let found = examine(&format!("{read}|dead"), WRITE, read);
+        assert_eq!(found.severity, Severity::Fine, "{found:?}");
+    }
+
+    #[test]
+    fn a_missing_permission_is_reported_with_the_queue_name() {
+        for (found, lacking) in [
+            (examine(r"^app\.mails$", ".*", ".*"), "`configure` on `app.mails.deferred.1000`"),
+            // An empty pattern matches nothing in RabbitMQ, but everything in the `regex` crate.
+            (examine("", ".*", ".*"), "`configure` on `app.mails`"),
+            (examine(".*", r"^app\.", ".*"), "`write` on `amq.default`"),
+            (examine(".*", ".*", "mails|safe|control$"), "`read` on `app.control.cancel`"),
+            (examine(".*", ".*", "[^s]$|mails$|packs"), "`read` on `app.mails.rate-permits`"),
+        ] {
+            assert!(found.detail.starts_with(&format!("`me` lacks {lacking}")), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn an_unreadable_pattern_or_an_empty_broker_is_unseen() {
+        assert_eq!(examine("(?!a)", ".*", ".*").severity, Severity::Unseen);
+        let all = Permissions { configure: ".*".into(), write: ".*".into(), read: ".*".into() };
+        assert_eq!(check("me", &all, &[], ".dead")[0].severity, Severity::Unseen);
+    }
+}
