@@ -74,6 +74,9 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Conte
         })
     };
     context.output.list(&COLUMNS, plan.queues.iter().filter(is_shown).map(object))?;
+    for warning in &plan.warnings {
+        message!("warning: {warning}");
+    }
     if let Some(unseen) = &plan.unseen {
         message!("not checked: {unseen}");
     }

@@ -19,7 +19,7 @@ pub(crate) struct Health {
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Check {
-    /// `fine`, `unseen` or `problem`.
+    /// `fine`, `unseen`, `warning` or `problem`.
     pub(crate) state: &'static str,
     pub(crate) about: &'static str,
     pub(crate) detail: String,

@@ -38,6 +38,7 @@ mod queue_role;
 mod version;
 mod policy_scope;
 mod policies;
+mod failover;
 mod shards;
 mod doctor;
 mod topology;

@@ -9,10 +9,11 @@ use crate::{
 
 pub(super) fn render(view: &Health) -> Html {
     let number = |state| view.checks.iter().filter(|check| check.state == state).count() as u64;
-    let verdict = match (number("problem"), number("unseen")) {
-        (0, 0) => notice("good", "All checks passed."),
-        (0, unseen) => notice("warn", &format!("{} could not run.", counted(unseen, "check"))),
-        (problems, _) => notice("bad", &format!("{} can lose or delay jobs.", counted(problems, "problem"))),
+    let verdict = match (number("problem"), number("warning"), number("unseen")) {
+        (0, 0, 0) => notice("good", "All checks passed."),
+        (0, 0, unseen) => notice("warn", &format!("{} could not run.", counted(unseen, "check"))),
+        (0, warnings, _) => notice("warn", &format!("The cluster has {}.", counted(warnings, "warning"))),
+        (problems, ..) => notice("bad", &format!("{} can lose or delay jobs.", counted(problems, "problem"))),
     };
     let rows = view.checks.iter().map(|check| (check.about.to_owned(), row(check)));
     html!("<h1>Health</h1>{}{}", verdict, table(["Check", "Result", "Finding", "Remedy"], rows))
@@ -21,6 +22,7 @@ pub(super) fn render(view: &Health) -> Html {
 fn row(check: &Check) -> [Html; 4] {
     let result = match check.state {
         "fine" => badge("good", "Fine"),
+        "warning" => badge("warn", "Warning"),
         "problem" => badge("bad", "Problem"),
         _ => badge("warn", "Not checked"),
     };

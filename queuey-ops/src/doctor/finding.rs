@@ -1,6 +1,6 @@
 //! Results of the checks.
 
-/// Outcome of a check: it passed, could not be run, or found a problem.
+/// Outcome of a check: it passed, could not be run, or found a risk or a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Severity {
@@ -8,16 +8,20 @@ pub enum Severity {
     Fine,
     /// The check could not be run.
     Unseen,
+    /// The check found a condition that delays jobs if a node fails, or if a worker connects to another node.
+    /// It doesn't change the exit code of `queuey doctor`.
+    Warning,
     /// The check found a condition that can lose or delay jobs.
     Problem,
 }
 
 impl Severity {
-    /// Returns `fine`, `unseen` or `problem`.
+    /// Returns `fine`, `unseen`, `warning` or `problem`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Fine => "fine",
             Self::Unseen => "unseen",
+            Self::Warning => "warning",
             Self::Problem => "problem",
         }
     }

@@ -7,6 +7,7 @@ use regex::Regex;
 use uuid::Uuid;
 
 mod finding;
+mod cluster;
 mod in_place;
 mod permissions;
 mod shards;
@@ -15,6 +16,7 @@ pub use finding::{Finding, Severity};
 use finding::{finding, quoted};
 
 use crate::{
+    failover::Host,
     management::{Management, ManagementError, Policy, QueueSeen},
     policies::harmful_policies,
     policy_scope::PolicyScope,
@@ -98,11 +100,15 @@ async fn check_broker(
         }
         Err(error) => unseen("permissions", error),
     });
-    findings.extend(match (api.policies().await, queues) {
-        (Ok(all), Ok(queues)) => {
-            check_policies_on(known_version.as_deref(), &all, &queues, listed.as_deref().unwrap_or_default())
-        }
-        (Err(error), _) | (_, Err(error)) => unseen("policies", error),
+    let (policies, roles) = match (api.policies().await, queues) {
+        (Ok(policies), Ok(roles)) => (policies, roles),
+        (Err(error), _) | (_, Err(error)) => return [findings, unseen("policies", error)].concat(),
+    };
+    let host = Host { name: api.vhost(), queues: listed.as_deref().unwrap_or_default(), policies: &policies };
+    findings.extend(check_policies_on(known_version.as_deref(), &policies, &roles, host.queues));
+    findings.extend(match api.nodes().await {
+        Ok(nodes) => cluster::check(&host, &nodes, known_version.as_deref()),
+        Err(error) => unseen("cluster", error),
     });
     findings
 }

@@ -188,6 +188,10 @@ impl Management {
         &self.user
     }
 
+    pub(crate) fn vhost(&self) -> &str {
+        &self.vhost
+    }
+
     pub(crate) async fn overview(&self) -> Result<Overview, ManagementError> {
         self.get("overview", "the overview").await
     }

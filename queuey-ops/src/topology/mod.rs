@@ -13,6 +13,7 @@ pub use judge::is_stream;
 pub use report::{Plan, Planned, Standing};
 
 use crate::{
+    failover::{self, Host},
     management::{Management, ManagementError, QueueSeen},
     shards::{listed_or_recorded, recorded_counts},
 };
@@ -72,8 +73,25 @@ pub async fn plan(
             &listed_or_recorded(backend, &queue.name, listed).await?,
         );
     }
+    let warnings = match management.zip(listing.as_ref().ok()) {
+        Some((api, listing)) => failover_warnings(api, listing, known).await,
+        None => Vec::new(),
+    };
     let unseen = listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
-    Ok(Plan { queues, unseen })
+    Ok(Plan { queues, unseen, warnings })
+}
+
+/// Returns the warnings about slow failovers. There are none if the user may not list the nodes.
+async fn failover_warnings(api: &Management, listing: &BrokerListing, known: &[QueueConfig]) -> Vec<String> {
+    let nodes = api.nodes().await.map_or(0, |nodes| nodes.len());
+    if !failover::is_needed(listing.version.as_deref(), nodes) {
+        return Vec::new();
+    }
+    let shards: Vec<String> = known.iter().flat_map(QueueConfig::shard_names).collect();
+    failover::warnings(
+        &Host { name: api.vhost(), queues: &listing.queues, policies: &listing.policies },
+        &shards,
+    )
 }
 
 /// Creates missing queues and leaves existing queues unchanged. Returns the plan from before the change.

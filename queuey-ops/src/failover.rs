@@ -1,0 +1,176 @@
+//! Finds the queues that need the policy key `consumer-disconnected-timeout`, and builds the commands for it.
+//!
+//! RabbitMQ 4.3 keeps the single active consumer of a failed node for a minute. The queue argument would make
+//! the broker refuse the declarations of older workers, so only a policy can shorten that time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use queuey_core::backend::shard_owner;
+use serde_json::Value;
+
+use crate::{
+    management::{Policy, QueueSeen},
+    policy_scope::PolicyScope,
+    version::major_and_minor,
+};
+
+const KEY: &str = "consumer-disconnected-timeout";
+const RECOMMENDED_TIMEOUT_MS: u64 = 2_000;
+/// Longest timeout that causes no warning.
+const MAX_TIMEOUT_MS: u64 = 10_000;
+
+const POLICY_NAME: &str = "queuey-failover";
+/// Pattern for all queues that have a single active consumer.
+const PATTERN: &str = r"\.(rate-permits|cron|s\d+\.\d+)$";
+
+/// Maximum number of queue names in a warning.
+const MAX_NAMES: usize = 3;
+
+/// The queues and policies of a virtual host.
+pub(crate) struct Host<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) queues: &'a [QueueSeen],
+    pub(crate) policies: &'a [Policy],
+}
+
+/// Returns `true` if a broker with this version and number of nodes needs the policy.
+pub(crate) fn is_needed(version: Option<&str>, nodes: usize) -> bool {
+    nodes > 1 && version.and_then(major_and_minor).is_some_and(|version| version >= (4, 3))
+}
+
+/// Returns warnings, each with a command, for the existing queues and `planned` shards that lack the key.
+///
+/// A queue has only one policy. So there is one command for each policy in use, which copies its keys.
+pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
+    let scope = PolicyScope::new(host.policies, host.queues);
+    let existing = host.queues.iter().filter(|queue| has_single_consumer(queue)).map(|queue| &*queue.name);
+    let queues: BTreeSet<&str> = existing.chain(planned.iter().map(String::as_str)).collect();
+    let policy_of = |queue: &str| scope.applying(queue).into_iter().find(|policy| !policy.is_operator_policy);
+    let mut lacking = BTreeMap::<String, (Option<&Policy>, Vec<&str>)>::new();
+    for &queue in &queues {
+        let current = policy_of(queue);
+        let timeout = current.and_then(|policy| policy.definition.get(KEY)?.as_u64());
+        if timeout.is_none_or(|ms| ms > MAX_TIMEOUT_MS) {
+            let name =
+                current.map_or_else(|| POLICY_NAME.to_owned(), |old| format!("{POLICY_NAME}-{}", old.name));
+            lacking.entry(name).or_insert((current, Vec::new())).1.push(queue);
+        }
+    }
+    let has_policies = host.policies.iter().any(|policy| !policy.is_operator_policy);
+    let described = lacking.iter().map(|(name, (current, affected))| {
+        // The command overwrites the policy of an earlier command, and must keep the queues of that policy.
+        let covered =
+            queues.iter().filter(|queue| policy_of(queue).is_some_and(|policy| policy.name == *name));
+        // The general pattern could hide another policy on queues that are created later.
+        let pattern = match has_policies {
+            true => exact_pattern(affected.iter().chain(covered).copied()),
+            false => PATTERN.to_owned(),
+        };
+        describe(affected, &command(host.name, name, &pattern, *current))
+    });
+    described.collect()
+}
+
+/// Returns `true` for a shard, and for a quorum queue that elects the leader of schedules or of a rate.
+fn has_single_consumer(queue: &QueueSeen) -> bool {
+    let name = &queue.name;
+    let is_ours = name.ends_with(".rate-permits") || name.ends_with(".cron") || shard_owner(name).is_some();
+    is_ours && queue.is_quorum() && queue.argument("x-single-active-consumer").is_some()
+}
+
+/// Returns a pattern for `queues`. A shard stands for all shards of its queue.
+fn exact_pattern<'a>(queues: impl Iterator<Item = &'a str>) -> String {
+    let patterns = queues.map(|queue| match shard_owner(queue) {
+        Some(owner) => format!(r"{}\.s\d+\.\d+", regex::escape(owner)),
+        None => regex::escape(queue),
+    });
+    format!("^({})$", Vec::from_iter(patterns.collect::<BTreeSet<_>>()).join("|"))
+}
+
+/// Builds the command for a policy that outranks `current`, and adds the timeout to its keys.
+fn command(vhost: &str, name: &str, pattern: &str, current: Option<&Policy>) -> String {
+    let mut definition = current.map(|policy| policy.definition.clone()).unwrap_or_default();
+    definition.insert(KEY.to_owned(), RECOMMENDED_TIMEOUT_MS.into());
+    let priority = current.map_or(0, |policy| policy.priority.saturating_add(1).max(0));
+    let words = [vhost, name, pattern, &Value::Object(definition).to_string()].map(shell_word).join(" ");
+    format!("rabbitmqctl set_policy -p {words} --apply-to quorum_queues --priority {priority}")
+}
+
+fn describe(queues: &[&str], command: &str) -> String {
+    let shown: Vec<_> = queues.iter().take(MAX_NAMES).map(|name| format!("`{name}`")).collect();
+    let more = match queues.len() - shown.len() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    format!("the failure of a node can stop {}{more} for over a minute: run `{command}`", shown.join(", "))
+}
+
+/// Quotes `word` for a POSIX shell, if necessary.
+pub(crate) fn shell_word(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "/.-_@".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn queue(name: &str, kind: &str, policy: Option<&str>) -> QueueSeen {
+        let arguments = json!({ "x-queue-type": kind, "x-single-active-consumer": true });
+        from_value(json!({ "name": name, "arguments": arguments, "policy": policy })).unwrap()
+    }
+
+    fn policy(name: &str, key: &str, value: u64) -> Policy {
+        from_value(json!({ "name": name, "pattern": "^$", "priority": 4, "definition": { key: value } }))
+            .unwrap()
+    }
+
+    fn warn(queues: &[QueueSeen], policies: &[Policy]) -> Vec<String> {
+        warnings(&Host { name: "/", queues, policies }, &[])
+    }
+
+    #[test]
+    fn only_a_cluster_of_a_recent_version_needs_the_policy() {
+        let brokers = [("4.3.6", 3), ("4.3.6", 1), ("4.2.0", 3)];
+        assert_eq!(brokers.map(|(version, nodes)| is_needed(Some(version), nodes)), [true, false, false]);
+    }
+
+    #[test]
+    fn a_broker_without_policies_gets_the_general_command() {
+        let queues =
+            [queue("q.cron", "quorum", None), queue("c.cron", "classic", None), queue("x", "quorum", None)];
+        let found = warnings(&Host { name: "/", queues: &queues, policies: &[] }, &["q.s1.0".to_owned()]);
+        let command = r#"rabbitmqctl set_policy -p / queuey-failover '\.(rate-permits|cron|s\d+\.\d+)$' '{"consumer-disconnected-timeout":2000}' --apply-to quorum_queues --priority 0"#;
+        assert_eq!(
+            found,
+            [format!("the failure of a node can stop `q.cron`, `q.s1.0` for over a minute: run `{command}`")]
+        );
+    }
+
+    #[test]
+    fn only_a_short_timeout_ends_the_warning() {
+        let count = |ms| warn(&[queue("q.cron", "quorum", Some("p"))], &[policy("p", KEY, ms)]).len();
+        assert_eq!([2_000, 60_000].map(count), [0, 1]);
+    }
+
+    #[test]
+    fn a_command_keeps_the_keys_of_the_current_policy_and_the_queues_of_an_earlier_command() {
+        let queues =
+            [queue("q.s2.0", "quorum", Some("p")), queue("r.cron", "quorum", Some("queuey-failover-p"))];
+        let found =
+            warn(&queues, &[policy("p", "target-group-size", 3), policy("queuey-failover-p", KEY, 2_000)]);
+        let [found] = &found[..] else { panic!("{found:?}") };
+        for part in
+            [r"queuey-failover-p '^(q\.s\d+\.\d+|r\.cron)$'", r#""target-group-size":3"#, KEY, "--priority 5"]
+        {
+            assert!(found.contains(part), "{found}");
+        }
+    }
+
+    #[test]
+    fn words_are_quoted_for_the_shell() {
+        assert_eq!(["a.b", "", "it's $x"].map(shell_word), ["a.b", "''", r"'it'\''s $x'"]);
+    }
+}
