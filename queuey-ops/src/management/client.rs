@@ -18,6 +18,8 @@ pub(crate) fn build_client(has_tls: bool, proxy: Option<Proxy>) -> Agent {
     let config = Agent::config_builder()
         .timeout_global(Some(REQUEST_TIMEOUT))
         .http_status_as_error(false)
+        // The client would drop the login on a redirect, and the broker would then refuse the request.
+        .max_redirects(0)
         .proxy(proxy);
     let config = match has_tls {
         true => config.tls_config(TlsConfig::builder().root_certs(root_certificates()).build()),

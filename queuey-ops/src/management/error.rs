@@ -30,7 +30,7 @@ pub enum ManagementError {
     },
     /// The requested resource does not exist, or this version of the broker does not know it.
     #[error(
-        "the management API does not show {what}: the user has no permission on the virtual host, or this version does not know it"
+        "the management API does not show {what}: the user has no permission on the virtual host, or this version does not know it; check also that `--mgmt-url` includes any `management.path_prefix`, and that no proxy decodes `%2F`"
     )]
     Missing {
         /// The requested resource.

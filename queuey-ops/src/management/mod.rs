@@ -278,14 +278,23 @@ impl Management {
             Some(body) => self.agent.post(&url).header("Authorization", &self.authorization).send_json(body),
             None => self.agent.get(&url).header("Authorization", &self.authorization).call(),
         };
-        let mut response = response
-            .map_err(|error| ManagementError::Unreachable { at, why: describe_transport_error(&error) })?;
+        let mut response = response.map_err(|error| ManagementError::Unreachable {
+            at: at.clone(),
+            why: describe_transport_error(&error),
+        })?;
         let what = what.to_owned();
         match response.status() {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 let refusal = response.body_mut().read_json::<Value>().unwrap_or_default();
                 return Err(refusal_error(refusal["reason"].as_str().unwrap_or_default(), &what, &self.user));
+            }
+            status if status.is_redirection() => {
+                let location = response.headers().get("location").and_then(|value| value.to_str().ok());
+                return Err(ManagementError::Unreachable {
+                    at,
+                    why: describe_redirect(&self.base, location),
+                });
             }
             StatusCode::NOT_FOUND => return Err(ManagementError::Missing { what }),
             status => return Err(ManagementError::Answer { what: format!("{what}, {status}") }),
@@ -309,6 +318,15 @@ fn refusal_error(reason: &str, what: &str, user: &str) -> ManagementError {
         }
         None => ManagementError::WrongLogin { user: user.to_owned(), why: reason.to_owned() },
     }
+}
+
+/// Names the target of a redirect, without its login and query.
+fn describe_redirect(base: &Url, location: Option<&str>) -> String {
+    let target = location.and_then(|location| base.join(location).ok()).map(|target| {
+        let prefix = target.path().split("/api/").next().unwrap_or_default();
+        format!(" to {}{prefix}", target.origin().ascii_serialization())
+    });
+    format!("it redirects{}; set `--mgmt-url` to the final address", target.unwrap_or_default())
 }
 
 /// Formats a transport error. Adds advice if the issuer of the TLS certificate is unknown.
@@ -361,6 +379,23 @@ mod tests {
             let message = refusal_error(reason, "the nodes", "ana").to_string();
             assert!(message.contains(expected), "{message}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_redirect_is_reported_with_its_target() {
+        use std::io::{BufRead, BufReader, Write};
+        let server = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
+        let at = server.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let (mut stream, _) = server.accept().unwrap();
+            BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+            let response =
+                "HTTP/1.1 301 Moved\r\nLocation: /mq/api/overview?a=b\r\nContent-Length: 0\r\n\r\n";
+            stream.write_all(response.as_bytes()).unwrap();
+        });
+        let api = Management::new("amqp://127.0.0.1", Some(&format!("http://{at}"))).unwrap();
+        let error = api.overview().await.unwrap_err().to_string();
+        assert!(error.contains(&format!("it redirects to http://{at}/mq;")), "{error}");
     }
 
     #[tokio::test]
