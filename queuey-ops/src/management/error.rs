@@ -20,7 +20,7 @@ pub enum ManagementError {
     },
     /// The broker does not accept the login.
     #[error(
-        "the management API refuses the login of `{user}` ({why}): check its password, or give another login in `--mgmt-url`"
+        "the management API refuses the login of `{user}` ({why}): check its password or token, or give another login in `--mgmt-url`"
     )]
     WrongLogin {
         /// The user.

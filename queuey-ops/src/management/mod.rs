@@ -1,7 +1,7 @@
 //! Client for the parts of the RabbitMQ management API that queuey uses. A count that the broker omits is
 //! treated as unknown, never as zero.
 
-use std::{fmt, time::Duration};
+use std::{fmt, io, sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -36,12 +36,17 @@ const COUNT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of a response body.
 const MAX_RESPONSE_BYTES: u64 = 64 * 1024 * 1024;
 
+/// Name of the user in messages if the login is a token.
+const TOKEN_USER: &str = "(token)";
+
 /// Client for a broker's management API.
 #[derive(Clone)]
 pub struct Management {
     agent: Agent,
     base: Url,
     authorization: String,
+    /// Source of bearer tokens, which replace `authorization`.
+    token: Option<Arc<dyn Fn() -> io::Result<String> + Send + Sync>>,
     user: String,
     vhost: String,
 }
@@ -55,7 +60,8 @@ impl Management {
     /// port is 15672, or 15671 for `amqps://`.
     ///
     /// `url` overrides the address of the API, and also the login if it has one:
-    /// `http://user:password@host:15672`.
+    /// `http://user:password@host:15672`. A password without a user, as in `http://:TOKEN@host:15672`, is
+    /// sent as an OAuth 2 bearer token.
     ///
     /// # Errors
     ///
@@ -80,9 +86,9 @@ impl Management {
                 parse(&format!("{scheme}://{}:{port}/", amqp.host_str().unwrap_or("localhost")))?
             }
         };
-        let login = if base.username().is_empty() { &amqp } else { &base };
+        let login = if base.username().is_empty() && base.password().is_none() { &amqp } else { &base };
         let (user, password) = match login.username() {
-            "" => ("guest".to_owned(), "guest".to_owned()),
+            "" if login.password().is_none() => ("guest".to_owned(), "guest".to_owned()),
             user => (decode(user), decode(login.password().unwrap_or_default())),
         };
         let vhost = match amqp.path() {
@@ -92,8 +98,26 @@ impl Management {
         // Neither of them fails for an address with a host.
         let _ = (base.set_username(""), base.set_password(None));
         let agent = build_client(base.scheme() == "https", None);
-        let authorization = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
-        Ok(Management { agent, base, authorization, user, vhost })
+        let (authorization, user) = match user.is_empty() {
+            true => (format!("Bearer {password}"), TOKEN_USER.to_owned()),
+            false => (format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))), user),
+        };
+        Ok(Management { agent, base, authorization, token: None, user, vhost })
+    }
+
+    /// Logs in with an OAuth 2 bearer token instead of the login of the URL. The client calls `token` before
+    /// each request, on a thread that may block. If `token` returns an error, the request fails.
+    #[must_use]
+    pub fn token(self, token: impl Fn() -> io::Result<String> + Send + Sync + 'static) -> Self {
+        Management { token: Some(Arc::new(token)), user: TOKEN_USER.to_owned(), ..self }
+    }
+
+    /// Returns the value of the header `Authorization` for one request.
+    fn authorize(&self) -> Result<String, ManagementError> {
+        let Some(token) = &self.token else { return Ok(self.authorization.clone()) };
+        token().map(|token| format!("Bearer {}", token.trim())).map_err(|error| {
+            ManagementError::Unreachable { at: "its token".to_owned(), why: error.to_string() }
+        })
     }
 
     /// Sends all requests over an HTTP proxy, such as `http://proxy:3128`. Default: none. The proxies of the
@@ -207,6 +231,11 @@ impl Management {
     }
 
     pub(crate) async fn permissions(&self) -> Result<Permissions, ManagementError> {
+        if self.user == TOKEN_USER {
+            return Err(ManagementError::NoFigures {
+                why: "the broker doesn't list the scopes of a token".to_owned(),
+            });
+        }
         let user = utf8_percent_encode(&self.user, NON_ALPHANUMERIC);
         self.get(&format!("permissions/{}/{user}", self.encoded_vhost()), "the permissions of the user").await
     }
@@ -274,9 +303,10 @@ impl Management {
             self.base.port_or_known_default().unwrap_or_default()
         );
         let url = format!("{}/api/{path}", self.base.as_str().trim_end_matches('/'));
+        let authorization = self.authorize()?;
         let response = match body {
-            Some(body) => self.agent.post(&url).header("Authorization", &self.authorization).send_json(body),
-            None => self.agent.get(&url).header("Authorization", &self.authorization).call(),
+            Some(body) => self.agent.post(&url).header("Authorization", &authorization).send_json(body),
+            None => self.agent.get(&url).header("Authorization", &authorization).call(),
         };
         let mut response = response.map_err(|error| ManagementError::Unreachable {
             at: at.clone(),
@@ -365,6 +395,23 @@ mod tests {
             assert_eq!(api.authorization, format!("Basic {}", STANDARD.encode(login)), "{amqp}");
             assert!(!format!("{api:?}").contains("p@"), "{api:?}");
         }
+    }
+
+    #[test]
+    fn a_password_without_a_user_is_a_bearer_token() {
+        for (amqp, url) in [("amqp://:a.b@h", None), ("amqp://u:p@h", Some("http://:a.b@api"))] {
+            let api = Management::new(amqp, url).unwrap();
+            assert_eq!(api.authorize().unwrap(), "Bearer a.b", "{amqp}");
+            assert!(!format!("{api:?}").contains("a.b"), "{api:?}");
+        }
+    }
+
+    #[test]
+    fn each_request_gets_a_new_token() {
+        let calls = std::sync::atomic::AtomicU8::new(0);
+        let next = move || Ok(format!("{}\n", calls.fetch_add(1, std::sync::atomic::Ordering::Relaxed)));
+        let api = Management::new("amqp://h", None).unwrap().token(next);
+        assert_eq!([api.authorize().unwrap(), api.authorize().unwrap()], ["Bearer 0", "Bearer 1"]);
     }
 
     #[test]
