@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use axum::http::{HeaderMap, Method, StatusCode, uri::Authority};
+use axum::http::{HeaderMap, Method, StatusCode, Version, uri::Authority};
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use crate::failure::{Failure, Result};
@@ -43,6 +43,15 @@ pub(crate) fn check_request(method: &Method, headers: &HeaderMap, access: Access
     } else {
         Ok(())
     }
+}
+
+/// Refuses a download over HTTP/1.0, where an aborted body looks like a complete body.
+pub(crate) fn check_streaming(version: Version) -> Result<()> {
+    if version >= Version::HTTP_11 {
+        return Ok(());
+    }
+    let why = "an export needs HTTP/1.1, because HTTP/1.0 hides an incomplete file: in nginx, set `proxy_http_version 1.1`";
+    Err(Failure::new(StatusCode::HTTP_VERSION_NOT_SUPPORTED, why))
 }
 
 /// Refuses every host name except `localhost` and loopback addresses. Any site can point its own name to
@@ -113,6 +122,12 @@ mod tests {
             assert_eq!(allows(Method::POST, Access::Write), may_change, "{text}");
             assert!(!allows(Method::POST, Access::Read), "{text}");
         }
+    }
+
+    #[test]
+    fn an_export_needs_a_protocol_that_shows_an_abort() {
+        let versions = [Version::HTTP_10, Version::HTTP_11, Version::HTTP_2];
+        assert_eq!(versions.map(|version| check_streaming(version).is_ok()), [false, true, true]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use axum::{
     Router,
     body::Body,
     http::{
-        StatusCode, Uri,
+        StatusCode, Uri, Version,
         header::{CONTENT_DISPOSITION, CONTENT_TYPE},
     },
     response::{IntoResponse, Response},
@@ -19,6 +19,7 @@ use serde_json::{json, value::RawValue};
 use tokio::sync::mpsc;
 
 use crate::{
+    access::check_streaming,
     broker::in_time,
     dead::{operations::Task, scans::PageRequest, selection::Selection},
     failure::{Failure, Result, to_json},
@@ -56,7 +57,8 @@ async fn dead_letters(app: App, uri: Uri) -> Result<Response> {
     Ok(to_json(&app.dead_letters(&PageRequest::parse(Params::of_query(&uri))?).await?))
 }
 
-async fn export(app: App, uri: Uri) -> Result<Response> {
+async fn export(app: App, version: Version, uri: Uri) -> Result<Response> {
+    check_streaming(version)?;
     let mut params = Params::of_query(&uri);
     let (limit, selection) = (params.require("limit")?, Selection::parse(params)?);
     let (sender, mut lines) = mpsc::channel(MAX_BUFFERED_LINES);
