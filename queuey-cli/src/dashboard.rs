@@ -24,6 +24,10 @@ pub(crate) struct DashboardArgs {
     /// see arguments
     #[arg(long, env = "QUEUEY_DASHBOARD_TOKEN", hide_env_values = true)]
     token: Option<String>,
+    /// The address in the browser, such as http://jobs.internal:8080, if a proxy without TLS rewrites `Host`
+    #[arg(long, value_name = "URL")]
+    #[allow(rustdoc::bare_urls, reason = "the text is for `--help`")]
+    origin: Option<String>,
 }
 
 pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit> {
@@ -31,6 +35,7 @@ pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit>
         .management(context.management()?)
         .queues(context.known_queues.iter().cloned())
         .queues(args.queues.iter().map(QueueConfig::new));
+    let dashboard = args.origin.as_deref().into_iter().fold(dashboard, Dashboard::origin);
     let server =
         dashboard.bind(args.listen, args.token.as_deref().map(str::trim)).await.map_err(|error| {
             let (exit, advice) = match error.kind() {

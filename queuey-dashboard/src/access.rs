@@ -19,18 +19,27 @@ pub enum Access {
     Write,
 }
 
-/// Refuses changes without [`Access::Write`], and all requests from other sites except links.
-pub(crate) fn check_request(method: &Method, headers: &HeaderMap, access: Access) -> Result<()> {
+/// Refuses changes without [`Access::Write`], and all requests from other sites except links. `own_origin`
+/// is the dashboard's address in the browser, if a proxy rewrites the header `Host`.
+pub(crate) fn check_request(
+    method: &Method,
+    headers: &HeaderMap,
+    access: Access,
+    own_origin: Option<&str>,
+) -> Result<()> {
     let is_same_origin = match (header(headers, "sec-fetch-site"), header(headers, "origin")) {
         (Some(site), _) => matches!(site, "same-origin" | "none"),
         (None, Some(origin)) => {
-            origin.split_once("://").is_some_and(|(_, host)| Some(host) == header(headers, "host"))
+            own_origin.is_some_and(|own| own.trim_end_matches('/').eq_ignore_ascii_case(origin))
+                || origin.split_once("://").is_some_and(|(_, host)| Some(host) == header(headers, "host"))
         }
         (None, None) => true,
     };
     let is_link = method.is_safe() && header(headers, "sec-fetch-dest") == Some("document");
     if !is_same_origin && !is_link {
-        Err(Failure::forbidden("the request comes from another site"))
+        Err(Failure::forbidden(
+            "the request comes from another site; if a proxy rewrites `Host`, set `--origin` or `Dashboard::origin`",
+        ))
     } else if method.is_safe() {
         Ok(())
     } else if access != Access::Write {
@@ -117,11 +126,23 @@ mod tests {
             ("x-queuey-dashboard: 1, sec-fetch-site: same-site", false, false),
             ("x-queuey-dashboard: 1, sec-fetch-site: cross-site, sec-fetch-dest: document", true, false),
         ] {
-            let allows = |method, access| check_request(&method, &headers(text), access).is_ok();
+            let allows = |method, access| check_request(&method, &headers(text), access, None).is_ok();
             assert_eq!(allows(Method::GET, Access::Read), may_read, "{text}");
             assert_eq!(allows(Method::POST, Access::Write), may_change, "{text}");
             assert!(!allows(Method::POST, Access::Read), "{text}");
         }
+    }
+
+    #[test]
+    fn the_configured_origin_passes_behind_a_proxy() {
+        let passes = |origin| {
+            let headers = headers(&format!("x-queuey-dashboard: 1, origin: {origin}, host: inner:1"));
+            check_request(&Method::POST, &headers, Access::Write, Some("http://jobs/")).is_ok()
+        };
+        assert_eq!(
+            ["http://jobs", "http://jobs:1", "https://jobs", "null"].map(passes),
+            [true, false, false, false]
+        );
     }
 
     #[test]

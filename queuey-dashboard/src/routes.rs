@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use axum::{
     Router,
-    extract::{NestedPath, Request},
+    extract::{NestedPath, Request, State},
     http::header::CONTENT_TYPE,
-    middleware::{Next, from_fn},
+    middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Redirect, Response},
     routing::get,
 };
@@ -30,7 +30,7 @@ const SECURITY_HEADERS: [(&str, &str); 6] = [
     ("cache-control", "no-store"),
 ];
 
-pub(crate) fn router<S>(shared: Arc<Shared>) -> Router<S> {
+pub(crate) fn router<S>(shared: Arc<Shared>, origin: Option<Arc<str>>) -> Router<S> {
     let asset = |kind: &'static str, text: &'static str| get(([(CONTENT_TYPE, kind)], text));
     pages::routes()
         .nest("/api", api::routes())
@@ -38,7 +38,7 @@ pub(crate) fn router<S>(shared: Arc<Shared>) -> Router<S> {
         .route("/style.css", asset("text/css; charset=utf-8", include_str!("assets/style.css")))
         .route("/script.js", asset("text/javascript; charset=utf-8", include_str!("assets/script.js")))
         .route("/icon.svg", asset("image/svg+xml", include_str!("assets/icon.svg")))
-        .route_layer(from_fn(guard))
+        .route_layer(from_fn_with_state(origin, guard))
         .with_state(shared)
 }
 
@@ -50,9 +50,9 @@ async fn redirect_to_queues(request: Request) -> Redirect {
     }
 }
 
-async fn guard(mut request: Request, next: Next) -> Response {
+async fn guard(State(origin): State<Option<Arc<str>>>, mut request: Request, next: Next) -> Response {
     let access: Access = *request.extensions_mut().get_or_insert_default();
-    let response = match check_request(request.method(), request.headers(), access) {
+    let response = match check_request(request.method(), request.headers(), access, origin.as_deref()) {
         Ok(()) => next.run(request).await,
         Err(failure) => failure.into_response(),
     };

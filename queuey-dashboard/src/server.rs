@@ -43,6 +43,7 @@ pub struct Dashboard {
     backend: Result<Arc<dyn Operate>, Failure>,
     management: Option<Management>,
     queues: Vec<QueueConfig>,
+    origin: Option<Arc<str>>,
 }
 
 /// A dashboard that listens on its own port. See [`Dashboard::bind`].
@@ -50,6 +51,7 @@ pub struct Server {
     listener: TcpListener,
     address: SocketAddr,
     token: Option<Arc<str>>,
+    origin: Option<Arc<str>>,
     shared: Arc<Shared>,
 }
 
@@ -57,7 +59,12 @@ impl Dashboard {
     /// Creates a dashboard that shows the queues of this program's `#[derive(Job)]` types.
     pub fn new<B: Operable + ?Sized>(backend: Arc<B>) -> Self {
         let queues = queuey_core::__private::registered_queues();
-        Dashboard { backend: backend.operate().map_err(Failure::from), management: None, queues }
+        Dashboard {
+            backend: backend.operate().map_err(Failure::from),
+            management: None,
+            queues,
+            origin: None,
+        }
     }
 
     /// Uses the management API, which adds all other queues, jobs in flight, delayed jobs, rates and most
@@ -72,11 +79,18 @@ impl Dashboard {
         self
     }
 
+    /// Accepts requests from pages at `origin`, such as `http://jobs.internal:8080`. Needed only on plain HTTP,
+    /// behind a proxy that rewrites the header `Host`. Default: none.
+    pub fn origin(self, origin: &str) -> Self {
+        Dashboard { origin: Some(origin.into()), ..self }
+    }
+
     /// Returns the routes, to nest behind your login. They all respond with 503 if the backend doesn't support
     /// operators.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
+        let origin = self.origin.clone();
         match self.into_shared() {
-            Ok(shared) => routes::router(shared),
+            Ok(shared) => routes::router(shared, origin),
             Err(failure) => Router::new().fallback(failure),
         }
     }
@@ -90,9 +104,10 @@ impl Dashboard {
     /// other than loopback. Also fails if binding fails, or if the backend doesn't support operators.
     pub async fn bind(self, address: SocketAddr, token: Option<&str>) -> io::Result<Server> {
         check_address(address, token).map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
+        let origin = self.origin.clone();
         let shared = self.into_shared().map_err(|failure| io::Error::other(failure.message))?;
         let listener = TcpListener::bind(address).await?;
-        Ok(Server { address: listener.local_addr()?, listener, token: token.map(Arc::from), shared })
+        Ok(Server { address: listener.local_addr()?, listener, token: token.map(Arc::from), origin, shared })
     }
 
     fn into_shared(self) -> Result<Arc<Shared>, Failure> {
@@ -119,7 +134,7 @@ impl Server {
     /// Serves all requests with `access` until `shutdown` resolves. Then stops running operations, and waits
     /// up to ten seconds for their current batches.
     pub async fn run_until(self, access: Access, shutdown: impl Future<Output = ()>) {
-        let router: Router = routes::router(self.shared.clone());
+        let router: Router = routes::router(self.shared.clone(), self.origin);
         let router = router.layer(Extension(access)).layer(from_fn_with_state(self.token, authenticate));
         let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
         let serving = axum::serve(self.listener, router).with_graceful_shutdown(async { _ = stopped.await });
