@@ -162,7 +162,7 @@ mod deleted {
         })
         .await;
         assert_eq!(worker.ended(), 0, "the job still waits");
-        assert!(log.lines_with(&["ERROR", queue, "was its queue deleted?"]) > 0, "{}", log.text());
+        assert!(log.lines_with(&["ERROR", queue, "consumer ended by the broker"]) > 0, "{}", log.text());
         worker.until_ended(1).await;
         assert_eq!(worker.stats().succeeded, 1);
         worker.stop().await;

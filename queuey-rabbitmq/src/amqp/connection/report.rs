@@ -71,7 +71,12 @@ fn log(label: &str, event: &ConnectionEvent, reason: &str) {
         ConnectionEvent::Blocked { reason } => warn!(who = label, reason, "the broker blocks publishers"),
         ConnectionEvent::Unblocked => info!(who = label, "the broker has unblocked publishers"),
         ConnectionEvent::ConsumerCancelled { queue } => {
-            error!(who = label, queue, reason, "consumer ended by the broker: was its queue deleted?");
+            error!(
+                who = label,
+                queue,
+                reason,
+                "consumer ended by the broker, for example after an ack timeout or the deletion of its queue"
+            );
         }
         ConnectionEvent::SettlingHeldUp { queue, reason } => {
             warn!(
