@@ -206,11 +206,13 @@ impl RabbitMqOptions {
         Self { holds, ..self }
     }
 
-    /// Lets retries, deferrals and delayed jobs wait in their own queue, without copies or delay queues.
-    /// Applies to quorum queues without a `message_ttl`, and needs RabbitMQ 4.3. Default: `false`.
+    /// Lets retries and deferrals of up to five minutes wait in their own queue, without copies. Applies to
+    /// workers of quorum queues without a `message_ttl`, and needs RabbitMQ 4.3. Default: `false`.
     ///
-    /// A due job runs before all ready jobs, and due times rely on synchronized clocks. **Upgrade all workers
-    /// first:** a version without this option runs such delayed jobs early, and counts attempts from 1 again.
+    /// Due retries run before all ready jobs, so failing jobs can starve a queue. The jobs of a frozen worker
+    /// return after three of the broker's heartbeats, whatever [`heartbeat`](Self::heartbeat) says. Due times
+    /// rely on synchronized clocks. **Upgrade all workers first:** a version without this option counts
+    /// attempts from 1 again.
     ///
     /// **A length limit on such a queue needs `overflow = reject-publish`.** Otherwise RabbitMQ 4.3.6 hangs
     /// the queue permanently once the waiting jobs exceed the limit.

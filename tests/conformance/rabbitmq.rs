@@ -8,10 +8,7 @@ mod backend;
 mod cases;
 
 use futures_util::future::LocalBoxFuture;
-use queuey::{
-    QueueKind,
-    topology::{delay_level_name, keyed_level_name},
-};
+use queuey::{QueueKind, topology::delay_level_name};
 use queuey_broker_tests::{
     Admin, World, can_retry_in_place, clean_up, rabbit_world, set_default_kind, shared_broker,
 };
@@ -74,10 +71,6 @@ macro_rules! ignore_if_exempt {
         #[ignore = "a quorum queue counts redeliveries itself"]
         $test
     };
-    (a_delayed_job_is_never_early_and_joins_the_back $test:item) => {
-        #[ignore = "the broker delivers a due job ahead of all ready jobs"]
-        $test
-    };
     ($case:ident $test:item) => {
         $test
     };
@@ -98,13 +91,10 @@ fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
         let (world, admin) = (rabbit_world(&url, true).await, Admin::new(&url));
         case(world.clone()).await;
         clean_up(&world, &url).await;
-        // Most cases would also pass if the backend fell back to delay levels. Only the retry of a job from an
-        // old queue and a delayed job with a key need them.
         for queue in world.operator.made() {
             if admin.exists(&delay_level_name(&queue, 0)).await {
-                let is_ordered = admin.exists(&keyed_level_name(&queue)).await;
-                admin.delete_levels(&queue, if is_ordered { 2 } else { 24 }).await;
-                assert!(is_ordered || queue.contains("renaming_a_queue"), "{queue} has delay levels");
+                let has_long_delays = admin.exists(&delay_level_name(&queue, 3)).await;
+                admin.delete_levels(&queue, if has_long_delays { 24 } else { 2 }).await;
             }
         }
     });

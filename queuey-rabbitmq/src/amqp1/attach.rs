@@ -54,7 +54,10 @@ pub(crate) async fn attach(
             }
             Performative::Flow(Flow { handle: Some(_), properties, .. }) => {
                 return match properties.is_some_and(|properties| properties.get(ACTIVE_PROPERTY).is_some()) {
-                    true => Ok(Link::start(session, Credit::new(config.prefetch, delivery_count), signals)),
+                    true => {
+                        let credit = Credit::new(config.prefetch, delivery_count);
+                        Ok(Link::start(session, credit, signals, connections.fallback.clone()))
+                    }
                     false => Err(unsupported()),
                 };
             }

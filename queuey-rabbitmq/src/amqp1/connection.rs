@@ -20,9 +20,9 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
 use super::{
+    fallback::Fallback,
     handshake::{OpenError, handshake, reason},
     password::update_password,
     session::{Session, Sessions},
@@ -49,13 +49,14 @@ const EMPTY_FRAME: &[u8] = &[0, 0, 0, 8, 2, 0, 0, 0];
 
 /// The AMQP 1.0 connections of a backend. One is enough until the broker's limit of sessions is reached.
 pub(crate) struct Connections {
+    pub(crate) fallback: Fallback,
     dialler: Dialler,
     open: Mutex<Vec<(Weak<LiveConnection>, Arc<Sessions>)>>,
 }
 
 impl Connections {
     pub(crate) fn new(dialler: &Dialler) -> Self {
-        Connections { dialler: dialler.named(LABEL), open: Mutex::default() }
+        Connections { fallback: Fallback::default(), dialler: dialler.named(LABEL), open: Mutex::default() }
     }
 
     /// Begins a session on a connection that belongs to `live`.
@@ -91,10 +92,11 @@ impl Connections {
             max_silence: heartbeat * 2,
             heartbeat_interval: required.unwrap_or(heartbeat) / 2,
         };
-        tokio::spawn(driver.run(Arc::downgrade(live), live.lost.clone()));
+        let closed = live.lost.child_token();
+        tokio::spawn(driver.run(closed.clone()));
 
         let (valid_for, renewed) = (credentials.and_then(|login| login.valid_for), sessions.clone());
-        self.dialler.spawn_password_renewal(LABEL, valid_for, live.lost.clone(), move |password| {
+        self.dialler.spawn_password_renewal(LABEL, valid_for, closed, move |password| {
             let session = renewed.begin(0).ok_or("the broker allows no further session");
             async move { update_password(session?, &password).await }
         });
@@ -113,15 +115,12 @@ struct Driver<S> {
 }
 
 impl<S: IoStream> Driver<S> {
-    /// Runs until the connection fails, which aborts `owner`, or until `owner` is lost or closed.
-    async fn run(mut self, owner: Weak<LiveConnection>, owner_lost: CancellationToken) {
-        let failed = owner_lost.run_until_cancelled(self.exchange_frames()).await;
-        if let (Some(Err(reason)), Some(owner)) = (failed, owner.upgrade()) {
-            warn!(who = LABEL, reason, "the AMQP 1.0 connection is lost; reconnecting all consumers");
-            owner.abort();
-        }
+    /// Runs until `closed` fires, or until the connection fails, which fires `closed`.
+    async fn run(mut self, closed: CancellationToken) {
+        let failed = closed.run_until_cancelled(self.exchange_frames()).await;
+        closed.cancel();
         self.outgoing.close();
-        self.sessions.disconnect();
+        self.sessions.disconnect(failed.and_then(Result::err));
         let _ = timeout(CLOSE_TIMEOUT, self.close()).await;
     }
 

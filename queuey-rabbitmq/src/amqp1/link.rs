@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     credit::{Credit, ranges},
+    fallback::Fallback,
     handshake::reason,
     sections::decode,
     session::{Frame, Session},
@@ -26,12 +27,19 @@ use crate::{
 /// Handle of the only link of a session.
 pub(super) const HANDLE: u32 = 0;
 
+/// Condition with which the broker detaches the link of a deleted queue.
+const QUEUE_DELETED: &str = "amqp:resource-deleted";
+
 /// Handle for settling the deliveries of a link. Dropping it detaches the link after the last settlement.
-pub(crate) struct LinkSender(mpsc::UnboundedSender<Command>);
+pub(crate) struct LinkSender {
+    commands: mpsc::UnboundedSender<Command>,
+    queue_deleted: CancellationToken,
+}
 
 /// The deliveries of a link. The credit bounds their number.
 pub(crate) struct LinkReceiver {
-    /// Ends after `stop` or an acknowledgement timeout. Yields an error before it ends for another reason.
+    /// Ends after `stop`, an acknowledgement timeout or the deletion of the queue. Yields an error before it
+    /// ends for another reason.
     pub(crate) messages: mpsc::UnboundedReceiver<Result<Received, String>>,
     /// Withdraws the credit. The link stays attached, because a detach would requeue the running jobs.
     pub(crate) stop: CancellationToken,
@@ -46,6 +54,11 @@ enum Command {
 }
 
 impl LinkSender {
+    /// Returns `true` if the queue was deleted with all its messages. Outcomes then have no effect.
+    pub(crate) fn is_queue_deleted(&self) -> bool {
+        self.queue_deleted.is_cancelled()
+    }
+
     /// Queues the outcome that corresponds to `method`. Returns false if the link is lost.
     pub(crate) fn send_now(&self, tag: u64, method: AckMethod) -> bool {
         let outcome = match method {
@@ -61,7 +74,7 @@ impl LinkSender {
 
     /// Queues an outcome. Returns false if the link is lost.
     pub(crate) fn send_outcome(&self, tag: u64, outcome: DeliveryState) -> bool {
-        u32::try_from(tag).is_ok_and(|id| self.0.send(Command::Settle(id, outcome)).is_ok())
+        u32::try_from(tag).is_ok_and(|id| self.commands.send(Command::Settle(id, outcome)).is_ok())
     }
 
     /// Waits until all earlier settlements have reached the broker, or the link is lost.
@@ -69,7 +82,7 @@ impl LinkSender {
         // A busy session holds settlements back until the queue answers, so the first echo may overtake them.
         for _ in 0..2 {
             let (reply, replied) = oneshot::channel();
-            let _ = self.0.send(Command::Flush(reply));
+            let _ = self.commands.send(Command::Flush(reply));
             let _ = replied.await;
         }
     }
@@ -97,19 +110,22 @@ pub(super) struct Link {
     wanted_echo: Option<AfterEcho>,
     /// Echo that the broker has yet to send. Further `flow` frames wait, because they would replace it.
     pending_echo: Option<AfterEcho>,
+    queue_deleted: CancellationToken,
 }
 
 impl Link {
-    /// Spawns the task of an attached link.
+    /// Spawns the task of an attached link. A failure of the link begins the `fallback`.
     pub(super) fn start(
         session: Session,
         credit: Credit,
         signals: ChannelSignals,
+        fallback: Fallback,
     ) -> (LinkSender, LinkReceiver) {
         let (sender, mut commands) = mpsc::unbounded_channel();
         let (deliveries, messages) = mpsc::unbounded_channel();
         let (stop, ended) = (signals.dropped.child_token(), CancellationToken::new());
         let receiver = LinkReceiver { messages, stop: stop.clone(), ended: ended.clone() };
+        let queue_deleted = CancellationToken::new();
         let mut link = Link {
             session,
             credit,
@@ -118,17 +134,21 @@ impl Link {
             settled: Vec::new(),
             wanted_echo: None,
             pending_echo: None,
+            queue_deleted: queue_deleted.clone(),
         };
         tokio::spawn(async move {
             let (signals, _ended) = (signals, ended.drop_guard());
             let result = signals.lost.run_until_cancelled(link.run(&mut commands, &stop)).await;
+            if let Some(Err(reason)) = &result {
+                fallback.begin(&signals.live, reason.clone());
+            }
             if let Some(messages) = link.messages {
                 let reason = result.and_then(Result::err).unwrap_or_else(|| "the link is closed".to_owned());
                 let _ = messages.send(Err(reason));
             }
             signals.lost.cancel();
         });
-        (LinkSender(sender), receiver)
+        (LinkSender { commands: sender, queue_deleted }, receiver)
     }
 
     /// Runs until the [`LinkSender`] is dropped, then detaches. Fails if the broker ends the link.
@@ -138,7 +158,7 @@ impl Link {
         stop: &CancellationToken,
     ) -> Result<(), String> {
         let mut stopped = pin!(stop.cancelled().fuse());
-        loop {
+        while !self.queue_deleted.is_cancelled() {
             self.write();
             tokio::select! {
                 biased;
@@ -150,6 +170,10 @@ impl Link {
                 },
             }
         }
+        // The deliveries don't count as lost, so that running jobs can still publish their retries.
+        (self.messages, self.wanted_echo, self.pending_echo) = (None, None, None);
+        while commands.recv().await.is_some() {}
+        Ok(())
     }
 
     /// Takes commands until none arrives after a yield. Each frame costs the broker an entry in its log.
@@ -189,6 +213,11 @@ impl Link {
             Performative::Disposition(_) => {
                 self.credit.stop();
                 self.messages = None;
+            }
+            Performative::Detach(Detach { error: Some(error), .. })
+                if error.condition.as_str() == QUEUE_DELETED =>
+            {
+                self.queue_deleted.cancel();
             }
             Performative::Detach(detach) => return Err(reason(detach.error)),
             Performative::End(end) => return Err(reason(end.error)),

@@ -5,12 +5,13 @@
 //! and `fe2o3-amqp` hide two frames that a worker needs: the echo of a flow, which shows that the queue has
 //! applied the earlier settlements, and the disposition that reports an acknowledgement timeout.
 //!
-//! Each connection belongs to an AMQP 0-9-1 connection to the same address, and both fail together. So
-//! reconnecting, failover and health need no code here.
+//! Each connection belongs to an AMQP 0-9-1 connection to the same address, and ends with it. So
+//! reconnecting, failover and health need no code here. A connection that fails alone starts a [`fallback`].
 
 mod handshake;
 mod session;
 mod password;
+mod fallback;
 mod connection;
 mod sections;
 mod credit;
@@ -19,6 +20,7 @@ mod attach;
 
 pub(crate) use attach::attach;
 pub(crate) use connection::Connections;
+pub(crate) use fallback::Failure;
 pub(crate) use handshake::OpenError;
 pub(crate) use link::{LinkReceiver, LinkSender};
 pub(crate) use sections::{dead_letter_outcome, return_outcome};

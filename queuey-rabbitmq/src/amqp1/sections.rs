@@ -7,6 +7,7 @@ use lapin::{
     BasicProperties,
     types::{AMQPValue, FieldTable, ShortString},
 };
+use percent_encoding::percent_decode_str;
 use queuey_core::backend::now_ms;
 use ramqp_core::{
     codec::{
@@ -15,21 +16,27 @@ use ramqp_core::{
         described::expect_descriptor,
         descriptors, from_bytes, peek_descriptor,
     },
-    types::messaging::{Data, DeliveryState, Header, Message, MessageId, Modified},
+    types::messaging::{Data, DeliveryState, Header, Message, MessageId, Modified, Properties},
 };
 
 use super::handshake::fields;
 use crate::{
     message::{Counters, Death, ForeignMessage, Received, ReceivedHeaders, Return, truncate_header},
     topology::headers::{
-        HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS, HEADER_DEAD_AT,
-        HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_NONCE,
-        HEADER_NOT_BEFORE_MS, HEADER_ORIGINAL_QUEUE,
+        HEADER_ACQUIRED_COUNT, HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS,
+        HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS,
+        HEADER_NONCE, HEADER_NOT_BEFORE_MS, HEADER_ORIGINAL_QUEUE,
     },
 };
 
 /// Annotation with the time at which the broker redelivers a returned message.
 const DELIVERY_TIME: &str = "x-opt-delivery-time";
+
+/// Annotation that lists the queues from which the broker has dead-lettered a message.
+const DEATHS: &str = "x-opt-deaths";
+
+/// Annotation in which the broker keeps the property `type` of AMQP 0-9-1.
+const TYPE: &str = "x-basic-type";
 
 /// Decodes the delivery `id`. A message without a binary body is malformed, and keeps its whole encoding.
 pub(super) fn decode(id: u32, sections: &Bytes) -> Received {
@@ -50,6 +57,7 @@ fn read_sections(mut rest: Bytes, headers: &mut ReceivedHeaders) -> Result<Optio
                 let header = Header::decode(&mut rest)?;
                 headers.redelivered = !header.first_acquirer;
                 headers.delivery_count = Some(header.delivery_count);
+                headers.expires = header.ttl.is_some();
             }
             descriptors::DATA => {
                 let Data(part) = Data::decode(&mut rest)?;
@@ -75,6 +83,7 @@ fn read_sections(mut rest: Bytes, headers: &mut ReceivedHeaders) -> Result<Optio
 }
 
 fn read_annotations(mut entries: Bytes, headers: &mut ReceivedHeaders) -> Result<(), DecodeError> {
+    let (mut was_dead_lettered, mut was_acquired) = (false, false);
     while !entries.is_empty() {
         let (name, value) = (Value::decode(&mut entries)?, Value::decode(&mut entries)?);
         let Value::Symbol(name) = name else { continue };
@@ -83,9 +92,13 @@ fn read_annotations(mut entries: Bytes, headers: &mut ReceivedHeaders) -> Result
             (HEADER_AVAILABLE_AT_MS, Value::Long(ms)) => headers.available_at_ms = ms.try_into().ok(),
             (HEADER_NOT_BEFORE_MS, Value::Long(ms)) => headers.not_before_ms = ms.try_into().unwrap_or(0),
             (HEADER_COUNTERS, Value::String(text)) => headers.counters = Counters::parse(&text),
+            (DEATHS, _) => was_dead_lettered = true,
+            (HEADER_ACQUIRED_COUNT, _) => was_acquired = true,
             _ => {}
         }
     }
+    // The broker also clears `first_acquirer` on the first delivery of a job that has left a delay queue.
+    headers.redelivered &= was_acquired || !was_dead_lettered;
     Ok(())
 }
 
@@ -95,23 +108,59 @@ fn foreign_properties(sections: &Bytes) -> BasicProperties {
     let annotations = message.message_annotations.unwrap_or_default().0;
     let own = message.application_properties.unwrap_or_default().0;
     let annotations = annotations.iter().map(|(Symbol(name), value)| (name, value));
-    let mut headers = FieldTable::default();
+    let (mut properties, mut headers) = (BasicProperties::default(), FieldTable::default());
     for (name, value) in annotations.chain(own.iter()) {
-        let value = match value {
-            Value::String(text) => AMQPValue::LongString(text.as_str().into()),
-            Value::Bool(is) => AMQPValue::Boolean(*is),
-            Value::Int(number) => AMQPValue::LongInt(*number),
-            Value::Uint(number) => AMQPValue::LongUInt(*number),
-            Value::Long(number) => AMQPValue::LongLongInt(*number),
-            Value::Double(number) => AMQPValue::Double(number.0),
-            _ => continue,
-        };
-        if let Ok(name) = ShortString::try_new(name) {
+        let Some(value) = header_value(value) else { continue };
+        if name == TYPE
+            && let AMQPValue::LongString(kind) = &value
+            && let Ok(kind) = ShortString::try_new(kind.to_string())
+        {
+            properties = properties.with_type(kind);
+        } else if let Ok(name) = ShortString::try_new(name) {
             headers.insert(name, value);
         }
     }
-    let mut properties = BasicProperties::default().with_headers(headers);
-    let foreign = message.properties.unwrap_or_default();
+    with_foreign(properties.with_headers(headers), message.properties.unwrap_or_default())
+}
+
+/// Reverses the broker's conversion of a header. `None` for a type that AMQP 0-9-1 lacks, or a nested one.
+fn header_value(value: &Value) -> Option<AMQPValue> {
+    Some(match value {
+        Value::String(text) => AMQPValue::LongString(text.as_str().into()),
+        // The broker also converts long strings to binaries.
+        Value::Binary(bytes) => match str::from_utf8(bytes) {
+            Ok(text) => AMQPValue::LongString(text.into()),
+            Err(_) => AMQPValue::ByteArray(bytes.to_vec().into()),
+        },
+        Value::Bool(is) => AMQPValue::Boolean(*is),
+        Value::Byte(number) => AMQPValue::ShortShortInt(*number),
+        Value::Ubyte(number) => AMQPValue::ShortShortUInt(*number),
+        Value::Short(number) => AMQPValue::ShortInt(*number),
+        Value::Ushort(number) => AMQPValue::ShortUInt(*number),
+        Value::Int(number) => AMQPValue::LongInt(*number),
+        Value::Uint(number) => AMQPValue::LongUInt(*number),
+        Value::Long(number) => AMQPValue::LongLongInt(*number),
+        Value::Float(number) => AMQPValue::Float(number.0),
+        Value::Double(number) => AMQPValue::Double(number.0),
+        Value::Timestamp(ms) => AMQPValue::Timestamp((ms / 1_000).try_into().ok()?),
+        _ => return None,
+    })
+}
+
+/// Reverses the broker's conversion of the properties, and adds them to `properties`.
+fn with_foreign(mut properties: BasicProperties, foreign: Properties) -> BasicProperties {
+    if let Some(address) = foreign.reply_to {
+        let queue = address.strip_prefix("/queues/").map(|name| percent_decode_str(name).decode_utf8_lossy());
+        if let Ok(queue) = ShortString::try_new(queue.as_deref().unwrap_or(&address)) {
+            properties = properties.with_reply_to(queue);
+        }
+    }
+    if let Some(Ok(app_id)) = foreign.group_id.map(ShortString::try_new) {
+        properties = properties.with_app_id(app_id);
+    }
+    if let Some(Ok(seconds)) = foreign.creation_time.map(|ms| u64::try_from(ms.0 / 1_000)) {
+        properties = properties.with_timestamp(seconds);
+    }
     if let Some(Ok(content_type)) = foreign.content_type.map(|name| ShortString::try_new(name.0)) {
         properties = properties.with_content_type(content_type);
     }

@@ -1,6 +1,6 @@
 //! Sessions, which share a connection as channels do in AMQP 0-9-1.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -20,6 +20,8 @@ pub(super) type Frame = (Performative, Option<Bytes>);
 pub(super) struct Sessions {
     slots: Mutex<Vec<Slot>>,
     max_channel: u16,
+    /// Reason that the connection has failed.
+    failure: OnceLock<String>,
     /// Encoded frames for the connection to write. Each answers a delivery, so the credit bounds the queue.
     outgoing: mpsc::UnboundedSender<Bytes>,
 }
@@ -34,7 +36,7 @@ struct Slot {
 
 impl Sessions {
     pub(super) fn new(max_channel: u16, outgoing: mpsc::UnboundedSender<Bytes>) -> Arc<Self> {
-        Arc::new(Sessions { slots: Mutex::default(), max_channel, outgoing })
+        Arc::new(Sessions { slots: Mutex::default(), max_channel, failure: OnceLock::new(), outgoing })
     }
 
     /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if at
@@ -73,8 +75,11 @@ impl Sessions {
         }
     }
 
-    /// Fails all sessions, after the connection has closed.
-    pub(super) fn disconnect(&self) {
+    /// Fails all sessions, after the connection has closed. `failure` is `None` after an orderly close.
+    pub(super) fn disconnect(&self, failure: Option<String>) {
+        if let Some(failure) = failure {
+            let _ = self.failure.set(failure);
+        }
         self.slots.lock().iter_mut().for_each(|slot| slot.incoming = None);
     }
 
@@ -116,7 +121,10 @@ impl Session {
 
     /// Returns the next frame, or fails if the session has ended. Cancel safe.
     pub(super) async fn receive(&mut self) -> Result<Frame, String> {
-        let frame = self.incoming.recv().await.ok_or("the session or its connection is closed")?;
+        let Some(frame) = self.incoming.recv().await else {
+            let failure = self.sessions.failure.get().cloned();
+            return Err(failure.unwrap_or_else(|| "the session or its connection is closed".to_owned()));
+        };
         match &frame.0 {
             Performative::Begin(begin) => self.next_incoming_id = Some(begin.next_outgoing_id),
             Performative::Transfer(_) => {

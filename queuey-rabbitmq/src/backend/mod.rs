@@ -41,7 +41,7 @@ use crate::{
     consumer::Consumers,
     context::BackendContext,
     control::{is_marked, join_control, prepare_control},
-    delay::{DelayRequest, due_at_ms},
+    delay::DelayRequest,
     delivery::{ConsumeTarget, SettleServices},
     error::{failure, format_error_chain},
     options::RabbitMqOptions,
@@ -220,11 +220,6 @@ impl Shared {
                 .await?
         {
             return Ok(());
-        }
-        if self.context.options.retries_in_place(&wait.config) {
-            // The broker can delay only a returned message, so the first worker returns this job.
-            let due = due_at_ms(if delay.is_zero() { granularity } else { delay })?;
-            return self.services.publisher.publish(message.not_before(due)).await;
         }
         delay_queues.publish(&message, &wait, connection.caller_timeout()).await
     }

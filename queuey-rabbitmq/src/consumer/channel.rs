@@ -9,6 +9,7 @@ use std::{
 };
 
 use lapin::types::ShortString;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::Consumer;
@@ -32,6 +33,8 @@ pub(super) struct ConsumerChannel {
     pub(super) source: Arc<DeliverySource>,
     /// Fires when all deliveries are dropped and their acks have reached the broker, or the channel is lost.
     pub(super) ended: CancellationToken,
+    /// Time at which to try AMQP 1.0 again. `None` unless this consumer replaces one that has failed.
+    pub(super) fallback_until: Option<Instant>,
     /// Fires when the consumer is cancelled and the broker has stopped delivering.
     consumer_stopped: CancellationToken,
 }
@@ -53,9 +56,17 @@ impl ConsumerChannel {
             consumer_stopped: consumer_stopped.clone(),
             live: live.clone(),
         };
-        let (consumer, acks, ended) = Consumer::start(services, target, &tag, signals).await?;
+        let ((consumer, acks, ended), fallback_until) =
+            Consumer::start(services, target, &tag, signals).await?;
         let source = DeliverySource::new(services.clone(), target, acks, &live, lost);
-        Ok(ConsumerChannel { live, consumer, source: Arc::new(source), ended, consumer_stopped })
+        Ok(ConsumerChannel {
+            live,
+            consumer,
+            source: Arc::new(source),
+            ended,
+            fallback_until,
+            consumer_stopped,
+        })
     }
 
     /// Cancels the consumer and requeues its buffered messages. Forwarded deliveries can still be settled.

@@ -7,6 +7,7 @@ use lapin::{
     options::BasicCancelOptions,
     types::{FieldTable, ShortString},
 };
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -15,7 +16,7 @@ use crate::{
         acks::{AckSender, ChannelSignals},
         channels::Channel,
     },
-    amqp1::{LinkReceiver, OpenError, attach},
+    amqp1::{Failure, LinkReceiver, OpenError, attach},
     delivery::{Acks, ConsumeTarget, SettleServices},
     error::{PRECONDITION_FAILED, describe, has_code},
     message::Received,
@@ -35,33 +36,42 @@ type Started = (Consumer, Acks, CancellationToken);
 
 impl Consumer {
     /// Starts a consumer. Uses AMQP 1.0 if the options ask for retries in place and the broker supports them.
+    /// After a failure of AMQP 1.0, uses AMQP 0-9-1 and also returns the time at which to try again.
     pub(super) async fn start(
         services: &SettleServices,
         target: &ConsumeTarget,
         tag: &ShortString,
         signals: ChannelSignals,
-    ) -> Result<Started, DeclareError> {
-        if target.old_queue.is_none() && services.context.options.retries_in_place(&target.config) {
-            let attaching = attach(&services.amqp1, &target.config, tag.as_str(), signals.clone());
-            let attached = signals.lost.run_until_cancelled(attaching).await;
-            match attached.unwrap_or_else(|| Err(OpenError::Lost("the connection is closed".to_owned()))) {
-                Ok((sender, receiver)) => {
-                    info!(queue = target.queue(), "retrying in place");
-                    let ended = receiver.ended.clone();
-                    return Ok((Consumer::Link(receiver), Acks::Link(sender), ended));
-                }
+    ) -> Result<(Started, Option<Instant>), DeclareError> {
+        let (queue, fallback) = (target.queue(), &services.amqp1.fallback);
+        let is_in_place =
+            target.old_queue.is_none() && services.context.options.retries_in_place(&target.config);
+        let mut failure = fallback.current().filter(|_| is_in_place);
+        if is_in_place && failure.is_none() {
+            match start_on_link(services, target, tag, &signals).await {
+                Ok(started) => return Ok((started, None)),
                 Err(OpenError::Unsupported(reason)) => {
-                    warn!(queue = target.queue(), reason, "cannot retry in place; using delay queues");
+                    warn!(queue, reason, "cannot retry in place; using delay queues");
                 }
-                Err(OpenError::Refused(refusal)) => {
-                    return Err(DeclareError::refused(&refusal, target.queue()));
-                }
-                Err(OpenError::Lost(reason)) => {
+                Err(OpenError::Refused(refusal)) => return Err(DeclareError::refused(&refusal, queue)),
+                Err(OpenError::Lost(reason)) if signals.lost.is_cancelled() => {
                     return Err(DeclareError::Lost(io::Error::other(reason).into()));
                 }
+                Err(OpenError::Lost(reason)) => failure = Some(fallback.begin(&signals.live, reason)),
             }
         }
-        start_on_channel(target, tag, signals).await.map_err(|error| DeclareError::of(error, target.queue()))
+        let started =
+            start_on_channel(target, tag, signals).await.map_err(|error| DeclareError::of(error, queue))?;
+        // The warning comes last, because an outage of both protocols is no fallback.
+        let Some(Failure { reason, until, .. }) = failure else { return Ok((started, None)) };
+        let period = until.saturating_duration_since(Instant::now());
+        warn!(
+            queue,
+            reason,
+            ?period,
+            "AMQP 1.0 has failed; consuming over AMQP 0-9-1 with delay queues for a period"
+        );
+        Ok((started, Some(until)))
     }
 
     /// Returns the next message or the consumer's error. `None` if the consumer has ended. Cancel safe.
@@ -101,6 +111,25 @@ impl Consumer {
             channel.close().await;
         }
     }
+}
+
+async fn start_on_link(
+    services: &SettleServices,
+    target: &ConsumeTarget,
+    tag: &ShortString,
+    signals: &ChannelSignals,
+) -> Result<Started, OpenError> {
+    // The other half of the caller's time limit remains for the fallback.
+    let limit = services.context.options.publish_timeout / 2;
+    let attaching = timeout(limit, attach(&services.amqp1, &target.config, tag.as_str(), signals.clone()));
+    let (sender, receiver) = match signals.lost.run_until_cancelled(attaching).await {
+        Some(Ok(attached)) => attached?,
+        Some(Err(_)) => return Err(OpenError::Lost(format!("no answer within {limit:?}"))),
+        None => return Err(OpenError::Lost("the connection is closed".to_owned())),
+    };
+    info!(queue = target.queue(), "retrying in place");
+    let ended = receiver.ended.clone();
+    Ok((Consumer::Link(receiver), Acks::Link(sender), ended))
 }
 
 async fn start_on_channel(

@@ -22,7 +22,7 @@ mod lease;
 mod hold_queues;
 mod levels;
 
-pub(crate) use request::{DelayRequest, due_at_ms};
+pub(crate) use request::DelayRequest;
 
 use crate::{
     amqp::{connection::ConnectionHandle, message::Message, publisher::Publisher},

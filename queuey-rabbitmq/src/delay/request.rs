@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey_core::{Error, MAX_DELAY, QueueConfig, Result, backend::now_ms};
+use queuey_core::{Error, MAX_DELAY, QueueConfig, Result};
 
 use crate::topology::{LevelRoute, MAX_LEVEL_DELAY, deferred_ttl_ms};
 
@@ -37,19 +37,5 @@ impl DelayRequest {
     pub(super) fn extended_ttl_ms(&self, times: u32) -> Result<u32> {
         let more = self.granularity.max(Duration::from_millis(1)).saturating_mul(times);
         DelayRequest { delay: self.delay.saturating_add(more), ..self.clone() }.ttl_ms()
-    }
-}
-
-/// Returns the due time of a job that waits in its work queue, in milliseconds since the Unix epoch and
-/// rounded up. Returns zero for a zero delay.
-///
-/// # Errors
-///
-/// [`Error::DelayTooLong`] beyond the limit of the delay levels.
-pub(crate) fn due_at_ms(delay: Duration) -> Result<u64> {
-    match u64::try_from(delay.as_nanos().div_ceil(1_000_000)) {
-        Ok(0) => Ok(0),
-        Ok(ms) if delay <= MAX_LEVEL_DELAY => Ok(now_ms() + ms),
-        _ => Err(Error::DelayTooLong { delay, max: MAX_LEVEL_DELAY }),
     }
 }

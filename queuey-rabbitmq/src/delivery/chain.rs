@@ -5,11 +5,7 @@ use std::sync::Arc;
 use queuey_core::{Error, Result, backend::Continuation};
 
 use super::services::Successor;
-use crate::{
-    amqp::message::Message,
-    delay::{DelayRequest, due_at_ms},
-    options::RabbitMqOptions,
-};
+use crate::{amqp::message::Message, delay::DelayRequest, options::RabbitMqOptions};
 
 /// Returns the message and the delay with which a producer would publish the next job.
 pub(super) fn next_in_chain(continuation: Continuation, options: &RabbitMqOptions) -> Result<Successor> {
@@ -21,9 +17,5 @@ pub(super) fn next_in_chain(continuation: Continuation, options: &RabbitMqOption
     }
     let config = Arc::new(queue.ok_or(Error::UnknownQueue(next.queue))?);
     let granularity = if is_deferred { options.deferred_granularity } else { options.retry_granularity };
-    if options.retries_in_place(&config) {
-        let due = due_at_ms(if delay.is_zero() { granularity } else { delay })?;
-        return Ok(Successor::Immediate(message.not_before(due)));
-    }
     Ok(Successor::DelayedElsewhere(message, DelayRequest { config, delay, granularity, may_be_longer: true }))
 }

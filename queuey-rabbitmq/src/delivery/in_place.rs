@@ -1,6 +1,9 @@
 //! Retries in place: the broker keeps the message, changes its counters and delays it in one replicated step.
 //!
-//! Two settlements still publish a copy. A handler's requeue belongs behind the ready jobs, but the broker
+//! Only short delays use this step. A job that waits in its queue keeps the broker from freeing the disk
+//! space of later jobs, and its TTL keeps running.
+//!
+//! Two settlements always publish a copy. A handler's requeue belongs behind the ready jobs, but the broker
 //! puts a returned message first. A dead letter needs a confirm, because the dead-letter route of a work
 //! queue drops messages while its target has no leader. A safer route needs other queue arguments, with which
 //! older programs could no longer declare the queue.
@@ -13,11 +16,11 @@ use std::{
 use queuey_core::{Envelope, MAX_DELAY, Settlement, backend::now_ms};
 use tracing::warn;
 
-use super::{RabbitMqDelivery, SettleFailure, Successor};
-use crate::{
-    delay::due_at_ms,
-    message::{Counters, Return},
-};
+use super::{RabbitMqDelivery, SettleFailure};
+use crate::message::{Counters, Return};
+
+/// Longest delay for which a job waits in its work queue.
+const MAX_DELAY_IN_PLACE: Duration = Duration::from_secs(300);
 
 /// Longest time for which a worker holds a job that the broker has redelivered early.
 const MAX_CLOCK_SKEW: Duration = Duration::from_millis(250);
@@ -28,15 +31,18 @@ const HALF_DEFAULT_DELIVERY_LIMIT: u32 = 10;
 impl RabbitMqDelivery {
     /// Carries out a settlement of a delivery that came over AMQP 1.0.
     pub(super) async fn apply_in_place(&self, settlement: Settlement) -> Result<(), SettleFailure> {
-        let (next, delay) = match settlement {
-            Settlement::Defer { next, delay: Duration::ZERO } => {
-                (next, self.ack_handle.source().services.context.options.deferred_granularity)
-            }
-            Settlement::Retry { next, delay } | Settlement::Defer { next, delay } => (next, delay),
-            Settlement::Redeliver { next } if self.can_return_as(&next) => (next, Duration::ZERO),
-            other => return self.apply(other).await,
+        let options = &self.ack_handle.source().services.context.options;
+        let (next, delay) = match &settlement {
+            Settlement::Defer { next, delay: Duration::ZERO } => (next, options.deferred_granularity),
+            Settlement::Retry { next, delay } | Settlement::Defer { next, delay } => (next, *delay),
+            Settlement::Redeliver { next } => (next, Duration::ZERO),
+            _ => return self.apply(settlement).await,
         };
-        self.return_until(&next, due_at_ms(delay).map_err(SettleFailure::Permanent)?).await
+        if self.can_return_as(next, delay) {
+            self.return_until(next, due_at_ms(delay))
+        } else {
+            self.apply(settlement).await
+        }
     }
 
     /// Returns the time until the job is due, or `None` if the job may run.
@@ -54,8 +60,8 @@ impl RabbitMqDelivery {
         let (source, due) = (self.ack_handle.source(), self.headers.not_before_ms);
         let was_returned = self.headers.counters.is_some() && !self.has_lost_return;
         // After a failure, dropping the delivery requeues it.
-        if source.acks.is_in_place() && !was_returned {
-            let _ = self.return_until(&self.envelope, due).await;
+        if source.acks.is_in_place() && !was_returned && self.can_return_as(&self.envelope, remaining) {
+            let _ = self.return_until(&self.envelope, due);
             return None;
         }
         if remaining <= MAX_CLOCK_SKEW {
@@ -76,22 +82,30 @@ impl RabbitMqDelivery {
         None
     }
 
-    /// Returns the job to its queue as `next`. Publishes a copy to the queue if the message can't be kept.
-    async fn return_until(&self, next: &Envelope, not_before_ms: u64) -> Result<(), SettleFailure> {
-        if !self.can_return_as(next) {
-            let copy = self.encode(next)?.not_before(not_before_ms);
-            return self.ack_handle.publish_then_ack(Successor::Immediate(copy)).await;
-        }
+    /// Returns the job to its queue as `next`.
+    fn return_until(&self, next: &Envelope, not_before_ms: u64) -> Result<(), SettleFailure> {
         let counters = Counters::of(next, self.headers.delivery_count.unwrap_or(0), now_ms());
         self.ack_handle.return_to_queue(Return { counters, not_before_ms })
     }
 
-    /// Returns `true` if `next` differs only in its counters, and the message is far enough from the broker's
-    /// delivery limit. That limit is twice the `redelivery_limit`, and only a copy resets the broker's count.
-    fn can_return_as(&self, next: &Envelope) -> bool {
+    /// Returns `true` if `delay` is short, `next` differs only in its counters, and the message has no TTL and
+    /// is far enough from the broker's delivery limit. That limit is twice the `redelivery_limit`, and only a
+    /// copy resets the broker's count.
+    fn can_return_as(&self, next: &Envelope, delay: Duration) -> bool {
+        if delay > MAX_DELAY_IN_PLACE || self.headers.expires {
+            return false;
+        }
         let limit = self.ack_handle.source().config.redelivery_limit.unwrap_or(HALF_DEFAULT_DELIVERY_LIMIT);
         let mut returned = self.envelope.clone();
         Counters::of(next, 0, 0).apply_to(&mut returned);
         self.headers.delivery_count.unwrap_or(0) < limit.max(1) && returned == *next
+    }
+}
+
+/// Returns the end of `delay` in milliseconds since the Unix epoch, rounded up. Returns zero for a zero delay.
+fn due_at_ms(delay: Duration) -> u64 {
+    match u64::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX) {
+        0 => 0,
+        ms => now_ms().saturating_add(ms),
     }
 }

@@ -114,7 +114,7 @@ pub(crate) enum Acks {
 impl Acks {
     /// Returns `true` if jobs can be retried in place.
     pub(super) fn is_in_place(&self) -> bool {
-        matches!(self, Acks::Link(_))
+        matches!(self, Acks::Link(link) if !link.is_queue_deleted())
     }
 
     /// Settles a delivery. On a channel, also waits for the write. Returns false if the consumer is lost.

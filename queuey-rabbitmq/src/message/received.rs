@@ -34,6 +34,8 @@ pub(crate) struct ReceivedHeaders {
     pub(crate) available_at_ms: Option<u64>,
     pub(crate) not_before_ms: u64,
     pub(crate) counters: Option<Counters>,
+    /// True if the message has a TTL of its own. Only AMQP 1.0 sets this field.
+    pub(crate) expires: bool,
 }
 
 impl Received {

@@ -16,7 +16,7 @@ use crate::{amqp::channels::Channels, error::format_error_chain};
 
 impl Topology {
     /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which
-    /// deletes itself, or the lowest delay level. A queue that retries in place needs neither.
+    /// deletes itself, or the lowest delay level.
     ///
     /// # Errors
     ///
@@ -27,9 +27,6 @@ impl Topology {
         channels: &Channels,
         config: &QueueConfig,
     ) -> Result<(), DeclareError> {
-        if self.options.retries_in_place(config) {
-            return Ok(());
-        }
         let mut channel = channels.take_spare();
         let mut tried = Ok(());
         if has_levels(config, &self.options) {

@@ -137,8 +137,6 @@ async fn run_load(scene: Scene, faults: &[Fault]) {
 struct Scene {
     cluster: Cluster,
     kind: QueueKind,
-    /// True if the backends have the option `retry_in_place`.
-    in_place: bool,
     producer: Producer<Set, RabbitMqBackend>,
     worker: Running,
     ledger: Arc<Ledger>,
@@ -162,16 +160,7 @@ impl Scene {
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let ledger = Arc::new(Ledger::default());
         let worker = Running::start(worker(backend, &ledger)).await;
-        Scene {
-            cluster,
-            kind,
-            in_place,
-            producer,
-            worker,
-            ledger,
-            tasks: Mutex::default(),
-            late: AtomicUsize::new(0),
-        }
+        Scene { cluster, kind, producer, worker, ledger, tasks: Mutex::default(), late: AtomicUsize::new(0) }
     }
 
     /// Enqueues at least `jobs` jobs, and continues until `is_over` is set.
@@ -301,7 +290,7 @@ impl Scene {
     }
 
     async fn end(self) {
-        let Scene { cluster, producer, worker, ledger, tasks, late, in_place, .. } = self;
+        let Scene { cluster, producer, worker, ledger, tasks, late, .. } = self;
         let failures = worker.stats().settle_failures;
         worker.stop().await;
         producer.backend().close().await.unwrap();
@@ -324,13 +313,6 @@ impl Scene {
         // On 3.x a delay level may stall until the node returns; see docs/clusters.md.
         assert!(late == 0 || version.starts_with("3."), "{late} jobs waited for a node of {version}");
         assert_ended_as_they_should(&tasks.into_inner().unwrap(), &ledger, &dead);
-        if in_place {
-            let queues = cluster.members()[0].queues().await;
-            let mut suffixes: Vec<_> =
-                queues.iter().filter_map(|queue| queue.strip_prefix(Set::Safe.name())).collect();
-            suffixes.sort_unstable();
-            assert_eq!(suffixes, ["", ".dead"]);
-        }
     }
 }
 

@@ -8,16 +8,19 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-use futures_util::future::try_join_all;
-use lapin::{BasicProperties, types::AMQPValue};
+use futures_util::{StreamExt, future::try_join_all};
+use lapin::{
+    BasicProperties,
+    types::{AMQPValue, DecimalValue},
+};
 use queuey::{
     Backend, Credentials, Delivery, DeliveryStream, Error, QueueConfig, QueueKind, RabbitMqBackend,
     RabbitMqOptions, TopologyMode, topology,
 };
-use queuey_broker_tests::{Admin, Node, Proxy, broker_version, shared_broker, unique};
+use queuey_broker_tests::{Admin, Fault, Node, Proxy, broker_version, shared_broker, unique};
 use queuey_tests::{captured, captured_at, eventually, until};
 
-use crate::scene::{Events, SECOND, SLACK, clear, connect, drain, job, label, next, table};
+use crate::scene::{Events, SECOND, SLACK, clear, connect, dead, drain, job, label, next, table};
 
 const DELAY: Duration = Duration::from_millis(600);
 
@@ -47,7 +50,6 @@ impl Scene {
     async fn new(url: &str, options: RabbitMqOptions, config: QueueConfig) -> Self {
         let (backend, events) = connect(url, options).await;
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
-        backend.prepare_holds(std::slice::from_ref(&config)).await.unwrap();
         let stream = backend.consume(&config).await.unwrap();
         Scene { backend, events, admin: Admin::new(url), config, stream }
     }
@@ -72,6 +74,23 @@ impl Scene {
     async fn retry_one(&mut self, delay: Duration) {
         let delivery = self.deliver("retried").await;
         self.retried(delivery, delay).await.ack().await.unwrap();
+    }
+
+    /// Publishes a job as another client would.
+    async fn publish_with(&self, label: &str, properties: BasicProperties) {
+        self.admin.publish(&self.config.name, &job(&self.config, label).to_bytes(), properties).await;
+    }
+
+    /// Publishes a job with a due time straight to the queue, and asserts that it arrives after that time.
+    async fn receive_when_due(&mut self, delay: Duration, counters: Option<&str>) -> Box<dyn Delivery> {
+        let due = SystemTime::now() + delay;
+        let due_ms = i64::try_from(due.duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap() + 1;
+        let mut headers = vec![(topology::HEADER_NOT_BEFORE_MS, AMQPValue::LongLongInt(due_ms))];
+        headers.extend(counters.map(|text| (topology::HEADER_COUNTERS, AMQPValue::LongString(text.into()))));
+        self.publish_with("due", BasicProperties::default().with_headers(table(&headers))).await;
+        let delivery = next(&mut self.stream).await;
+        assert!(SystemTime::now() >= due);
+        delivery
     }
 
     async fn has_delay_levels(&self) -> bool {
@@ -124,7 +143,6 @@ async fn redeliveries_of_earlier_attempts_never_add_up_to_the_brokers_limit() {
         delivery = scene.retried(delivery, Duration::from_millis(20)).await;
         assert_eq!((delivery.redelivered(), delivery.delivery_count()), (false, Some(0)));
     }
-    assert!(!scene.has_delay_levels().await);
     scene.end().await;
 }
 
@@ -143,10 +161,125 @@ async fn a_worker_without_the_option_keeps_counters_and_due_times() {
     let delivery = next(&mut scene.stream).await;
     assert_eq!(delivery.envelope().attempt, 2);
     scene.retried(delivery, Duration::ZERO).await.ack().await.unwrap();
-    let start = Instant::now();
-    backend.publish(&job(&scene.config, "delayed"), Some(DELAY)).await.unwrap();
-    assert_eq!(drain(&mut scene.stream, 1).await, ["delayed"]);
-    assert!(start.elapsed() >= DELAY);
+    scene.receive_when_due(DELAY, None).await.ack().await.unwrap();
+    scene.end().await;
+}
+
+#[tokio::test]
+async fn a_job_that_an_earlier_version_enqueued_with_a_due_time_waits_in_place() {
+    let Some(url) = broker() else { return };
+    let mut scene = Scene::new(&url, in_place(), quorum("stored")).await;
+    scene.receive_when_due(DELAY, None).await.ack().await.unwrap();
+    assert!(!scene.has_delay_levels().await);
+    scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn delayed_enqueues_and_long_retries_wait_in_delay_levels() {
+    let Some(url) = broker() else { return };
+    let mut scene = Scene::new(&url, in_place(), quorum("long")).await;
+    scene.backend.publish(&job(&scene.config, "delayed"), Some(SECOND)).await.unwrap();
+    assert!(scene.has_delay_levels().await);
+    let delivery = next(&mut scene.stream).await;
+    assert!(!delivery.redelivered());
+    delivery.requeue().await.unwrap();
+    let delivery = next(&mut scene.stream).await;
+    assert!(delivery.redelivered());
+    let second = delivery.envelope().next_attempt();
+    delivery.retry(second, 512 * SECOND).await.unwrap();
+    assert_eq!(scene.admin.ready(&topology::delay_level_name(&scene.config.name, 9)).await, 1);
+    scene.admin.delete_levels(&scene.config.name, 9).await;
+    scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_expiration_of_a_foreign_job_ends_with_its_first_run() {
+    let Some(url) = broker() else { return };
+    let mut scene = Scene::new(&url, in_place(), quorum("expiration")).await;
+    scene.publish_with("expires", BasicProperties::default().with_expiration("2000".into())).await;
+    let delivery = next(&mut scene.stream).await;
+    scene.retried(delivery, 3 * SECOND).await.ack().await.unwrap();
+    assert!(scene.has_delay_levels().await);
+    scene.end().await;
+}
+
+#[tokio::test]
+async fn a_header_that_breaks_the_connection_stops_no_queue_and_the_option_returns_later() {
+    let Some(url) = broker() else { return };
+    let (log, _guard) = captured();
+    let mut scene = Scene::new(&url, in_place(), quorum("decimal")).await;
+    let classic = QueueConfig::new(unique("in-place", "unrelated"));
+    scene.backend.declare(std::slice::from_ref(&classic)).await.unwrap();
+    scene.backend.publish(&job(&classic, "running"), None).await.unwrap();
+    let mut unrelated = scene.backend.consume(&classic).await.unwrap();
+    let running = next(&mut unrelated).await;
+
+    let amount = table(&[("amount", AMQPValue::DecimalValue(DecimalValue { scale: 2, value: 999 }))]);
+    scene.publish_with("decimal", BasicProperties::default().with_headers(amount)).await;
+    assert_eq!(drain(&mut scene.stream, 1).await, ["decimal"]);
+    assert_eq!(log.lines_with(&["WARN", "AMQP 1.0 has failed", "reason"]), 1, "{}", log.text());
+    running.ack().await.unwrap();
+
+    let held = scene.deliver("held").await;
+    tokio::time::pause();
+    tokio::time::advance(300 * SECOND).await;
+    tokio::time::resume();
+    until("the option returns", || log.lines_with(&["retrying in place"]) == 2).await;
+    held.ack().await.unwrap();
+    // A due time would follow the advanced clock.
+    scene.retry_one(Duration::ZERO).await;
+    assert_eq!(scene.events.lost(), 0);
+    drop(unrelated);
+    scene.admin.delete_all(&classic.name, &[]).await;
+    scene.end().await;
+}
+
+#[tokio::test]
+async fn a_worker_that_cannot_open_the_connection_uses_delay_levels() {
+    let Some(url) = broker() else { return };
+    let (log, _guard) = captured();
+    let proxy = Proxy::start(&url).await;
+    proxy.plan("3>amqp1.open#1".parse().unwrap(), Fault::CutAfter);
+    let mut scene = Scene::new(proxy.url(), in_place(), quorum("unopened")).await;
+    scene.retry_one(DELAY).await;
+    assert_eq!(log.lines_with(&["WARN", "AMQP 1.0 has failed"]), 1, "{}", log.text());
+    assert_eq!((scene.has_delay_levels().await, scene.events.lost()), (true, 0));
+    scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_retry_of_a_running_job_survives_the_deletion_of_its_queue() {
+    let Some(url) = broker() else { return };
+    let mut scene = Scene::new(&url, in_place(), quorum("deleted")).await;
+    let running = scene.deliver("running").await;
+    scene.admin.delete(&scene.config.name).await;
+    eventually("the queue is recreated", || scene.admin.exists(&scene.config.name)).await;
+    scene.retried(running, DELAY).await.ack().await.unwrap();
+    scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_dead_letter_of_a_foreign_message_keeps_its_properties_and_simple_headers() {
+    let Some(url) = broker() else { return };
+    let mut scene = Scene::new(&url, in_place(), quorum("foreign")).await;
+    let headers = [
+        ("bytes", AMQPValue::ByteArray(vec![0xff, 0].into())),
+        ("date", AMQPValue::Timestamp(1_700_000_000)),
+        ("long", AMQPValue::LongString("x".repeat(5_000).into())),
+        ("small", AMQPValue::ShortInt(-7)),
+    ];
+    let sent = BasicProperties::default().with_reply_to("re/plies é".into()).with_app_id("shop".into());
+    let sent = sent.with_timestamp(1_700_000_001).with_type("order".into()).with_headers(table(&headers));
+    scene.admin.publish(&scene.config.name, b"<x/>", sent.clone()).await;
+    assert!(matches!(scene.stream.next().await, Some(Err(Error::Malformed { .. }))));
+    let kept = scene.admin.take_all(&dead(&scene.config.name)).await.remove(0).properties;
+    assert_eq!(
+        (kept.reply_to(), kept.app_id(), kept.timestamp(), kept.kind()),
+        (sent.reply_to(), sent.app_id(), sent.timestamp(), sent.kind())
+    );
+    for (name, value) in &headers {
+        assert_eq!(kept.headers().as_ref().unwrap().inner().get(*name), Some(value), "{name}");
+    }
     scene.end().await;
 }
 
@@ -155,19 +288,7 @@ async fn a_job_that_the_broker_redelivers_early_waits_anyway() {
     let Some(url) = broker() else { return };
     let mut scene = Scene::new(&url, in_place(), quorum("early")).await;
     for delay in [Duration::from_millis(200), 2 * SECOND] {
-        let due = SystemTime::now() + delay;
-        let due_ms = i64::try_from(due.duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap() + 1;
-        let headers = table(&[
-            (topology::HEADER_COUNTERS, AMQPValue::LongString("3 0 0 0 0 0 1".into())),
-            (topology::HEADER_NOT_BEFORE_MS, AMQPValue::LongLongInt(due_ms)),
-        ]);
-        let body = job(&scene.config, "early").to_bytes();
-        scene
-            .admin
-            .publish(&scene.config.name, &body, BasicProperties::default().with_headers(headers))
-            .await;
-        let delivery = next(&mut scene.stream).await;
-        assert!(SystemTime::now() >= due);
+        let delivery = scene.receive_when_due(delay, Some("3 0 0 0 0 0 1")).await;
         assert_eq!(delivery.envelope().attempt, 3);
         delivery.ack().await.unwrap();
     }
@@ -242,7 +363,7 @@ async fn an_idle_connection_stays_open_and_renews_its_password() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retries_need_only_the_permission_to_read_and_continue_in_an_alarm() {
+async fn short_retries_need_only_the_permission_to_read_and_continue_in_an_alarm() {
     let Some(_) = broker() else { return };
     let Some(node) = Node::start().await else { return };
     let queues = [quorum("allowed"), quorum("forbidden"), quorum("allowed-missing")];
@@ -256,6 +377,8 @@ async fn retries_need_only_the_permission_to_read_and_continue_in_an_alarm() {
     let mut scene = Scene::new(&url, in_place().topology(TopologyMode::Assume), queues[0].clone()).await;
     let delivery = next(&mut scene.stream).await;
     scene.backend.declare(&queues).await.unwrap();
+    let refused = scene.backend.prepare_holds(&queues[..1]).await;
+    assert!(matches!(refused, Err(Error::AccessRefused { .. })), "long delays need more: {refused:?}");
     for _ in 0..2 {
         let refused = scene.backend.consume(&queues[1]).await.err();
         assert!(matches!(refused, Some(Error::AccessRefused { .. })), "{refused:?}");

@@ -6,15 +6,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use lapin::{BasicProperties, types::AMQPValue};
 use queuey::{
-    Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, QueueSet, Settlement, prelude::*,
+    Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, QueueSet, Settlement, backend::now_ms,
+    prelude::*, topology::HEADER_NOT_BEFORE_MS,
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, broker_version, eventually};
 use serde_json::Value;
 
 use crate::{
     command_line::{Ran, run},
-    scene::{SECOND, connect, job, label, next},
+    scene::{SECOND, connect, job, label, next, table},
 };
 
 /// Starts a node with the management API. Returns `None` unless the tests run on RabbitMQ 4.3.
@@ -57,7 +59,7 @@ async fn leave_a_retry(node: &Node, queue: &QueueConfig, delay: Duration) {
 async fn commands_count_and_keep_a_job_that_waits_inside_its_queue() {
     let Some(node) = start_node().await else { return };
     Admin::new(node.url()).declare("elsewhere", Default::default()).await.unwrap();
-    leave_a_retry(&node, &quorum("inside"), 3_600 * SECOND).await;
+    leave_a_retry(&node, &quorum("inside"), 300 * SECOND).await;
     // These commands start before the statistics include the job.
     let (retired, moved, waited, pruned) = tokio::join!(
         command(&node, "queue retire inside --blind"),
@@ -89,7 +91,10 @@ async fn moved_jobs_keep_their_attempt_and_their_due_time() {
     let (backend, _) = connect(node.url(), in_place()).await;
     backend.declare(&[from.clone(), to.clone()]).await.unwrap();
     let enqueued = Instant::now();
-    backend.publish(&job(&from, "delayed"), Some(5 * SECOND)).await.unwrap();
+    // Earlier versions enqueued delayed jobs in this form.
+    let due = AMQPValue::LongLongInt(i64::try_from(now_ms()).unwrap() + 5_001);
+    let properties = BasicProperties::default().with_headers(table(&[(HEADER_NOT_BEFORE_MS, due)]));
+    admin.publish(&from.name, &job(&from, "delayed").to_bytes(), properties.with_priority(0)).await;
     eventually("both jobs are ready", async || admin.ready(&from.name).await == 2).await;
     let moved = command(&node, "queue move due.from due.to").await;
     assert_eq!((moved.code, &moved.objects()[0]["moved"]), (0, &2.into()), "{}", moved.talk);

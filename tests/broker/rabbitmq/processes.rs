@@ -149,6 +149,9 @@ impl Scene {
         assert_eq!(admin.ready(&self.queue).await, 0);
         self.backend.close().await.unwrap();
         admin.delete_all(&self.queue, &[Duration::from_secs(1)]).await;
+        if self.in_place_limit.is_some() {
+            admin.delete_levels(&self.queue, 0).await;
+        }
         self.ledger.assert_balanced(&[])
     }
 }
@@ -381,7 +384,9 @@ async fn workers_that_are_killed_while_they_retry_in_place_leave_no_duplicate() 
     assert!(last.end().await.0.success());
     let mut queues = node.queues().await;
     queues.sort_unstable();
-    assert_eq!(queues, [scene.queue.clone(), dead(&scene.queue)]);
+    // The start declares the lowest level, to check the permissions.
+    let level = queuey::topology::delay_level_name(&scene.queue, 0);
+    assert_eq!(queues, [scene.queue.clone(), dead(&scene.queue), level]);
     println!("{kills} workers killed: {repeated} of {} runs repeated an attempt", scene.ledger.runs());
     assert!(repeated <= kills * usize::from(PREFETCH));
     assert_eq!(scene.end().await, 0);

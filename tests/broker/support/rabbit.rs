@@ -35,7 +35,7 @@ pub async fn rabbit_world(url: &str, in_place: bool) -> World {
     let operable = Arc::new(backend.clone());
     let recorded = Arc::new(Recorded { backend, queues: Mutex::default() });
     let connection = Connection::connect(url, ConnectionProperties::default()).await.expect("connected");
-    let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone() });
+    let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone(), has_levels: in_place });
     World { backend: recorded, operable, operator, slack: Duration::from_secs(20), in_place }
 }
 
@@ -191,6 +191,8 @@ impl Backend for Recorded {
 
 /// Inspects queues over a separate connection.
 struct RabbitOperator {
+    /// True if the queues are quorum queues, whose delayed jobs wait in delay levels.
+    has_levels: bool,
     connection: Connection,
     queues: Arc<Recorded>,
 }
@@ -226,6 +228,13 @@ impl Operator for RabbitOperator {
     fn held<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, usize> {
         Box::pin(async move {
             let mut held = 0;
+            if self.has_levels {
+                // A job moves downwards, so this order never misses one.
+                for level in (0..=24).rev() {
+                    held += self.count(&topology::delay_level_name(queue, level)).await;
+                }
+                return held;
+            }
             for ms in HOLDS {
                 held += self.count(&topology::deferred_queue_name(queue, ".deferred", ms)).await;
             }

@@ -116,9 +116,8 @@ pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
             assert!(matches!(error, Error::DelayTooLong { .. }), "{error}");
         }
     }
-    // With `retry_in_place`, a delayed job counts as ready until a worker has received it.
     let stored = (world.operator.held(&config.name).await, world.operator.ready(&config.name).await);
-    assert_eq!(stored, if world.in_place { (0, 2) } else { (2, 0) });
+    assert_eq!(stored, (2, 0));
 }
 
 pub(crate) async fn a_delay_on_an_undeclared_queue_is_refused(world: World) {

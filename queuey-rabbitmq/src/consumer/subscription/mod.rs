@@ -25,7 +25,7 @@ use super::{
     end_reason::{EndReason, end_reason, end_reason_after_failed_ack},
 };
 use crate::{
-    amqp::connection::ConnectionHandle,
+    amqp::{acks::sleep_until, connection::ConnectionHandle},
     delivery::{
         AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices,
         dead_letter_malformed,
@@ -132,6 +132,7 @@ impl Subscription {
         stop: &mut BoxFuture<'static, ()>,
     ) -> EndReason {
         let mut publisher_closed = pin!(self.services.connection.closed());
+        let mut fallback_over = pin!(sleep_until(active.fallback_until));
         loop {
             let received = tokio::select! {
                 biased;
@@ -142,6 +143,7 @@ impl Subscription {
                 () = active.live.lost.cancelled() => return EndReason::ConnectionLost,
                 () = active.source.lost.cancelled() => return end_reason_after_failed_ack(active).await,
                 () = self.needs_extra_channel(&active.source) => return EndReason::SlowSettlements,
+                () = fallback_over.as_mut() => return EndReason::FallbackOver,
                 received = active.consumer.next() => received,
             };
             // Forward buffered messages in a batch: the `select!` costs more than forwarding one.

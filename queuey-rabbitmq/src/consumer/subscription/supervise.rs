@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::FutureExt;
 use queuey_core::{BoxFuture, observe::Observation};
 use tokio::sync::mpsc;
 use tracing::{debug, error};
@@ -24,6 +25,9 @@ use crate::{
 
 /// Time for which a new consumer is watched to see if a message of its queue breaks the connection.
 const PROBE_DURATION: Duration = Duration::from_secs(1);
+
+/// Time to wait, after the connection is lost, for a refusal that may have closed it.
+const REFUSAL_GRACE: Duration = Duration::from_millis(500);
 
 impl Subscription {
     /// Forwards deliveries until the subscription ends, and resubscribes whenever its consumer is lost.
@@ -71,11 +75,9 @@ impl Subscription {
                     active.abandon();
                     Some(reason)
                 }
-                EndReason::SlowSettlements => {
-                    debug!(
-                        queue = self.target.queue(),
-                        "settlements are slow; subscribing on an additional channel"
-                    );
+                EndReason::SlowSettlements | EndReason::FallbackOver => {
+                    let is_slow = matches!(end_reason, EndReason::SlowSettlements);
+                    debug!(queue = self.target.queue(), is_slow, "subscribing on an additional channel");
                     // The broker may just be unresponsive, so wait long. Successors already sent may still
                     // arrive, and abandoning their originals would duplicate the jobs.
                     let timeout = self.services.context.options.publish_timeout.max(CANCEL_TIMEOUT);
@@ -230,7 +232,14 @@ impl Subscription {
             return Err(ResubscribeError::Permanent(why));
         }
         let trying = self.declare_and_subscribe(live.clone());
-        match tokio::time::timeout(self.services.context.options.publish_timeout, trying).await {
+        let tried = tokio::select! {
+            tried = tokio::time::timeout(self.services.context.options.publish_timeout, trying) => tried,
+            // A request that is sent while the connection closes may never get a reply.
+            () = live.lost.cancelled().then(|()| tokio::time::sleep(REFUSAL_GRACE)) => {
+                return Err(ResubscribeError::Lost("the connection broke".to_owned()));
+            }
+        };
+        match tried {
             Ok(Ok(active)) if probing => self.probe(active).await,
             Ok(Ok(active)) => Ok(active),
             Ok(Err(DeclareError::Lost(error))) => Err(ResubscribeError::Lost(describe(&error))),
