@@ -1,4 +1,4 @@
-//! Recommends `retry_in_place`, and finds workers and policies that conflict with the option.
+//! States the costs of `retry_in_place`, and finds workers and policies that conflict with the option.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -15,6 +15,9 @@ use crate::{
 
 /// Subject of the findings.
 const ABOUT: &str = "retry_in_place";
+
+/// Drawbacks of the option, which apply to every queue.
+const COSTS: &str = "due retries run before all other jobs, so failing jobs can starve a queue, and the jobs of a frozen worker return only after three of the broker's heartbeats (180 s by default)";
 
 /// Time limit for the reports of workers, which can't reply during a broker alarm.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -123,13 +126,13 @@ fn judge(candidates: &[Candidate<'_>], is_supported: bool) -> Vec<Finding> {
     problems.extend(names(&using, |queue| queue.workers == Workers::Outdated).map(|names| {
         format!("older workers consume {names}, and run delayed jobs early and repeat attempts: upgrade them")
     }));
-    let in_use =
-        names(&using, |_| true).map(|names| finding(Severity::Fine, ABOUT, format!("used on {names}")));
+    let in_use = names(&using, |_| true)
+        .map(|names| finding(Severity::Fine, ABOUT, format!("used on {names}: {COSTS}")));
     let problems = problems.into_iter().map(|detail| finding(Severity::Problem, ABOUT, detail));
     in_use.into_iter().chain(problems).chain(advise(&others).filter(|_| is_supported)).collect()
 }
 
-/// Recommends the option or names an obstacle. One obstacle is enough, because the option applies to all
+/// Offers the option or names an obstacle. One obstacle is enough, because the option applies to all
 /// queues of a program. Returns `None` if `queues` is empty.
 fn advise(queues: &[&Candidate<'_>]) -> Option<Finding> {
     let all = names(queues, |_| true)?;
@@ -142,7 +145,7 @@ fn advise(queues: &[&Candidate<'_>]) -> Option<Finding> {
         (Severity::Unseen, format!("the workers of {names} may be too old for it: {advice}"))
     } else {
         let advice = "`upgrading.md` says how to turn on `RabbitMqOptions::retry_in_place`";
-        (Severity::Fine, format!("recommended for {all}, because all nodes and workers support it: {advice}"))
+        (Severity::Fine, format!("available for {all}, but {COSTS}; {advice}"))
     };
     Some(finding(severity, ABOUT, detail))
 }
@@ -176,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_option_is_recommended_only_without_obstacles() {
+    fn the_option_is_offered_only_without_obstacles() {
         let queue = |uses_option, workers, harms| Candidate {
             name: "q",
             uses_option,
@@ -185,7 +188,7 @@ mod tests {
         };
         assert_eq!(judge(&[queue(false, Workers::Upgraded, 0)], false), [], "a node is too old");
         for (queue, severity, start) in [
-            (queue(false, Workers::Upgraded, 0), Severity::Fine, "recommended"),
+            (queue(false, Workers::Upgraded, 0), Severity::Fine, "available"),
             (queue(false, Workers::Upgraded, 1), Severity::Fine, "leave it off while"),
             (queue(false, Workers::Outdated, 0), Severity::Fine, "leave it off until"),
             (queue(false, Workers::Unknown, 0), Severity::Unseen, "the workers"),

@@ -151,7 +151,7 @@ async fn doctor_reports(node: &Node, state: &str, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_doctor_recommends_the_option_and_reports_policies_that_conflict_with_it() {
+async fn the_doctor_offers_the_option_and_reports_policies_that_conflict_with_it() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     #[queues(prefix = "advised")]
     enum Advised {
@@ -168,7 +168,7 @@ async fn the_doctor_recommends_the_option_and_reports_policies_that_conflict_wit
     };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let worker = start_worker(backend.clone()).await;
-    doctor_reports(&node, "fine", "recommended for `advised.work`").await;
+    doctor_reports(&node, "fine", "available for `advised.work`").await;
     let silent_consumer = backend.consume(&Advised::Work.config()).await.unwrap();
     doctor_reports(&node, "unseen", "may be too old").await;
     drop(silent_consumer);
