@@ -25,11 +25,18 @@ const REPLIES: u32 = 1;
 pub(super) async fn update_password(mut session: Session, password: &str) -> Result<(), String> {
     session.queue(&attach(REQUESTS, Role::Sender), None);
     session.queue(&attach(REPLIES, Role::Receiver), None);
+    let (mut window, mut has_credit, mut unsent) = (0, false, Some(password));
     loop {
+        // The broker keeps the window of a session at zero during an alarm.
+        if let Some(password) = unsent.take_if(|_| has_credit && window > 0) {
+            queue_request(&mut session, password);
+        }
         session.send();
         match session.receive().await? {
-            (Performative::Flow(Flow { handle: Some(REQUESTS), .. }), _) => {
-                queue_request(&mut session, password);
+            (Performative::Begin(begin), _) => window = begin.incoming_window,
+            (Performative::Flow(flow), _) => {
+                window = flow.incoming_window;
+                has_credit |= flow.handle == Some(REQUESTS);
             }
             (Performative::Transfer(_), reply) => return check_reply(reply.unwrap_or_default()),
             (Performative::Detach(detach), _) => return Err(reason(detach.error)),

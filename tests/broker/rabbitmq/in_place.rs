@@ -362,7 +362,7 @@ async fn an_idle_connection_stays_open_and_renews_its_password() {
     scene.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn short_retries_need_only_the_permission_to_read_and_continue_in_an_alarm() {
     let Some(_) = broker() else { return };
     let Some(node) = Node::start().await else { return };
@@ -374,7 +374,10 @@ async fn short_retries_need_only_the_permission_to_read_and_continue_in_an_alarm
     node.ctl(&["set_permissions", "reader", "^$", "^$", "allowed"]).await;
 
     let url = node.url().replace("guest:guest", "reader:secret");
-    let mut scene = Scene::new(&url, in_place().topology(TopologyMode::Assume), queues[0].clone()).await;
+    let (log, _guard) = captured_at("queuey_rabbitmq=debug");
+    let login = || std::future::ready(Ok(Credentials::new("reader", "secret").valid_for(SECOND)));
+    let options = in_place().topology(TopologyMode::Assume).credentials(login);
+    let mut scene = Scene::new(&url, options, queues[0].clone()).await;
     let delivery = next(&mut scene.stream).await;
     scene.backend.declare(&queues).await.unwrap();
     let refused = scene.backend.prepare_holds(&queues[..1]).await;
@@ -387,6 +390,12 @@ async fn short_retries_need_only_the_permission_to_read_and_continue_in_an_alarm
     }
     node.memory_alarm(true).await;
     scene.retried(delivery, DELAY).await.ack().await.unwrap();
+    let renewals = |who| log.lines_with(&["is renewed", who]);
+    let before = renewals("consum");
+    until("a renewal falls due in the alarm", || renewals("consum") >= before + 2).await;
+    let before = renewals("in place");
     node.memory_alarm(false).await;
+    until("the renewal follows the alarm", || renewals("in place") > before).await;
+    assert_eq!(log.lines_with(&["WARN", "in place"]), 0, "{}", log.text());
     assert_eq!(scene.events.lost(), 0);
 }
