@@ -82,7 +82,7 @@ impl Connections {
         let (transport, open) = handshake(stream, &address, &self.dialler).await?;
 
         let (sender, outgoing) = mpsc::unbounded_channel();
-        let sessions = Sessions::new(open.channel_max, sender);
+        let sessions = Sessions::new(&open, sender);
         let heartbeat = Duration::from_secs(self.dialler.heartbeat.into());
         let required = open.idle_time_out.filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms.into()));
         let driver = Driver {

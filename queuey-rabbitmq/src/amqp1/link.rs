@@ -32,6 +32,8 @@ const QUEUE_DELETED: &str = "amqp:resource-deleted";
 
 /// Handle for settling the deliveries of a link. Dropping it detaches the link after the last settlement.
 pub(crate) struct LinkSender {
+    /// Size limit of the frame that carries an outcome.
+    pub(crate) max_frame_bytes: usize,
     commands: mpsc::UnboundedSender<Command>,
     queue_deleted: CancellationToken,
 }
@@ -125,7 +127,7 @@ impl Link {
         let (deliveries, messages) = mpsc::unbounded_channel();
         let (stop, ended) = (signals.dropped.child_token(), CancellationToken::new());
         let receiver = LinkReceiver { messages, stop: stop.clone(), ended: ended.clone() };
-        let queue_deleted = CancellationToken::new();
+        let (queue_deleted, max_frame_bytes) = (CancellationToken::new(), session.max_frame_bytes());
         let mut link = Link {
             session,
             credit,
@@ -148,7 +150,7 @@ impl Link {
             }
             signals.lost.cancel();
         });
-        (LinkSender { commands: sender, queue_deleted }, receiver)
+        (LinkSender { max_frame_bytes, commands: sender, queue_deleted }, receiver)
     }
 
     /// Runs until the [`LinkSender`] is dropped, then detaches. Fails if the broker ends the link.

@@ -21,7 +21,9 @@ use ramqp_core::{
 
 use super::handshake::fields;
 use crate::{
-    message::{Counters, Death, ForeignMessage, Received, ReceivedHeaders, Return, truncate_header},
+    message::{
+        Counters, Death, ForeignMessage, Received, ReceivedHeaders, Return, truncate, truncate_header,
+    },
     topology::headers::{
         HEADER_ACQUIRED_COUNT, HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS,
         HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS,
@@ -192,8 +194,13 @@ pub(crate) fn return_outcome(Return { counters, not_before_ms }: &Return) -> Del
 
 /// Builds the outcome that passes a message to the dead-letter route of its queue. `attempts` is `None` for a
 /// malformed message.
-pub(crate) fn dead_letter_outcome(death: &Death<'_>, attempts: Option<u32>) -> DeliveryState {
-    let text = |text| Value::String(truncate_header(text).to_owned());
+pub(crate) fn dead_letter_outcome(
+    death: &Death<'_>,
+    attempts: Option<u32>,
+    max_frame_bytes: usize,
+) -> DeliveryState {
+    // An outcome can't span frames. Only the reason and the detail can be long, so half of a frame remains.
+    let text = |text| Value::String(truncate(truncate_header(text), max_frame_bytes / 4).to_owned());
     let annotations = [
         Some((HEADER_DEATH_CAUSE, text(death.cause))),
         Some((HEADER_DEATH_REASON, text(death.reason))),

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use ramqp_core::{
     transport::frame::encode_amqp_frame,
-    types::performatives::{Begin, End, Flow, Performative},
+    types::performatives::{Begin, End, Flow, Open, Performative},
 };
 use tokio::sync::mpsc;
 
@@ -20,6 +20,8 @@ pub(super) type Frame = (Performative, Option<Bytes>);
 pub(super) struct Sessions {
     slots: Mutex<Vec<Slot>>,
     max_channel: u16,
+    /// Size of the largest frame that the broker accepts.
+    max_frame_bytes: u32,
     /// Reason that the connection has failed.
     failure: OnceLock<String>,
     /// Encoded frames for the connection to write. Each answers a delivery, so the credit bounds the queue.
@@ -35,8 +37,15 @@ struct Slot {
 }
 
 impl Sessions {
-    pub(super) fn new(max_channel: u16, outgoing: mpsc::UnboundedSender<Bytes>) -> Arc<Self> {
-        Arc::new(Sessions { slots: Mutex::default(), max_channel, failure: OnceLock::new(), outgoing })
+    pub(super) fn new(open: &Open, outgoing: mpsc::UnboundedSender<Bytes>) -> Arc<Self> {
+        let (max_channel, max_frame_bytes) = (open.channel_max, open.max_frame_size);
+        Arc::new(Sessions {
+            slots: Mutex::default(),
+            max_channel,
+            max_frame_bytes,
+            failure: OnceLock::new(),
+            outgoing,
+        })
     }
 
     /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if at
@@ -100,6 +109,11 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Returns the size of the largest frame that the broker accepts.
+    pub(super) fn max_frame_bytes(&self) -> usize {
+        self.sessions.max_frame_bytes as usize
+    }
+
     /// Adds a frame to the next [`send`](Self::send).
     pub(super) fn queue(&mut self, performative: &Performative, payload: Option<&[u8]>) {
         encode_amqp_frame(&mut self.buffer, self.channel, performative, payload);

@@ -19,12 +19,12 @@ use crate::{
     scene::{SECOND, connect, job, label, next, table},
 };
 
-/// Starts a node with the management API. Returns `None` unless the tests run on RabbitMQ 4.3.
+/// Starts a node with the management API and small frames. Returns `None` unless the tests run on RabbitMQ 4.3.
 async fn start_node() -> Option<Node> {
     if !broker_version().starts_with("4.3") {
         return None;
     }
-    Node::options().management().start().await
+    Node::options().management().conf("frame_max = 8192").start().await
 }
 
 async fn command(node: &Node, line: &str) -> Ran {
@@ -123,13 +123,13 @@ async fn dead_letters_that_the_broker_routed_are_listed_and_replayed() {
     let first = next(&mut stream).await;
     let retry = Settlement::Retry { next: first.envelope().next_attempt(), delay: SECOND / 10 };
     first.settle(retry).await.unwrap();
-    let death = Settlement::DeadLetter { cause: DeadLetterCause::Fatal, reason: "broken".into() };
+    let death = Settlement::DeadLetter { cause: DeadLetterCause::Fatal, reason: "broken".repeat(2_000) };
     next(&mut stream).await.settle(death).await.unwrap();
     eventually("the dead letter is routed", async || admin.ready("routed.dead").await == 1).await;
 
     let letter = command(&node, "dead ls routed").await.objects().remove(0);
     let texts = ["queue", "cause", "reason"].map(|key| letter[key].as_str());
-    assert_eq!(texts, ["routed", "fatal", "broken"].map(Some));
+    assert_eq!(texts, ["routed", "fatal", &"broken".repeat(2_000)[..2_048]].map(Some));
     assert!(
         letter["attempts"] == 2 && letter["dead_at"].as_str() >= letter["enqueued_at"].as_str(),
         "{letter}"

@@ -115,7 +115,9 @@ impl AckHandle {
     /// `death` and `attempts`. Fails if the delivery is lost.
     pub(crate) async fn reject(&self, death: &Death<'_>, attempts: Option<u32>) -> Result<(), SettleFailure> {
         let Acks::Link(link) = &self.0.source.acks else { return self.settle(AckMethod::Reject).await };
-        self.0.settle_with(|tag| link.send_outcome(tag, dead_letter_outcome(death, attempts)))
+        self.0.settle_with(|tag| {
+            link.send_outcome(tag, dead_letter_outcome(death, attempts, link.max_frame_bytes))
+        })
     }
 
     /// Returns `true` if the delivery can no longer be settled, so that the broker redelivers it.
