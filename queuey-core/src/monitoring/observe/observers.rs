@@ -25,6 +25,18 @@ struct GuardedObserver {
     has_panicked: Arc<AtomicBool>,
 }
 
+impl GuardedObserver {
+    /// Calls the observer. Returns `None` if it panics.
+    #[inline]
+    fn call<T>(&self, call: impl FnOnce(&dyn Observer) -> T) -> Option<T> {
+        let result = std::panic::catch_unwind(AssertUnwindSafe(|| call(&*self.observer)));
+        if result.is_err() && !self.has_panicked.swap(true, Relaxed) {
+            error!("an observer panicked and missed an event; its further panics are not logged");
+        }
+        result.ok()
+    }
+}
+
 impl Observers {
     /// Returns a copy of the list with `observer` appended.
     #[must_use]
@@ -46,20 +58,19 @@ impl Observers {
 
     /// Passes an event to every observer, catching panics.
     pub fn tell(&self, observation: &Observation<'_>) {
-        for GuardedObserver { observer, has_panicked } in self.all() {
-            let result = std::panic::catch_unwind(AssertUnwindSafe(|| observer.observe(observation)));
-            if result.is_err() && !has_panicked.swap(true, Relaxed) {
-                error!("an observer panicked and missed an event; its further panics are not logged");
-            }
+        for guarded in self.all() {
+            guarded.call(|observer| observer.observe(observation));
         }
     }
 
     /// Returns the list for `scope`: each observer is replaced by its scoped observer, if it has one.
     #[must_use]
     pub(crate) fn within(&self, scope: Scope<'_>) -> Self {
-        let narrowed = self.all().iter().map(|guarded| match guarded.observer.within(scope) {
-            Some(observer) => GuardedObserver { observer, has_panicked: guarded.has_panicked.clone() },
-            None => guarded.clone(),
+        let narrowed = self.all().iter().map(|guarded| {
+            match guarded.call(|observer| observer.within(scope)).flatten() {
+                Some(observer) => GuardedObserver { observer, has_panicked: guarded.has_panicked.clone() },
+                None => guarded.clone(),
+            }
         });
         Observers(self.0.is_some().then(|| narrowed.collect()))
     }
@@ -77,5 +88,30 @@ impl Observers {
 impl fmt::Debug for Observers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} observers", self.all().len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Unscoped(Arc<AtomicBool>);
+
+    impl Observer for Unscoped {
+        fn observe(&self, _: &Observation<'_>) {
+            self.0.store(true, Relaxed);
+        }
+
+        fn within(&self, _: Scope<'_>) -> Option<Arc<dyn Observer>> {
+            panic!("no scope")
+        }
+    }
+
+    #[test]
+    fn an_observer_that_panics_for_a_scope_gets_its_events() {
+        let has_heard = Arc::new(AtomicBool::new(false));
+        let scoped = Observers::default().with(Unscoped(has_heard.clone())).within(Scope::Queue("q"));
+        scoped.tell(&Observation::CancelLog { is_readable: true });
+        assert!(has_heard.load(Relaxed));
     }
 }
