@@ -3,6 +3,9 @@
 /// Name suffix of the queue that stores the state of a queue's schedules.
 pub const SCHEDULE_QUEUE_SUFFIX: &str = ".cron";
 
+/// Name suffix of the queue through which workers share the rate limits of a queue.
+pub const PERMIT_QUEUE_SUFFIX: &str = ".rate-permits";
+
 /// Name suffix of the marker queue whose existence pauses a queue.
 pub const PAUSE_MARKER_SUFFIX: &str = ".paused";
 
@@ -13,6 +16,7 @@ pub fn companion_role(name: &str, owner: &str, (dead, hold): (&str, &str)) -> Op
         suffix if suffix == dead => Some("dead letter"),
         SCHEDULE_QUEUE_SUFFIX => Some("schedule"),
         PAUSE_MARKER_SUFFIX => Some("pause marker"),
+        PERMIT_QUEUE_SUFFIX => Some("permit"),
         suffix => {
             let millis = suffix.strip_prefix(hold)?.strip_prefix('.')?;
             (!millis.is_empty() && millis.bytes().all(|byte| byte.is_ascii_digit())).then_some("hold")

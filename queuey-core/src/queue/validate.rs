@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn a_name_that_belongs_to_another_queue_is_refused() {
         let named = |name: &str| QueueConfig::new(name);
-        for name in ["q.dead", "q.deferred.1000", "q.cron", "q.paused"] {
+        for name in ["q.dead", "q.deferred.1000", "q.cron", "q.paused", "q.rate-permits"] {
             assert!(refusal(&[named(name), named("q")]).contains("belongs to queue `q`"), "{name}");
         }
         for name in ["q.deads", "q.deferred.", "q.deferred.1s", "p.dead", "dead"] {

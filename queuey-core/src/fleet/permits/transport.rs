@@ -5,7 +5,7 @@ use futures_util::stream::BoxStream;
 use crate::{BoxFuture, QueueConfig, Result};
 
 /// Name suffix of the queue through which workers share the rate limits of a queue.
-pub const PERMIT_QUEUE_SUFFIX: &str = ".rate-permits";
+pub const PERMIT_QUEUE_SUFFIX: &str = queuey_syntax::queue::PERMIT_QUEUE_SUFFIX;
 
 /// Access to the permit queues of a backend.
 pub trait PermitTransport: Send + Sync {
