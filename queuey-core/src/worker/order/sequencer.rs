@@ -21,7 +21,7 @@ use super::{
     delivery::{Completion, OrderedDelivery, Outcome, ShardJob},
     lanes::Lanes,
     report::{Obstacle, Report},
-    session::{Event, Flow, Session},
+    session::{Flow, Session, next_event},
     shard::{Reason, Shard},
 };
 use crate::{
@@ -422,17 +422,4 @@ async fn try_subscribe(
 fn has_handler(shared: &WorkerShared, job: &ShardJob) -> Option<bool> {
     let envelope = job.delivery.envelope();
     envelope.unhandled_since_ms.map(|_| shared.settings.registry.find(&envelope.job_type).is_some())
-}
-
-/// Waits for an event of a subscription, and returns it with the subscription's position.
-async fn next_event(sessions: &mut [Session]) -> (usize, Event) {
-    match sessions {
-        [] => pending().await,
-        [only] => (0, only.next().await),
-        [first, second, ..] => tokio::select! {
-            biased;
-            event = first.next() => (0, event),
-            event = second.next() => (1, event),
-        },
-    }
 }

@@ -1,6 +1,10 @@
 //! One subscription to the shards of one number: its lease, and the I/O of takeovers and handovers.
 
-use std::{future::poll_fn, sync::Arc, time::Duration};
+use std::{
+    future::{pending, poll_fn},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::{
     FutureExt, StreamExt,
@@ -292,6 +296,19 @@ impl Drop for Session {
     fn drop(&mut self) {
         self.shards.iter().for_each(|shard| shard.state.closed.cancel());
         self.lease.waive();
+    }
+}
+
+/// Waits for an event of a subscription, and returns it with the subscription's position.
+pub(super) async fn next_event(sessions: &mut [Session]) -> (usize, Event) {
+    match sessions {
+        [] => pending().await,
+        [only] => (0, only.next().await),
+        [first, second, ..] => tokio::select! {
+            biased;
+            event = first.next() => (0, event),
+            event = second.next() => (1, event),
+        },
     }
 }
 
