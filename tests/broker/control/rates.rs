@@ -117,9 +117,12 @@ async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     println!("frozen leader: gap {:?}", starts.longest_gap());
     leader.1.resume();
     ten_more(&leader).await;
-    Admin::new(&url).delete(&format!("{}.rate-permits", Set::Work.name())).await;
-    ten_more(&other).await;
-    assert!(starts.peak(SECOND) <= 22);
+    let admin = Admin::new(&url);
+    for _ in 0..2 {
+        admin.delete(&format!("{}.rate-permits", Set::Work.name())).await;
+        ten_more(&other).await;
+    }
+    assert!(starts.peak(SECOND) <= 22, "{}", starts.peak(SECOND));
     tokio::join!(leader.stop(), other.stop());
     clean_up(&world, &url).await;
 }

@@ -20,6 +20,10 @@ use crate::clock;
 /// messages ahead of the requeued messages.
 const TAKEOVER_DELAY: Duration = Duration::from_millis(50);
 
+/// Time for which a queue's rate waits after a subscription has ended. The records may have ended with it, so
+/// their leases and one period of a second must pass.
+const REJOIN_DELAY: Duration = LEASE.saturating_add(Duration::from_secs(1));
+
 /// Range of the random part of a wait, for each waiting worker. Each worker thus has the same chance of the
 /// next permit, and the number of requests is independent of the number of workers.
 const JITTER_PER_WORKER: Duration = Duration::from_millis(10);
@@ -39,6 +43,8 @@ pub(crate) struct Leader {
     /// Time from which this leader grants permits. `None` until its first own record arrives, which follows
     /// the records of all former leaders.
     ready_at: Option<Instant>,
+    /// Time before which the queue's own rate allows no start.
+    closed_until: Instant,
     ledger: Ledger,
     journal: Journal,
     /// Time by which each waiting worker's next request is expected, by reply address.
@@ -54,10 +60,20 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    pub(crate) fn new(term: Uuid, random: fastrand::Rng, now: Instant) -> Self {
-        let (ledger, journal) = (Ledger::new(now), Journal::default());
-        let (waiting, published, delays, first_worker) = Default::default();
-        Leader { term, ready_at: None, ledger, journal, waiting, random, published, delays, first_worker }
+    /// Creates the state of a subscription. `has_rejoined` is true if it replaces another of this worker.
+    pub(crate) fn new(term: Uuid, random: fastrand::Rng, has_rejoined: bool, now: Instant) -> Self {
+        Leader {
+            term,
+            ready_at: None,
+            closed_until: if has_rejoined { now + REJOIN_DELAY } else { now },
+            ledger: Ledger::new(now),
+            journal: Journal::default(),
+            waiting: HashMap::new(),
+            random,
+            published: VecDeque::new(),
+            delays: Vec::new(),
+            first_worker: None,
+        }
     }
 
     /// Handles a message of the permit queue. An unknown message is only acknowledged.
@@ -110,10 +126,11 @@ impl Leader {
         *has_rivals |= *first != reply_to;
         let mut reply = Reply { id: request.id, decisions: Vec::new(), wait_ms: 0, share: Some(0) };
         let is_ready = self.ready_at.is_some_and(|at| at <= now.at);
+        let closed_for = request.rate.map_or(Duration::ZERO, |_| self.closed_until - now.at);
         let (grants, wait) = match request.share.zip(request.rate) {
-            _ if !is_ready => {
+            _ if !is_ready || !closed_for.is_zero() => {
                 reply.decisions = vec![Decision::Wait; request.jobs.len()];
-                (Vec::new(), TAKEOVER_DELAY)
+                (Vec::new(), TAKEOVER_DELAY.max(closed_for))
             }
             Some((share, rate)) => {
                 let (size, grants) = self.ledger.share(&reply_to, share, rate, now);
@@ -187,7 +204,7 @@ mod tests {
     impl Fixture {
         fn new() -> Self {
             let began = Instant::now();
-            let leader = Leader::new(Uuid::now_v7(), fastrand::Rng::with_seed(0), began);
+            let leader = Leader::new(Uuid::now_v7(), fastrand::Rng::with_seed(0), false, began);
             let mut fixture = Fixture { leader, began, records: HashMap::new(), tag: 0 };
             fixture.ask(Uuid::nil(), "1/s", 0, 0);
             fixture

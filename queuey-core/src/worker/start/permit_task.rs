@@ -40,8 +40,10 @@ impl PermitTask {
         config: &QueueConfig,
         mut tries: Resubscribe,
     ) {
+        let mut has_rejoined = false;
         loop {
-            if self.serve(tries.next(|| transport.join_permits(config)).await).await {
+            let subscription = tries.next(|| transport.join_permits(config)).await;
+            if self.serve(subscription, std::mem::replace(&mut has_rejoined, true)).await {
                 warn!(
                     queue = config.name,
                     "another worker takes over as the leader of the shared rate; this worker's link is slow, or a handler blocks its runtime"
@@ -54,9 +56,9 @@ impl PermitTask {
 
     /// Forwards requests and replies, and handles deliveries, until the subscription ends. Returns `true` if
     /// the worker has resigned.
-    async fn serve(&mut self, (link, mut incoming): Subscription) -> bool {
+    async fn serve(&mut self, (link, mut incoming): Subscription, has_rejoined: bool) -> bool {
         let now = || Now { at: Instant::now(), ms: clock::now_ms() };
-        let mut leader = Leader::new(Uuid::now_v7(), fastrand::Rng::new(), Instant::now());
+        let mut leader = Leader::new(Uuid::now_v7(), fastrand::Rng::new(), has_rejoined, Instant::now());
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
         while !leader.should_resign() {
             let operations = tokio::select! {
