@@ -1,4 +1,4 @@
-//! The use of a shared rate over simulated links. The checker sees only whether a rate is exceeded.
+//! Shared rates over simulated links. The checker sees only whether a rate is exceeded, not whether it is used.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,7 +6,12 @@ use queuey::{MemoryBackend, prelude::*};
 use queuey_tests::{Running, Starts, queue_set, shared_rate};
 use tokio::time::sleep;
 
-use crate::link::{Link, Watched};
+use crate::{
+    checker::check,
+    link::{Link, Watched},
+    memory,
+    scenario::{Behavior, Burst, Fault, QueuePlan, Release, Scenario, Shape, Step},
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -97,4 +102,31 @@ async fn a_leader_that_is_too_far_away_resigns() {
     let _near = Running::start(builder::<Set>(&broker, 0).handler(starts.handler::<Call>())).await;
     let percent = percent_used(&starts, 10).await;
     assert!(percent >= 50, "{percent}");
+}
+
+#[test]
+fn an_isolated_job_takes_its_permit_after_it_has_waited_for_the_broker() {
+    let burst = |jobs, gap_ms| {
+        let (behavior, shape) = (Behavior::Succeed, Shape::Plain);
+        Step::Enqueue(Burst { jobs, gap_ms, keys: 1, run_ms: 0, behavior, every: 15, shape })
+    };
+    let release = Release { prefetch: 16, rate: Some(5), ..Release::default() };
+    let queue = QueuePlan { is_quorum: true, shares_rate: true, ..QueuePlan::default() };
+    let scenario = Scenario {
+        seed: 4601,
+        queue: QueuePlan { attempts: 2, retry_ms: 100, redelivery_limit: 4, ..queue },
+        release,
+        workers: vec![100],
+        steps: vec![
+            (0, burst(20, 200)),
+            (338, Step::Join { round_trip: 0 }),
+            (73, burst(15, 0)),
+            (335, Step::Fault { worker: 1, fault: Fault::Kill }),
+            (55, Step::Deploy { release, ms: 10_000 }),
+            (11, Step::PauseOne { worker: 3, ms: 300 }),
+            (44, Step::Alarm { ms: 15_000 }),
+        ],
+    };
+    let violations = check(&scenario, &memory::run(&scenario));
+    assert_eq!(Vec::from_iter(violations.iter().map(|found| found.rule)), []);
 }

@@ -1,8 +1,12 @@
 //! The parts of a worker that its loop, its jobs and its handles share.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures_util::future::join_all;
+use tokio::time::timeout;
 
 use crate::{
     Backend, BackendProbe, BoxFuture, Envelope, QueueConfig,
@@ -10,6 +14,7 @@ use crate::{
     worker::{
         cancel::state::Cancellations,
         control::{control_log::ControlLog, state::Control},
+        delivery::IsolationGate,
         handlers::unhandled::UnhandledWarnings,
         health::monitor::HealthMonitor,
         pause::state::Pauses,
@@ -20,6 +25,12 @@ use crate::{
         subscription::Outages,
     },
 };
+
+/// Maximum time that a possible poison job waits for its [`IsolationGate`].
+const GATE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum time that such a job then waits for earlier settlements to reach the broker.
+const GATE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Settings and shutdown signals of a worker, and the state of each subsystem.
 ///
@@ -114,5 +125,11 @@ impl WorkerShared {
         Box::pin(async move {
             join_all(configs.iter().map(|config| backend.flush(config))).await;
         })
+    }
+
+    /// Prepares for a crash by a possible poison job: waits for its gate, and flushes earlier settlements.
+    pub(crate) async fn pass_gate(&self, gate: IsolationGate) {
+        let _ = timeout(GATE_TIMEOUT, gate).await;
+        let _ = timeout(GATE_FLUSH_TIMEOUT, self.flush()).await;
     }
 }

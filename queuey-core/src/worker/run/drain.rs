@@ -31,7 +31,6 @@ impl Executor {
 
     /// Requeues the whole backlog in background tasks.
     pub(crate) fn requeue_pending(&mut self) {
-        self.isolation_gate = None;
         for group in self.starter.clear() {
             self.requeue_tasks.requeue_all(group);
         }

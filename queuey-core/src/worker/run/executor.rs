@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use slab::Slab;
-use tokio::{sync::oneshot, task::JoinSet, time::Instant};
+use tokio::{task::JoinSet, time::Instant};
 use tracing::{Span, error, warn};
 use uuid::Uuid;
 
@@ -21,7 +21,7 @@ use crate::{
             redelivery::{Admission, redelivery_count},
             scheduler::StartMode,
         },
-        delivery::{Execution, IsolationGate},
+        delivery::Execution,
         log::log,
         prefetch::PrefetchPermit,
         receive::Received,
@@ -54,8 +54,6 @@ pub(crate) struct Executor {
     /// Tasks without a slot: reports of malformed messages, requeues of aborted jobs, and batch calls.
     pub(super) side_tasks: JoinSet<()>,
     pub(super) requeue_tasks: RequeueTasks,
-    /// Queue of an isolated job that has yet to run, and the sender whose drop lets the job run.
-    pub(super) isolation_gate: Option<(usize, oneshot::Sender<()>)>,
     /// Report of the shutdown, filled in during the drain.
     pub(super) report: RunReport,
 }
@@ -70,7 +68,6 @@ impl Executor {
             idle_runners: Vec::new(),
             side_tasks: JoinSet::new(),
             requeue_tasks: RequeueTasks::new(shared.clone()),
-            isolation_gate: None,
             report: RunReport::default(),
             shared,
         }
@@ -172,7 +169,10 @@ impl Executor {
             self.runners.insert(Runner::spawn(self.shared.clone(), key, self.progress.clone()))
         });
         let gate = match &mut slot {
-            HeldSlot::Own(slot) => self.isolate(&execution, slot.mode),
+            HeldSlot::Own(slot) => {
+                self.warn_unless_isolated(&execution, slot.mode);
+                None
+            }
             HeldSlot::Shared(share) => {
                 *self.runners[runner].in_flight.batch_permit() = share.permit.take();
                 if let Some((handler, joining)) = execution.handler.zip(share.joining.take()) {
@@ -193,8 +193,8 @@ impl Executor {
         runner.mailbox.send((execution, skip, gate, span));
     }
 
-    /// Returns the gate of a job that runs in isolation. Warns if a suspect runs without isolation.
-    fn isolate(&mut self, execution: &Execution, mode: StartMode) -> Option<IsolationGate> {
+    /// Warns if a suspect runs without isolation.
+    fn warn_unless_isolated(&self, execution: &Execution, mode: StartMode) {
         if mode == StartMode::WaitTimedOut {
             let (envelope, queue) =
                 (execution.delivery.envelope(), &self.shared.settings.queues[execution.queue]);
@@ -204,9 +204,6 @@ impl Executor {
                 "other jobs still run after a minute; starting suspected poison jobs without isolation"
             );
         }
-        let (sender, gate) = (mode == StartMode::Isolated).then(oneshot::channel)?;
-        self.isolation_gate = Some((execution.queue, sender));
-        Some(gate)
     }
 
     /// Describes a starting job, so that the propagator can open its span.

@@ -5,8 +5,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::time::timeout;
-
 use crate::{
     JobErrorKind,
     observe::JobOutcome,
@@ -31,12 +29,6 @@ use crate::{
         },
     },
 };
-
-/// Maximum time that an isolated job waits for earlier settlements to reach the broker.
-const ISOLATION_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Maximum time that an isolated job waits for its [`IsolationGate`].
-const ISOLATION_GATE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// State that a runner's task uses for all its jobs.
 pub(super) struct Pipeline {
@@ -84,7 +76,7 @@ enum Obstacle {
 
 impl Pipeline {
     /// Takes one delivery from its start to its settlement. `skip` is the starter's decision. Only
-    /// a possible poison job has a `gate`.
+    /// a redelivered job of a batch handler has a `gate`.
     pub(super) async fn execute(
         &self,
         mut job: Execution,
@@ -95,8 +87,7 @@ impl Pipeline {
 
         // 1. Prepare for a crash by a suspected poison job, which would lose unflushed settlements.
         if let Some(gate) = gate {
-            let _ = Box::pin(timeout(ISOLATION_GATE_TIMEOUT, gate)).await;
-            let _ = Box::pin(timeout(ISOLATION_FLUSH_TIMEOUT, shared.flush())).await;
+            Box::pin(shared.pass_gate(gate)).await;
         }
 
         // 2. Decide again, because a shutdown or a cancellation may have come in between.

@@ -132,7 +132,7 @@ impl PauseReconciler {
         }
         for (queue, consumed) in self.shared.settings.queues.iter().enumerate() {
             // The isolated job's own queue may have suspects in transit.
-            let is_own = executor.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
+            let is_own = executor.starter.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
             let is_at_risk = is_own || executor.starter.scheduler.backlog.suspect_count(queue) > 0;
             if is_at_risk
                 && consumed.config.kind == QueueKind::Quorum
@@ -145,7 +145,7 @@ impl PauseReconciler {
                 executor.requeue_tasks.republish_all(suspects);
             }
         }
-        executor.isolation_gate.take_if(|_| executor.requeue_tasks.is_empty());
+        executor.starter.isolation_gate.take_if(|_| executor.requeue_tasks.is_empty());
         Ok(())
     }
 

@@ -5,11 +5,11 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use futures_util::future::select_all;
-use tokio::time::Instant;
+use futures_util::future::{OptionFuture, select_all};
+use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
-    Backend, Delivery,
+    Backend, BoxFuture, Delivery,
     cancel::log::transport::LEASE,
     clock,
     observe::StallReason,
@@ -50,8 +50,12 @@ pub(crate) struct Starter {
     pub(crate) answer_times: AnswerTimes,
     /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
     ready: VecDeque<Start>,
-    /// Suspects that wait in their slots for a lease.
+    /// Suspects that wait in their slots for a lease, or for the gate.
     suspects: Vec<(Entry<Pending>, Slot)>,
+    /// Queue of an isolated job that has yet to run, and the sender whose drop opens the job's gate.
+    pub(crate) isolation_gate: Option<(usize, oneshot::Sender<()>)>,
+    /// Wait of that job. It precedes the job's permit, which would otherwise be used late.
+    passing_gate: Option<BoxFuture<'static, ()>>,
     /// Replies with permits that wait for a lease, by queue index. No queue requests permits meanwhile.
     held_replies: Vec<(usize, Reply)>,
     /// Guard of each blocked queue that has jobs, by queue index.
@@ -90,6 +94,8 @@ impl Starter {
             answer_times: AnswerTimes::default(),
             ready: VecDeque::new(),
             suspects: Vec::new(),
+            isolation_gate: None,
+            passing_gate: None,
             held_replies: Vec::new(),
             waits: BTreeMap::new(),
             awaited: Vec::new(),
@@ -160,7 +166,7 @@ impl Starter {
         self.rates.record_start(queue, &mut self.scheduler.backlog.blocks, now);
     }
 
-    /// Waits for a leader's reply or a lease, and applies it. Returns `true` at the scheduler's deadline.
+    /// Waits for a leader's reply, a lease or a gate, and applies it. Returns `true` at the scheduler's deadline.
     pub(crate) async fn wait_for_change(&mut self) -> bool {
         let deadline = self.scheduler.deadline().into_iter().chain(self.renew_ahead());
         let deadline = deadline.chain(self.rates.claims.deadline()).min();
@@ -172,6 +178,7 @@ impl Starter {
                 None => self.rates.on_timeout(queue, &mut self.scheduler),
             },
             _ = renewed, if !self.awaited.is_empty() => self.on_lease(),
+            Some(()) = OptionFuture::from(self.passing_gate.as_mut()) => self.on_gate(),
             () = self.timer.sleep_until(deadline) => return true,
         }
         false
@@ -179,6 +186,7 @@ impl Starter {
 
     /// Removes all unstarted deliveries. Returns one group per queue.
     pub(crate) fn clear(&mut self) -> Vec<Vec<Pending>> {
+        (self.isolation_gate, self.passing_gate) = (None, None);
         self.rates.withdraw_claims(&mut self.scheduler);
         self.suspects.drain(..).for_each(|(entry, slot)| self.scheduler.withdraw(entry, slot));
         self.scheduler.backlog.clear()
@@ -197,10 +205,15 @@ impl Starter {
         }
     }
 
-    /// Applies the decision on a job that has a slot. Returns `None` if the job waits for a lease or a permit.
+    /// Applies the decision on a job that has a slot. Returns `None` if the job waits for its gate, a lease
+    /// or a permit.
     #[inline]
     fn admit(&mut self, mut entry: Entry<Pending>, slot: Slot, now: Instant) -> Option<Start> {
         let queue = entry.arrival.queue;
+        if slot.is_gated {
+            self.hold_at_gate(entry, slot);
+            return None;
+        }
         match self.decide(&mut entry.item, now) {
             StartDecision::Wait(block) => self.block(entry, slot, block),
             StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
@@ -258,6 +271,20 @@ impl Starter {
         }
     }
 
+    /// Keeps an isolated job in its slot until a crash would harm no other job.
+    fn hold_at_gate(&mut self, entry: Entry<Pending>, slot: Slot) {
+        let ((sender, gate), shared) = (oneshot::channel(), self.shared.clone());
+        self.isolation_gate = Some((entry.arrival.queue, sender));
+        self.passing_gate = Some(Box::pin(async move { shared.pass_gate(gate).await }));
+        self.suspects.push((entry, slot));
+    }
+
+    fn on_gate(&mut self) {
+        self.passing_gate = None;
+        self.suspects.iter_mut().for_each(|(_, slot)| slot.is_gated = false);
+        self.admit_suspects();
+    }
+
     /// Applies a leader's reply. Permits wait for a lease, because a late start would exceed the shared rate.
     fn on_reply(&mut self, queue: usize, reply: Reply) {
         let known = self.shared.cancellations.as_deref();
@@ -280,7 +307,11 @@ impl Starter {
         for (queue, reply) in std::mem::take(&mut self.held_replies) {
             self.on_reply(queue, reply);
         }
-        for (entry, slot) in std::mem::take(&mut self.suspects) {
+        self.admit_suspects();
+    }
+
+    fn admit_suspects(&mut self) {
+        for (entry, slot) in Vec::from_iter(self.suspects.extract_if(.., |(_, slot)| !slot.is_gated)) {
             if self.scheduler.backlog.is_paused(entry.arrival.queue) || entry.item.0.delivery.is_lost() {
                 self.scheduler.withdraw(entry, slot);
             } else if let Some(start) = self.admit(entry, slot, Instant::now()) {

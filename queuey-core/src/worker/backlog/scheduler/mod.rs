@@ -91,6 +91,8 @@ pub(crate) struct QueueProperties {
 pub(crate) struct Slot {
     pub(crate) job_id: Uuid,
     pub(crate) mode: StartMode,
+    /// True while an isolated job has yet to pass its gate.
+    pub(crate) is_gated: bool,
     /// `None` for a suspect, and for a job without a batch handler.
     pub(crate) batch_role: Option<BatchRole>,
     limit_index: Option<usize>,
@@ -372,7 +374,14 @@ impl<T> Scheduler<T> {
                     .insert(job.job_id, ExpectedCopy { queue: job.queue, is_suspect, deadline: None });
             }
         }
-        Slot { job_id: job.job_id, mode, batch_role: job.batch_role(), limit_index: job.limit_index }
+        let is_gated = mode == StartMode::Isolated;
+        Slot {
+            job_id: job.job_id,
+            mode,
+            is_gated,
+            batch_role: job.batch_role(),
+            limit_index: job.limit_index,
+        }
     }
 }
 
