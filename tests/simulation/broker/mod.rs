@@ -116,6 +116,8 @@ struct Rabbit {
     urls: Vec<String>,
     own_node: Option<Arc<Node>>,
     backend: Arc<RabbitMqBackend>,
+    /// Options of all processes. The seed chooses those that the memory backend lacks.
+    options: RabbitMqOptions,
     republishes: Arc<Republishes>,
     queues: Queues,
     links: RefCell<Vec<Link>>,
@@ -131,9 +133,13 @@ impl Rabbit {
         // New queues are created on the producer's node.
         urls.rotate_left(scenario.seed as usize % broker.urls.len());
         let republishes = Arc::<Republishes>::default();
-        let options = RabbitMqOptions::default().observer(republishes.clone());
+        let options = RabbitMqOptions::default()
+            .observer(republishes.clone())
+            .retry_in_place(scenario.seed.is_multiple_of(3))
+            .replicated_permits(scenario.seed % 4 < 2);
         Rabbit {
-            backend: Arc::new(RabbitMqBackend::with_options(&urls[0], options).await.unwrap()),
+            backend: Arc::new(RabbitMqBackend::with_options(&urls[0], options.clone()).await.unwrap()),
+            options,
             republishes,
             queues: Queues::new(&urls[0], scenario),
             urls,
@@ -175,8 +181,7 @@ impl World for Rabbit {
 
     async fn connect(&self, worker: WorkerId, round_trip: Duration) -> (Link, Arc<dyn Backend>) {
         let link = Link::new(&self.urls[(worker + 1) % self.urls.len()], round_trip).await;
-        let options = RabbitMqOptions::default().observer(self.republishes.clone());
-        let backend = RabbitMqBackend::with_options(link.proxy.url(), options).await.unwrap();
+        let backend = RabbitMqBackend::with_options(link.proxy.url(), self.options.clone()).await.unwrap();
         let alarms = *self.alarms.lock().await;
         link.proxy.set_alarm(alarms > 0 && self.own_node.is_none());
         self.links.borrow_mut().push(link.clone());
