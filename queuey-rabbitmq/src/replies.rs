@@ -5,15 +5,14 @@
 //! So a question is an ordinary job for the publisher, and its address survives retries and both protocols.
 
 use std::{
-    collections::HashMap,
     sync::{Arc, Weak},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use futures_util::StreamExt;
 use lapin::{BasicProperties, Consumer, types::ShortString};
 use queuey_core::{Error, Result, backend::Inbox};
-use tokio::{runtime::Handle, sync::Mutex, time::timeout};
+use tokio::{runtime::Handle, sync::Mutex};
 use uuid::Uuid;
 
 use crate::{
@@ -23,7 +22,7 @@ use crate::{
         message::{Message, job_id},
         publisher::Publisher,
     },
-    error::{NOT_FOUND, Refusal, failure, has_code},
+    error::{Refusal, failure},
 };
 
 /// Pause before the next try after opening an inbox has failed with its connection.
@@ -31,15 +30,6 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 
 /// Interval for checking whether the inbox of a replaced connection is still in use.
 const UNUSED_POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Minimum time between two checks whether an asker is still connected.
-const PRESENCE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Longest time by which such a check delays a reply.
-const PRESENCE_CHECK_TIMEOUT: Duration = Duration::from_millis(250);
-
-/// Maximum number of addresses whose last check is remembered.
-const MAX_CHECKED_ADDRESSES: usize = 4_096;
 
 /// Both ends of replies: the inbox of an asker, and the publishes of a worker.
 pub(crate) struct Replies {
@@ -49,7 +39,6 @@ pub(crate) struct Replies {
     runtime: Handle,
     /// The newest subscription. Its task owns it.
     current: Arc<Mutex<Weak<Subscription>>>,
-    presence: Mutex<Presence>,
 }
 
 /// An inbox with the channel on which its replies arrive. Dropping it closes both.
@@ -59,23 +48,9 @@ struct Subscription {
     live: Arc<LiveConnection>,
 }
 
-/// Results of the checks whether askers are connected.
-#[derive(Default)]
-struct Presence {
-    channel: Option<Channel>,
-    /// Time of the last check by address, or `None` if the asker is gone. An address is never reused.
-    checked: HashMap<ShortString, Option<Instant>>,
-}
-
 impl Replies {
     pub(crate) fn new(connection: ConnectionHandle, publisher: Publisher) -> Self {
-        Replies {
-            connection,
-            publisher,
-            runtime: Handle::current(),
-            current: Arc::default(),
-            presence: Mutex::default(),
-        }
+        Replies { connection, publisher, runtime: Handle::current(), current: Arc::default() }
     }
 
     /// Returns the inbox of the current connection, and opens it on first use.
@@ -98,43 +73,20 @@ impl Replies {
         opening.await.unwrap_or(Err(Error::ShutDown))
     }
 
-    /// Publishes a reply. Returns `false` if the asker is known to be gone.
-    pub(crate) async fn publish(&self, address: &str, job_id: Uuid, body: Vec<u8>) -> Result<bool> {
+    /// Publishes a reply. The broker silently drops it if the asker is gone.
+    ///
+    /// Only a declare of the address would reveal that. But RabbitMQ 4.2 and later close the connection for such
+    /// a declare if the virtual host is at its queue limit.
+    pub(crate) async fn publish(&self, address: &str, job_id: Uuid, body: Vec<u8>) -> Result<()> {
         // The address comes from a message, and must not make the worker publish to a queue.
         if !address.starts_with(DIRECT_REPLY_TO) {
             return Err(failure(format!("the reply address does not begin with `{DIRECT_REPLY_TO}`")));
         }
-        let message = Message::with_id(address, job_id, body)?;
-        let is_gone = timeout(PRESENCE_CHECK_TIMEOUT, self.is_gone(&message.key)).await == Ok(true);
-        // The reply is published in any case, because the check also fails during a network partition.
-        match self.publisher.publish(message).await {
+        match self.publisher.publish(Message::with_id(address, job_id, body)?).await {
             // Older brokers return a reply although they have delivered it.
-            Ok(()) | Err(Error::Unroutable { .. }) => Ok(!is_gone),
+            Ok(()) | Err(Error::Unroutable { .. }) => Ok(()),
             Err(error) => Err(error),
         }
-    }
-
-    /// Returns `true` if the broker reports the address as missing. Only a declare reveals that, because the
-    /// broker silently drops a reply for a closed channel.
-    async fn is_gone(&self, address: &ShortString) -> bool {
-        let mut presence = self.presence.lock().await;
-        match presence.checked.get(address).copied() {
-            Some(None) => return true,
-            Some(Some(at)) if at.elapsed() < PRESENCE_CHECK_INTERVAL => return false,
-            None if presence.checked.len() >= MAX_CHECKED_ADDRESSES => presence.checked.clear(),
-            _ => {}
-        }
-        presence.checked.insert(address.clone(), Some(Instant::now()));
-        let last = presence.channel.take();
-        let Ok(live) = self.connection.ready().await else { return false };
-        let Ok(channel) = live.reuse_channel(last).await else { return false };
-        let declared = channel.declare_passive(address.clone()).await;
-        presence.channel = Some(channel);
-        let is_gone = declared.is_err_and(|error| has_code(&error, NOT_FOUND));
-        if is_gone {
-            presence.checked.insert(address.clone(), None);
-        }
-        is_gone
     }
 }
 

@@ -364,7 +364,7 @@ impl Backend for RabbitMqBackend {
         job_id: Uuid,
         body: Vec<u8>,
     ) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.0.replies.publish(address, job_id, body))
+        Box::pin(async move { self.0.replies.publish(address, job_id, body).await.map(|()| true) })
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {

@@ -3,7 +3,7 @@
 use futures_util::{StreamExt, stream};
 use queuey::{Chain, Error, Unanswered, prelude::*};
 use queuey_broker_tests::{
-    Admin, Fault, Heard, Proxy, Running, eventually, is_long, queue_set, shared_broker,
+    Admin, Fault, Heard, Node, Proxy, Running, eventually, is_long, queue_set, shared_broker,
 };
 
 use crate::{
@@ -80,7 +80,7 @@ async fn answers_arrive_while_the_connections_of_the_worker_are_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_for_a_closed_connection_is_counted_as_dropped() {
+async fn an_answer_for_a_closed_connection_disturbs_no_other_answer() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, answer = u8)]
@@ -97,9 +97,28 @@ async fn an_answer_for_a_closed_connection_is_counted_as_dropped() {
     worker.until_ended(1).await;
     Producer::<Set, _>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await.unwrap();
     worker.stop().await;
-    assert_eq!((heard.count("QuestionEnded dropped"), heard.count("QuestionEnded replied")), (1, 1));
+    assert_eq!((heard.count("QuestionEnded dropped"), heard.count("QuestionEnded replied")), (0, 2));
     assert!(backend.publish_reply(Set::Work.name(), Default::default(), Vec::new()).await.is_err());
     clear(&backend, &admin, &[Set::Work.name()], &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_answer_at_the_queue_limit_keeps_the_connection() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, answer = u8)]
+    struct Ping;
+    let Some(node) = Node::start().await else { return };
+    node.ctl(&["add_vhost", "limited"]).await;
+    node.ctl(&["set_permissions", "-p", "limited", "guest", ".*", ".*", ".*"]).await;
+    let (backend, events) = connect(&node.url().replace("%2f", "limited"), RabbitMqOptions::default()).await;
+    let handler = FnHandler::<Ping, _>::answering(async |_, _| Ok(1));
+    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+    node.ctl(&["set_vhost_limits", "-p", "limited", r#"{"max-queues": 1}"#]).await;
+    let answer = Producer::<Set, _>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await;
+    assert_eq!((answer.unwrap(), events.lost()), (1, 0));
+    worker.stop().await;
+    backend.close().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
