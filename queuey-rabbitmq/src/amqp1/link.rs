@@ -112,6 +112,9 @@ pub(super) struct Link {
     wanted_echo: Option<AfterEcho>,
     /// Echo that the broker has yet to send. Further `flow` frames wait, because they would replace it.
     pending_echo: Option<AfterEcho>,
+    /// Number of requested echoes. It is sent as `next-outgoing-id`, which is otherwise unused because the
+    /// session sends no transfers. The broker repeats the last received value as `next-incoming-id`.
+    echo_number: u32,
     queue_deleted: CancellationToken,
 }
 
@@ -127,17 +130,8 @@ impl Link {
         let (deliveries, messages) = mpsc::unbounded_channel();
         let (stop, ended) = (signals.dropped.child_token(), CancellationToken::new());
         let receiver = LinkReceiver { messages, stop: stop.clone(), ended: ended.clone() };
-        let (queue_deleted, max_frame_bytes) = (CancellationToken::new(), session.max_frame_bytes());
-        let mut link = Link {
-            session,
-            credit,
-            messages: Some(deliveries),
-            partial: None,
-            settled: Vec::new(),
-            wanted_echo: None,
-            pending_echo: None,
-            queue_deleted: queue_deleted.clone(),
-        };
+        let mut link = Link::new(session, credit, deliveries);
+        let (queue_deleted, max_frame_bytes) = (link.queue_deleted.clone(), link.session.max_frame_bytes());
         tokio::spawn(async move {
             let (signals, _ended) = (signals, ended.drop_guard());
             let result = signals.lost.run_until_cancelled(link.run(&mut commands, &stop)).await;
@@ -151,6 +145,24 @@ impl Link {
             signals.lost.cancel();
         });
         (LinkSender { max_frame_bytes, commands: sender, queue_deleted }, receiver)
+    }
+
+    fn new(
+        session: Session,
+        credit: Credit,
+        messages: mpsc::UnboundedSender<Result<Received, String>>,
+    ) -> Self {
+        Link {
+            session,
+            credit,
+            messages: Some(messages),
+            partial: None,
+            settled: Vec::new(),
+            wanted_echo: None,
+            pending_echo: None,
+            echo_number: 0,
+            queue_deleted: CancellationToken::new(),
+        }
     }
 
     /// Runs until the [`LinkSender`] is dropped, then detaches. Fails if the broker ends the link.
@@ -207,7 +219,10 @@ impl Link {
     fn on_frame(&mut self, (performative, payload): Frame) -> Result<(), String> {
         match performative {
             Performative::Transfer(transfer) => self.on_transfer(&transfer, payload.unwrap_or_default()),
-            Performative::Flow(Flow { handle: Some(_), .. }) => {
+            // The broker also sends `flow` frames unasked, and repeats an echo after a change of leader.
+            Performative::Flow(Flow { handle: Some(_), next_incoming_id, .. })
+                if next_incoming_id == Some(self.echo_number) =>
+            {
                 let ends_messages = self.pending_echo.take().is_some_and(|echo| echo.ends_messages);
                 self.messages.take_if(|_| ends_messages);
             }
@@ -253,7 +268,9 @@ impl Link {
         self.settled.clear();
         if self.pending_echo.is_none() && (self.wanted_echo.is_some() || self.credit.is_outdated()) {
             self.pending_echo = take(&mut self.wanted_echo);
+            self.echo_number = self.echo_number.wrapping_add(self.pending_echo.is_some().into());
             self.session.queue_flow(Flow {
+                next_outgoing_id: self.echo_number,
                 handle: Some(HANDLE),
                 delivery_count: Some(self.credit.delivery_count),
                 link_credit: Some(self.credit.grant()),
@@ -270,5 +287,33 @@ impl Link {
         self.session.send();
         while !matches!(self.session.receive().await?.0, Performative::Detach(_)) {}
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ramqp_core::types::performatives::Open;
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::{super::session::Sessions, *};
+
+    #[test]
+    fn a_repeated_echo_ends_no_later_flush() {
+        let (outgoing, _written) = mpsc::unbounded_channel();
+        let session = Sessions::new(&Open { channel_max: 1, ..Open::default() }, outgoing).begin(0).unwrap();
+        let mut link = Link::new(session, Credit::new(0, 0), mpsc::unbounded_channel().0);
+        let echo = |number| {
+            let flow = Flow { handle: Some(HANDLE), next_incoming_id: Some(number), ..Flow::default() };
+            (Performative::Flow(flow), None)
+        };
+        for number in 1..3 {
+            let (reply, mut replied) = oneshot::channel();
+            link.wanted_echo.get_or_insert_default().flushes.push(reply);
+            link.write();
+            link.on_frame(echo(number - 1)).unwrap();
+            assert_eq!(replied.try_recv(), Err(TryRecvError::Empty));
+            link.on_frame(echo(number)).unwrap();
+            assert_eq!(replied.try_recv(), Err(TryRecvError::Closed));
+        }
     }
 }
