@@ -104,7 +104,8 @@ pub enum Error {
         /// The queue that is missing.
         queue: String,
     },
-    /// The job was sent, but the broker neither confirmed nor rejected it. The job may be enqueued.
+    /// The job was sent, but the broker neither confirmed nor rejected it. The job may be enqueued. If the
+    /// backend sent the job again and the broker refused that copy, the log has the reason.
     #[error("job {job_id} was sent and never confirmed: enqueue it again under the same job id")]
     Unconfirmed {
         /// Id to use when enqueuing the job again.

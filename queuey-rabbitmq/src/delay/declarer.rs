@@ -5,14 +5,15 @@
 
 use std::{
     collections::HashMap,
-    pin::pin,
+    pin::{Pin, pin},
     sync::{Arc, Weak},
     time::Duration,
 };
 
+use futures_util::FutureExt;
 use lapin::types::ShortString;
 use parking_lot::Mutex;
-use queuey_core::Result;
+use queuey_core::{Error, Result};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::{
@@ -143,5 +144,14 @@ impl Declarer {
             "the broker does not answer the declare of a delay queue; the node of that queue may be down";
         let _blocked = self.blocked_settlements.enter(queue, why);
         declaring.await
+    }
+}
+
+/// Returns `true` if a publish may have failed because its delay queue is missing. A second publish that the
+/// broker returns fails as [`Error::Unconfirmed`], although `cancel` is pending.
+pub(super) fn may_be_missing(error: &Error, cancel: Pin<&mut impl Future<Output = Error>>) -> bool {
+    match error {
+        Error::Unconfirmed { .. } => cancel.now_or_never().is_none(),
+        error => matches!(error, Error::Unroutable { .. }),
     }
 }

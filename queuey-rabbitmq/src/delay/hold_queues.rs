@@ -18,7 +18,7 @@ use queuey_core::{
 use tracing::debug;
 
 use super::{
-    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES},
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, may_be_missing},
     lease::{Moment, doubled_ttl, has_lived, is_fresh, is_trusted},
     request::DelayRequest,
 };
@@ -109,7 +109,7 @@ impl HoldQueues {
         mut cancel: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
         let mut ttl_ms = request.ttl_ms()?;
-        let (mut slow, mut vanished, mut conflicts) = (0, 0, 0);
+        let (mut slow, mut vanished, mut conflicts, mut in_doubt) = (0, 0, 0, false);
         loop {
             let spec = hold_queue_spec(&request.config, ttl_ms, &self.options)?;
             match self.try_publish(message, &spec, ttl_ms, cancel.as_mut()).await {
@@ -122,7 +122,12 @@ impl HoldQueues {
                         HoldLease::Lengthened
                     });
                 }
-                Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => vanished += 1,
+                Err(error)
+                    if vanished < MAX_UNROUTABLE_RETRIES && may_be_missing(&error, cancel.as_mut()) =>
+                {
+                    vanished += 1;
+                    in_doubt |= matches!(error, Error::Unconfirmed { .. });
+                }
                 Err(Error::QueueMismatch { .. })
                     if request.may_be_longer && slow == 0 && conflicts < MAX_NAME_CONFLICTS =>
                 {
@@ -130,7 +135,7 @@ impl HoldQueues {
                     ttl_ms = request.extended_ttl_ms(conflicts)?;
                 }
                 // The copy from an earlier attempt may still be delivered.
-                Err(_) if slow > 0 => return Err(Error::Unconfirmed { job_id: message.id }),
+                Err(_) if slow > 0 || in_doubt => return Err(Error::Unconfirmed { job_id: message.id }),
                 Err(error) => return Err(error),
             }
             if slow >= MAX_SLOW_PUBLISHES {
@@ -161,7 +166,7 @@ impl HoldQueues {
         };
         let held = message.for_hold_queue(&spec.name, now_ms().saturating_add(ttl_ms.into()));
         if let Err(error) = self.publisher.publish_until(held, cancel.as_mut()).await {
-            if matches!(error, Error::Unroutable { .. }) {
+            if may_be_missing(&error, cancel) {
                 self.remove_lease(&spec.name, &lease);
             }
             return Err(error);

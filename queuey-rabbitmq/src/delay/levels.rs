@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use uuid::Uuid;
 
 use super::{
-    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES},
+    declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, may_be_missing},
     request::DelayRequest,
 };
 use crate::{
@@ -52,21 +52,23 @@ impl DelayLevels {
         let exchange = short_name(&delay_level_name(&request.config.name, route.highest()))?;
         let key = ShortString::from(shard.map_or_else(|| route.key(), |shard| shard.key(&route.key())));
         let (ordered, mut vanished) = (shard.map(|_| &*request.config), 0);
-        loop {
+        let mut in_doubt = false;
+        let error = loop {
             tokio::select! {
-                made = self.ensure_declared(&queue, route, ordered, message.id) => made?,
-                reason = cancel.as_mut() => return Err(reason),
+                made = self.ensure_declared(&queue, route, ordered, message.id) => if let Err(error) = made { break error },
+                reason = cancel.as_mut() => break reason,
             }
             let due = now_ms().saturating_add(u64::from(route.seconds()) * 1_000);
             let held = message.for_delay_levels(exchange.clone(), key.clone(), due);
-            match self.publisher.publish_until(held, cancel.as_mut()).await {
-                Err(Error::Unroutable { .. }) if vanished < MAX_UNROUTABLE_RETRIES => {
-                    vanished += 1;
-                    self.declared.lock().remove(&queue);
-                }
-                held => return held,
+            let Err(error) = self.publisher.publish_until(held, cancel.as_mut()).await else { return Ok(()) };
+            if vanished == MAX_UNROUTABLE_RETRIES || !may_be_missing(&error, cancel.as_mut()) {
+                break error;
             }
-        }
+            vanished += 1;
+            in_doubt |= matches!(error, Error::Unconfirmed { .. });
+            self.declared.lock().remove(&queue);
+        };
+        Err(if in_doubt { Error::Unconfirmed { job_id: message.id } } else { error })
     }
 
     /// Routes due jobs to the shards of `config` instead of those of the `former` numbers. Tries again after a

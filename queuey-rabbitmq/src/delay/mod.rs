@@ -64,7 +64,7 @@ impl DelayQueues {
     ///
     /// # Errors
     ///
-    /// [`Error::Unconfirmed`] if a copy has reached a hold queue that may expire too early. Otherwise
+    /// [`Error::Unconfirmed`] if a copy is unconfirmed, or is in a hold queue that may expire too early. Otherwise
     /// [`Error::DelayTooLong`], or the error of the declare or publish.
     pub(crate) async fn publish(
         &self,

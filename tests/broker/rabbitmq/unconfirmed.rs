@@ -7,14 +7,21 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey::{Backend, Delivery, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions, Settlement};
+use queuey::{
+    Backend, Delivery, Envelope, Error, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions, Settlement,
+    TopologyMode,
+};
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Node, Proxy, unique, until};
+use queuey_tests::captured;
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;
 
-use crate::scene::{SECOND, SLACK, clear, connect, dead, is_long, next};
+use crate::scene::{SECOND, SLACK, clear, connect, dead, hold, is_long, next};
 
 const MIB: usize = 1024 * 1024;
+
+/// Delay of a job that is sent twice. It uses the delay levels up to 2.
+const RESEND_DELAY: Duration = Duration::from_secs(4);
 
 fn job(queue: &str, payload: &str) -> Envelope {
     Envelope::raw("job", queue, to_raw_value(payload).unwrap())
@@ -225,4 +232,62 @@ async fn a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
     assert_eq!((admin.ready(&dead(&queue)).await, admin.ready(&queue).await), (1, 0));
     drop(stream);
     clear(&backend, &admin, &[&queue], &[SECOND]).await;
+}
+
+/// Enqueues a job that arrives without a confirm, and deletes its queues before the backend sends it again.
+/// Keeps the work queue if `keeps_queue` is set.
+async fn resend_after_deletion(
+    url: &str,
+    kind: QueueKind,
+    delay: Option<Duration>,
+    keeps_queue: bool,
+) -> queuey::Result<()> {
+    let (proxy, admin) = (Proxy::start(url).await, Admin::new(url));
+    let queue = unique("unconfirmed", &format!("resent-{kind:?}-{}-{keeps_queue}", delay.is_some()));
+    let configs = [QueueConfig::new(&queue).kind(kind)];
+    let (owner, _) = connect(url, RabbitMqOptions::default()).await;
+    owner.declare(&configs).await.unwrap();
+    let (backend, events) =
+        connect(proxy.url(), RabbitMqOptions::default().topology(TopologyMode::Assume)).await;
+    backend.declare(&configs).await.unwrap();
+    backend.publish(&job(&queue, "first"), delay).await.unwrap();
+    proxy.refuse_new().await;
+    proxy.plan(next_confirm(&proxy), Fault::CutBefore);
+    let deleting = async {
+        until("the confirm is lost", || events.lost() > 0).await;
+        admin.delete(&hold(&queue, RESEND_DELAY)).await;
+        admin.delete_levels(&queue, 2).await;
+        if !keeps_queue {
+            admin.delete(&queue).await;
+        }
+        proxy.accept_new().await;
+    };
+    let resent = job(&queue, "resent");
+    let (result, ()) = tokio::join!(backend.publish(&resent, delay), deleting);
+    backend.close().await.unwrap();
+    clear(&owner, &admin, &[&queue], &[RESEND_DELAY]).await;
+    admin.delete_levels(&queue, 2).await;
+    result
+}
+
+#[tokio::test]
+async fn a_job_that_may_have_arrived_is_unconfirmed_if_its_queue_is_missing_at_the_second_try() {
+    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let (log, _guard) = captured();
+    let results = tokio::join!(
+        resend_after_deletion(&url, QueueKind::Classic, None, false),
+        resend_after_deletion(&url, QueueKind::Quorum, Some(RESEND_DELAY), false),
+    );
+    assert!(
+        matches!(results, (Err(Error::Unconfirmed { .. }), Err(Error::Unconfirmed { .. }))),
+        "{results:?}"
+    );
+    assert_eq!(log.lines_with(&["WARN", "sent again", "there is no queue"]), 2, "{}", log.text());
+}
+
+#[tokio::test]
+async fn a_delay_queue_that_is_missing_at_the_second_try_is_recreated() {
+    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let resend = |kind| resend_after_deletion(&url, kind, Some(RESEND_DELAY), true);
+    tokio::try_join!(resend(QueueKind::Classic), resend(QueueKind::Quorum)).unwrap();
 }

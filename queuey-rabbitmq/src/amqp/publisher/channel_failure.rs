@@ -27,6 +27,12 @@ pub(super) struct Attribution {
 /// possible causes marked for isolation. `alone` is true if the whole connection had only one recent publish
 /// in flight.
 pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attribution {
+    let mut attribution = fail_causes(left, alone);
+    attribution.to_republish.iter_mut().for_each(|request| request.in_doubt = true);
+    attribution
+}
+
+fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
     let UnconfirmedPublishes { in_doubt: mut to_republish, error } = left;
     let was_alone_on_channel = to_republish.len() == 1;
     let refusal = error.as_ref().and_then(Refusal::of).filter(|refusal| refusal.code != CONNECTION_FORCED);
@@ -43,14 +49,14 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
     if of_channel && (refusal.is_missing() || is_forbidden && to_republish.iter().any(is_named)) {
         to_republish.iter_mut().filter(|request| is_named(request)).for_each(|request| {
             let why = if is_forbidden { refusal.access_refused() } else { request.message.unroutable() };
-            request.complete(Err(why));
+            request.refuse(why);
         });
         to_republish.retain(|request| !request.is_finished());
         return Attribution { to_republish, forbidden: None };
     }
     if of_channel && is_forbidden {
         // The default exchange is forbidden, so all requests fail.
-        to_republish.iter_mut().for_each(|request| request.complete(Err(refusal.access_refused())));
+        to_republish.iter_mut().for_each(|request| request.refuse(refusal.access_refused()));
         return Attribution { to_republish: Vec::new(), forbidden: Some(refusal) };
     }
     for request in &mut to_republish {
@@ -66,6 +72,7 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
             request.connection_losses >= MAX_CONNECTION_LOSSES
         };
         if is_cause {
+            // The fault is in the message, so the broker has refused every earlier publish too.
             request.complete(Err(refusal_error(request, &refusal, &error)));
         }
     }
@@ -149,5 +156,13 @@ mod tests {
         assert!(
             replies.iter_mut().all(|reply| matches!(reply.try_recv(), Ok(Err(Error::AccessRefused { .. }))))
         );
+    }
+
+    #[test]
+    fn a_request_that_is_forbidden_at_its_second_try_is_unconfirmed() {
+        let (left, mut replies) = left(1, CLOSED);
+        let in_doubt = attribute_failure(left, false).to_republish;
+        attribute_failure(UnconfirmedPublishes { in_doubt, ..self::left(0, FORBIDDEN).0 }, false);
+        assert!(matches!(replies[0].try_recv(), Ok(Err(Error::Unconfirmed { .. }))));
     }
 }

@@ -10,8 +10,9 @@ use std::{
 
 use queuey_core::{Error, Result};
 use tokio::sync::oneshot;
+use tracing::warn;
 
-use crate::amqp::message::Message;
+use crate::amqp::{channels::DIRECT_REPLY_TO, message::Message};
 
 /// The caller's side of a publish. Dropping it cancels the request, but a sent message may still arrive.
 pub(super) type Reply = oneshot::Receiver<Result<()>>;
@@ -94,6 +95,20 @@ impl PublishRequest {
     pub(super) fn fail(&mut self, error: Error) {
         let in_doubt = Error::Unconfirmed { job_id: self.message.id };
         self.complete(Err(if self.in_doubt { in_doubt } else { error }));
+    }
+
+    /// Fails the request as [`Self::fail`] does, after the broker has refused its last publish. Logs the
+    /// `refusal` if the caller gets [`Error::Unconfirmed`] instead.
+    pub(super) fn refuse(&mut self, refusal: Error) {
+        // Older brokers return each reply, also a delivered one.
+        if self.message.key.as_str().starts_with(DIRECT_REPLY_TO) {
+            return self.complete(Err(refusal));
+        }
+        if self.in_doubt && !self.is_finished() {
+            let (job_id, queue) = (self.message.id, self.message.queue().as_str());
+            warn!(%job_id, queue, error = %refusal, "an unconfirmed message was sent again and refused; its first copy may have arrived");
+        }
+        self.fail(refusal);
     }
 }
 

@@ -212,11 +212,10 @@ impl PublishWindow {
             // A foreign message is alone, so any return is its own.
             if returned.iter().any(|id| *id == message.id || message.is_foreign()) {
                 let unroutable = message.unroutable();
-                publish.request.complete(Err(unroutable));
+                publish.request.refuse(unroutable);
             } else if publish.state == State::Nacked || publish.state == State::Acked && knows_all_returns {
                 publish.report_confirm();
             } else {
-                publish.request.in_doubt = true;
                 in_doubt.push(publish.request);
             }
         }
@@ -232,7 +231,7 @@ impl Publish {
         if self.state == State::Acked {
             self.request.complete(Ok(()));
         } else {
-            self.request.fail(Error::Refused { queue: self.request.message.queue().to_string() });
+            self.request.refuse(Error::Refused { queue: self.request.message.queue().to_string() });
         }
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 
-use super::*;
+use super::{super::channel_failure::attribute_failure, *};
 use crate::amqp::connection::not_connected;
 
 /// Returns the sizes of the groups that fit into a window, for messages given as id and body size.
@@ -124,7 +124,7 @@ proptest! {
         }
         let in_doubt = window.finish().map_or(Vec::new(), |left| left.in_doubt);
         prop_assert!(in_doubt.is_sorted_by_key(|request| request.message.id));
-        drop(in_doubt);
+        drop(attribute_failure(UnconfirmedPublishes { in_doubt, error: None }, false));
         for (mut reply, is_missing) in replies {
             match reply.try_recv().unwrap() {
                 Ok(()) => prop_assert!(!is_missing),
