@@ -94,8 +94,10 @@ impl ConsecutiveFailures {
             self.since = Instant::now();
         }
         self.count += 1;
-        let is_transient =
-            !matches!(error, Error::AccessRefused { .. } | Error::NoQueue(_) | Error::ShutDown);
+        let is_transient = !matches!(
+            error,
+            Error::AccessRefused { .. } | Error::GaveUp { .. } | Error::NoQueue(_) | Error::ShutDown
+        );
         if !is_transient || self.count > MAX_CONSECUTIVE_FAILURES && self.since.elapsed() > RETRY_TIMEOUT {
             return Err(error);
         }

@@ -312,3 +312,24 @@ async fn a_user_without_write_permission_gets_an_error_before_scans_drop_dead_le
     }
     eventually("all are back", async || admin.ready(&dead).await == 3).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_alarm_stops_a_sweep_near_the_delivery_limit_and_is_no_missing_permission() {
+    let Some(url) = shared_broker() else { return };
+    let (admin, proxy, queue) = (Admin::new(&url), Proxy::start(&url).await, unique("looks", "alarm"));
+    let dead = foreign(&admin, &queue).await;
+    for _ in 0..16 {
+        admin.look_at_all(&dead).await;
+        eventually("all are back", async || admin.ready(&dead).await == 3).await;
+    }
+    let options = RabbitMqOptions::default().blocked_timeout(Duration::ZERO);
+    let backend = Arc::new(RabbitMqBackend::with_options(proxy.url(), options).await.unwrap());
+    let letters = DeadLetters::open(&backend, &queue).await.unwrap();
+    let connections = proxy.connections();
+    proxy.set_alarm(true);
+    let error = letters.remove(Filter::new()).await.unwrap_err();
+    assert!(matches!(&error, Error::GaveUp { what, .. } if what.contains(&dead)), "{error}");
+    assert_eq!(proxy.connections(), connections + 1, "each further scan counts towards the delivery limit");
+    proxy.cut();
+    admin.delete(&dead).await;
+}

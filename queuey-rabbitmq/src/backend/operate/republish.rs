@@ -51,15 +51,7 @@ impl RabbitMqBackend {
             Err(error) if returns < MAX_DELIVERY_COUNT => {
                 warn!(queue, returns, %error, "cannot republish dead letters; the broker may drop them after 20 redeliveries");
             }
-            Err(error) => {
-                let what = format!(
-                    "the dead letters in `{queue}` were redelivered {returns} times, and the broker may drop them after 20; they must be republished \
-                     before the next read: clear any broker alarm and grant the permission to publish ({error})"
-                );
-                // The error must be permanent for every cause, including a timeout. Callers retry after a
-                // transient error, and each retry counts towards the delivery limit.
-                return Err(Error::AccessRefused { what });
-            }
+            Err(error) => return Err(scan_refusal(queue, returns, &error)),
         }
         QueueBrowser::open(&dialler, queue).await
     }
@@ -94,5 +86,21 @@ impl RabbitMqBackend {
             count += confirmed.len();
             results.into_iter().collect::<Result<()>>()?;
         }
+    }
+}
+
+/// Returns the error for dead letters that can't be republished near the delivery limit. The error is permanent
+/// for every `cause`, because callers retry after a transient error, and each retry counts towards the limit.
+fn scan_refusal(queue: &str, returns: u32, cause: &Error) -> Error {
+    let danger = format!(
+        "the dead letters in `{queue}` were redelivered {returns} times, and the broker may drop them after 20; they must be republished \
+         before the next read"
+    );
+    match cause {
+        Error::AccessRefused { what } => Error::AccessRefused { what: format!("{danger}: {what}") },
+        _ => Error::GaveUp {
+            what: format!("the scan of `{queue}`"),
+            why: format!("{danger}, which failed ({cause}); clear any broker alarm"),
+        },
     }
 }
