@@ -49,6 +49,7 @@ everywhere!(
     a_pause_applies_to_running_and_new_workers,
     a_rate_limit_in_one_worker_pauses_the_queue_for_all,
     the_loser_of_two_concurrent_changes_gets_an_error_that_names_the_winner,
+    a_concurrent_change_that_removes_an_expired_pause_or_agrees_is_no_conflict,
     workers_report_and_one_of_them_shuts_down,
     a_pause_also_applies_to_workers_that_drain_the_queue,
     a_member_that_joins_late_receives_a_drain_request,
@@ -224,6 +225,20 @@ async fn the_loser_of_two_concurrent_changes_gets_an_error_that_names_the_winner
     assert_eq!(ana.state(), bob.state());
     let late = tool::<Set>(&place).await;
     assert_eq!(late.state(), bob.state());
+    place.clear::<Set>().await;
+}
+
+async fn a_concurrent_change_that_removes_an_expired_pause_or_agrees_is_no_conflict(place: Place) {
+    queue_set!(Set { Work, Other });
+    let mut ana = tool::<Set>(&place).await;
+    let expired = Change::Pause(vec![Set::Work.name().to_owned()], Pause::new("", "").until_ms(1));
+    ana.change(&expired, "ana@host").await.unwrap();
+    tool::<Set>(&place).await.change(&pause(Set::Other), "bob@host").await.unwrap();
+    ana.change(&pause(Set::Work), "ana@host").await.unwrap();
+    assert_eq!(ana.state().paused.len(), 2);
+    tool::<Set>(&place).await.change(&resume(Set::Work), "bob@host").await.unwrap();
+    ana.change(&resume(Set::Work), "ana@host").await.unwrap();
+    assert_eq!(ana.state().paused.len(), 1);
     place.clear::<Set>().await;
 }
 

@@ -14,7 +14,7 @@
 //!   messages.
 //! - **The highest revision wins.** A change increments the last revision that its sender saw. Among equal
 //!   revisions the first in the log wins. [`Member::change`] retries a change that lost, unless both changes
-//!   affect the same queue.
+//!   affect the same queue in different ways.
 //! - **A new member reads up to its own barrier** before its worker consumes, so it sees every change that
 //!   was confirmed earlier. It then republishes the state, because the barrier carries none.
 //! - **A deleted log is recreated**, and each worker republishes the state that it knew.
@@ -180,12 +180,12 @@ impl Member {
     }
 
     /// Publishes a change with `by` as its author and waits until it is the current state. Retries after a
-    /// concurrent change to other queues.
+    /// concurrent change that doesn't conflict with it.
     ///
     /// # Errors
     ///
-    /// [`Error::Overtaken`] if a concurrent change affected the same queues. Also fails if the publish fails,
-    /// the subscription is lost, or 10 seconds pass.
+    /// [`Error::Overtaken`] if a concurrent change affected the same queues in another way. Also fails if the
+    /// publish fails, the subscription is lost, or 10 seconds pass.
     pub async fn change(&mut self, change: &Change, by: &str) -> Result<()> {
         let changing = async {
             loop {
@@ -200,7 +200,7 @@ impl Member {
                 if self.state == wanted {
                     return Ok(());
                 }
-                if !self.state.can_reapply(change, &before) {
+                if !self.state.can_reapply(change, &before, clock::now_ms()) {
                     return Err(Error::Overtaken { by: self.state.by.clone() });
                 }
             }

@@ -97,10 +97,15 @@ impl ControlState {
         next
     }
 
-    /// Returns true if the queues of `change` are unchanged since `before`, so that the change can be
-    /// retried.
-    pub(crate) fn can_reapply(&self, change: &Change, before: &Self) -> bool {
-        change.queues().iter().all(|queue| self.paused.get(queue) == before.paused.get(queue))
+    /// Returns true if `change` can be retried: each of its queues is unchanged since `before`, or is already
+    /// as the change leaves it. An expired pause counts as no pause, because any change removes it.
+    pub(crate) fn can_reapply(&self, change: &Change, before: &Self, now_ms: u64) -> bool {
+        let wanted = before.changed(change, "", now_ms);
+        change.queues().iter().all(|queue| {
+            let [current, before, wanted] = [self, before, &wanted]
+                .map(|state| state.paused.get(queue).filter(|pause| pause.lasts(now_ms)));
+            current == before || current == wanted
+        })
     }
 
     /// Returns true if `queue` is already paused until the end of `pause`, with `pause.spread_ms` as
