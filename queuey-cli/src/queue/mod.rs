@@ -42,8 +42,8 @@ pub(crate) enum QueueCommand {
 
 pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit> {
     match command {
-        QueueCommand::Pause(args) => unless_interrupted(pause::pause(args, context)).await,
-        QueueCommand::Resume(args) => unless_interrupted(pause::pause_or_resume(&args, None, context)).await,
+        QueueCommand::Pause(args) => pause::pause(args, context).await,
+        QueueCommand::Resume(args) => pause::pause_or_resume(&args, None, context).await,
         QueueCommand::Move(args) => relocate::run(args, context).await,
         QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context)).await,
         QueueCommand::Peek(args) => peek::run(&args, context).await,

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    pin::pin,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -9,6 +10,7 @@ use std::{
 use clap::Args;
 use queuey_core::{Backend, Pause, control::control_names, operate::Operate};
 use queuey_ops::{Fleet, Reached};
+use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::json;
 
 use crate::{
@@ -63,51 +65,44 @@ pub(crate) async fn pause(args: PauseArgs, context: &Context) -> Result<Exit> {
     pause_or_resume(&args.selection, Some(&pause), context).await
 }
 
+/// The queues of a confirmed change, and the connection to their workers.
+struct Plan {
+    backend: Arc<RabbitMqBackend>,
+    targets: Vec<(Fleet, Vec<String>)>,
+    queues: Vec<String>,
+}
+
 /// Pauses the selected queues, or resumes them if `pause` is `None`, and reports how many workers did so.
 pub(crate) async fn pause_or_resume(
     selection: &QueueSelection,
     pause: Option<&Pause>,
     context: &Context,
 ) -> Result<Exit> {
-    let verb = if pause.is_some() { "Pause" } else { "Resume" };
-    context.ensure_confirmable_unless(selection.dry_run, &format!("to {} queues", verb.to_lowercase()))?;
-    let backend = Arc::new(context.connect().await?);
-    let targets = resolve_targets(selection, pause, context, &backend).await;
-    // The broker reports an alarm only after a publish, and joining a control log publishes.
-    if targets.is_err() || !selection.dry_run {
-        ensure_unblocked(&*backend, "nothing was changed").await?;
-    }
-    let mut targets = targets?;
-    let queues: Vec<String> = targets.iter().flat_map(|(_, queues)| queues.clone()).collect();
-    if queues.is_empty() {
-        return Err(Failure::new(
-            Exit::Failed,
-            "no worker answers, so the queues are unknown: name them, or pass `--spec`",
-        ));
-    }
-    let names = queues.join(", ");
+    // One listener serves all steps, because a later listener would miss an earlier signal.
+    let mut interrupted = pin!(shutdown_signal());
+    let Plan { backend, mut targets, queues } = tokio::select! {
+        biased;
+        () = &mut interrupted => return Err(Failure::interrupted()),
+        plan = plan(selection, pause, context) => plan?,
+    };
+    let (names, verb) = (queues.join(", "), verb(pause).to_lowercase());
     let until = pause.and_then(Pause::until).and_then(format_time);
     if selection.dry_run {
         let object = json!({ "dry_run": true, "queues": queues, "paused": pause.is_some(), "until": until });
-        context.output.report(&format!("{names} would be {}d", verb.to_lowercase()), &object)?;
+        context.output.report(&format!("{names} would be {verb}d"), &object)?;
         return Ok(Exit::Done);
     }
-    context.confirm(&format!("{verb} {names} on all workers?")).await?;
-    for (fleet, queues) in &mut targets {
-        let changed = match pause {
-            Some(pause) => fleet.pause(queues.clone(), pause.clone()).await,
-            None => fleet.resume(queues.clone()).await,
-        };
-        if changed.is_err() {
-            ensure_unblocked(&*backend, "the change may still apply").await?;
-        }
-        changed?;
-    }
+    let mut progress = "may have been sent";
+    let applying = async {
+        publish_change(&mut targets, pause, &backend).await?;
+        progress = "was sent";
+        wait_until_applied(&mut targets, pause.is_some(), &*backend).await
+    };
     let Reached { workers, done, running, .. } = tokio::select! {
         biased;
-        reached = wait_until_applied(&mut targets, pause.is_some(), &*backend) => reached?,
-        () = shutdown_signal() => {
-            message!("{names}: the request to {} was sent; interrupted before the workers confirmed it", verb.to_lowercase());
+        reached = applying => reached?,
+        () = interrupted => {
+            message!("{names}: the request to {verb} {progress}; interrupted before the workers confirmed it");
             return Ok(Exit::PartlyDone);
         }
     };
@@ -124,6 +119,53 @@ pub(crate) async fn pause_or_resume(
         message!("no worker consumes these queues now; the change applies to workers that start later");
     }
     Ok(if done == workers { Exit::Done } else { Exit::PartlyDone })
+}
+
+/// Finds the selected queues, and asks for confirmation except in a dry run. Changes nothing.
+async fn plan(selection: &QueueSelection, pause: Option<&Pause>, context: &Context) -> Result<Plan> {
+    let verb = verb(pause);
+    context.ensure_confirmable_unless(selection.dry_run, &format!("to {} queues", verb.to_lowercase()))?;
+    let backend = Arc::new(context.connect().await?);
+    let targets = resolve_targets(selection, pause, context, &backend).await;
+    // The broker reports an alarm only after a publish, and joining a control log publishes.
+    if targets.is_err() || !selection.dry_run {
+        ensure_unblocked(&*backend, "nothing was changed").await?;
+    }
+    let targets = targets?;
+    let queues: Vec<String> = targets.iter().flat_map(|(_, queues)| queues.clone()).collect();
+    if queues.is_empty() {
+        return Err(Failure::new(
+            Exit::Failed,
+            "no worker answers, so the queues are unknown: name them, or pass `--spec`",
+        ));
+    }
+    if !selection.dry_run {
+        context.confirm(&format!("{verb} {} on all workers?", queues.join(", "))).await?;
+    }
+    Ok(Plan { backend, targets, queues })
+}
+
+fn verb(pause: Option<&Pause>) -> &'static str {
+    if pause.is_some() { "Pause" } else { "Resume" }
+}
+
+/// Publishes the pause, or a resume if `pause` is `None`, to the control log of each target.
+async fn publish_change(
+    targets: &mut [(Fleet, Vec<String>)],
+    pause: Option<&Pause>,
+    backend: &RabbitMqBackend,
+) -> Result<()> {
+    for (fleet, queues) in targets {
+        let changed = match pause {
+            Some(pause) => fleet.pause(queues.clone(), pause.clone()).await,
+            None => fleet.resume(queues.clone()).await,
+        };
+        if changed.is_err() {
+            ensure_unblocked(backend, "the change may still apply").await?;
+        }
+        changed?;
+    }
+    Ok(())
 }
 
 /// Fails with [`Exit::NoAccess`] if the broker blocks publishers. The message includes `outcome`.
@@ -178,7 +220,7 @@ async fn resolve_targets(
     selection: &QueueSelection,
     pause: Option<&Pause>,
     context: &Context,
-    backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
+    backend: &Arc<RabbitMqBackend>,
 ) -> Result<Vec<(Fleet, Vec<String>)>> {
     if selection.all {
         let mut targets = Vec::new();

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use queuey::QueueSet;
-use queuey_broker_tests::{Admin, ClosedPort, eventually};
+use queuey_broker_tests::{Admin, ClosedPort, Direction, Proxy, eventually};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -174,9 +174,13 @@ async fn an_interrupted_pause_command_reports_that_the_pause_is_in_effect() {
         workers.push(Running::start(builder).await);
     }
     until("both consume", || workers.iter().all(|worker| worker.handle.health().ready)).await;
-    let mut program = Command::new(env!("CARGO_BIN_EXE_command-line"));
-    program.args(["queue", "pause", Mixed::Work.name(), "--yes"]).env("QUEUEY_URL", &url);
+    let (proxy, mut program) = (Proxy::start(&url).await, Command::new(env!("CARGO_BIN_EXE_command-line")));
+    program.args(["queue", "pause", Mixed::Work.name(), "--yes"]).env("QUEUEY_URL", proxy.url());
+    // The latency lets the signal arrive before the command has read its own change back.
+    proxy.set_latency(Direction::ToClient, Duration::from_millis(20));
     let program = program.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    until("it joins the log", || proxy.frames().iter().any(|frame| frame.name == "basic.publish")).await;
+    proxy.set_latency(Direction::ToClient, Duration::from_millis(300));
     until("it is paused", || !workers[0].handle.paused().is_empty()).await;
     Command::new("kill").args(["-INT", &program.id().to_string()]).status().unwrap();
     let output = spawn_blocking(move || program.wait_with_output().unwrap()).await.unwrap();
