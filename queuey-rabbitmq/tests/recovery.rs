@@ -247,7 +247,7 @@ async fn a_message_that_can_not_be_read_suspends_its_queue_and_no_other() {
     let _poisoned_stream = scene.backend.consume(&poisoned).await.unwrap();
     let mut stream = scene.consume().await;
     let url = std::env::var("AMQP_URL").unwrap();
-    raw::publish_unreadable(&url, &poisoned.name);
+    raw::publish_unreadable(&url, &poisoned.name, b"x");
     let start = Instant::now();
     let suspended = loop {
         let health = scene.backend.health().await;

@@ -2,6 +2,8 @@
 //!
 //! RabbitMQ maps the headers of AMQP 0-9-1 that begin with `x-` to annotations, and back.
 
+use std::iter::from_fn;
+
 use bytes::Bytes;
 use lapin::{
     BasicProperties,
@@ -16,7 +18,7 @@ use ramqp_core::{
         described::expect_descriptor,
         descriptors, from_bytes, peek_descriptor,
     },
-    types::messaging::{Data, DeliveryState, Header, Message, MessageId, Modified, Properties},
+    types::messaging::{Data, DeliveryState, Header, MessageId, Modified, Properties},
 };
 
 use super::handshake::fields;
@@ -76,7 +78,7 @@ fn read_sections(mut rest: Bytes, headers: &mut ReceivedHeaders) -> Result<Optio
                 expect_descriptor(&mut rest, section)?;
                 let (_, entries) = read_map_header(&mut rest)?;
                 if section == descriptors::MESSAGE_ANNOTATIONS {
-                    read_annotations(entries, headers)?;
+                    read_annotations(entries, headers);
                 }
             }
         }
@@ -84,11 +86,9 @@ fn read_sections(mut rest: Bytes, headers: &mut ReceivedHeaders) -> Result<Optio
     Ok(body)
 }
 
-fn read_annotations(mut entries: Bytes, headers: &mut ReceivedHeaders) -> Result<(), DecodeError> {
+fn read_annotations(entries: Bytes, headers: &mut ReceivedHeaders) {
     let (mut was_dead_lettered, mut was_acquired) = (false, false);
-    while !entries.is_empty() {
-        let (name, value) = (Value::decode(&mut entries)?, Value::decode(&mut entries)?);
-        let Value::Symbol(name) = name else { continue };
+    for (name, value) in valid_entries(entries) {
         match (name.as_str(), value) {
             (HEADER_NONCE, Value::Long(nonce)) => headers.nonce = Some(nonce),
             (HEADER_AVAILABLE_AT_MS, Value::Long(ms)) => headers.available_at_ms = ms.try_into().ok(),
@@ -101,18 +101,45 @@ fn read_annotations(mut entries: Bytes, headers: &mut ReceivedHeaders) -> Result
     }
     // The broker also clears `first_acquirer` on the first delivery of a job that has left a delay queue.
     headers.redelivered &= was_acquired || !was_dead_lettered;
-    Ok(())
+}
+
+/// Decodes the named entries of a map. Skips an entry with invalid text, because the broker passes the bytes of
+/// AMQP 0-9-1 on unchecked.
+fn valid_entries(mut entries: Bytes) -> impl Iterator<Item = (String, Value)> {
+    let next =
+        move || (!entries.is_empty()).then(|| (Value::decode(&mut entries), Value::decode(&mut entries)));
+    from_fn(next).filter_map(|entry| match entry {
+        (Ok(Value::Symbol(Symbol(name)) | Value::String(name)), Ok(value)) => Some((name, value)),
+        _ => None,
+    })
+}
+
+/// Decodes the properties, and the entries of the maps that precede the body.
+fn read_foreign(mut rest: Bytes) -> Result<(Properties, Vec<(String, Value)>), DecodeError> {
+    let (mut properties, mut entries) = (Properties::default(), Vec::new());
+    while let Ok(Descriptor::Code(section)) = peek_descriptor(&rest) {
+        if section == descriptors::PROPERTIES {
+            properties = from_bytes(rest.clone()).unwrap_or_default();
+        }
+        expect_descriptor(&mut rest, section)?;
+        match section {
+            descriptors::HEADER | descriptors::PROPERTIES => _ = read_list_header(&mut rest)?,
+            descriptors::DELIVERY_ANNOTATIONS => _ = read_map_header(&mut rest)?,
+            descriptors::MESSAGE_ANNOTATIONS | descriptors::APPLICATION_PROPERTIES => {
+                entries.extend(valid_entries(read_map_header(&mut rest)?.1));
+            }
+            _ => break,
+        }
+    }
+    Ok((properties, entries))
 }
 
 /// Converts the properties and the simple headers of a malformed message, for its dead letter.
 fn foreign_properties(sections: &Bytes) -> BasicProperties {
-    let message: Message = from_bytes(sections.clone()).unwrap_or_default();
-    let annotations = message.message_annotations.unwrap_or_default().0;
-    let own = message.application_properties.unwrap_or_default().0;
-    let annotations = annotations.iter().map(|(Symbol(name), value)| (name, value));
+    let (foreign, entries) = read_foreign(sections.clone()).unwrap_or_default();
     let (mut properties, mut headers) = (BasicProperties::default(), FieldTable::default());
-    for (name, value) in annotations.chain(own.iter()) {
-        let Some(value) = header_value(value) else { continue };
+    for (name, value) in entries {
+        let Some(value) = header_value(&value) else { continue };
         if name == TYPE
             && let AMQPValue::LongString(kind) = &value
             && let Ok(kind) = ShortString::try_new(kind.to_string())
@@ -122,7 +149,7 @@ fn foreign_properties(sections: &Bytes) -> BasicProperties {
             headers.insert(name, value);
         }
     }
-    with_foreign(properties.with_headers(headers), message.properties.unwrap_or_default())
+    with_foreign(properties.with_headers(headers), foreign)
 }
 
 /// Reverses the broker's conversion of a header. `None` for a type that AMQP 0-9-1 lacks, or a nested one.

@@ -10,7 +10,7 @@ const HEADER: u8 = 2;
 const BODY: u8 = 3;
 
 /// Publishes a message that lapin can't parse, because its `type` is invalid UTF-8.
-pub(crate) fn publish_unreadable(url: &str, queue: &str) {
+pub(crate) fn publish_unreadable(url: &str, queue: &str, body: &[u8]) {
     let place = url.strip_prefix("amqp://").unwrap();
     let (login, place) = place.split_once('@').unwrap_or(("guest:guest", place));
     let (user, password) = login.split_once(':').unwrap();
@@ -29,9 +29,10 @@ pub(crate) fn publish_unreadable(url: &str, queue: &str) {
     write(&mut socket, METHOD, 1, &[0, 20, 0, 10, 0]);
     read(&mut socket);
     write(&mut socket, METHOD, 1, &[&[0, 60, 0, 40, 0, 0, 0][..], &short(queue), &[0]].concat());
-    // The only property is `type`, with the single byte 0xff.
-    write(&mut socket, HEADER, 1, &[0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0x20, 1, 0xff]);
-    write(&mut socket, BODY, 1, b"x");
+    // The only properties are `type`, with the single byte 0xff, and `app_id`.
+    let size = (body.len() as u64).to_be_bytes();
+    write(&mut socket, HEADER, 1, &[&[0, 60, 0, 0][..], &size, &[0, 0x28, 1, 0xff], &short("raw")].concat());
+    write(&mut socket, BODY, 1, body);
     write(&mut socket, METHOD, 1, &[0, 20, 0, 40, 0, 200, 0, 0, 0, 0, 0]);
     read(&mut socket);
 }

@@ -20,7 +20,10 @@ use queuey::{
 use queuey_broker_tests::{Admin, Fault, Node, Proxy, broker_version, shared_broker, unique};
 use queuey_tests::{captured, captured_at, eventually, until};
 
-use crate::scene::{Events, SECOND, SLACK, clear, connect, dead, drain, job, label, next, table};
+use crate::{
+    raw::publish_unreadable,
+    scene::{Events, SECOND, SLACK, clear, connect, dead, drain, job, label, next, table},
+};
 
 const DELAY: Duration = Duration::from_millis(600);
 
@@ -280,6 +283,20 @@ async fn the_dead_letter_of_a_foreign_message_keeps_its_properties_and_simple_he
     for (name, value) in &headers {
         assert_eq!(kept.headers().as_ref().unwrap().inner().get(*name), Some(value), "{name}");
     }
+    scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_type_that_is_not_utf8_damages_neither_a_job_nor_a_malformed_message() {
+    let Some(url) = broker() else { return };
+    let mut scene = Scene::new(&url, in_place(), quorum("type")).await;
+    publish_unreadable(&url, &scene.config.name, &job(&scene.config, "valid").to_bytes());
+    let delivery = next(&mut scene.stream).await;
+    scene.retried(delivery, Duration::ZERO).await.ack().await.unwrap();
+    publish_unreadable(&url, &scene.config.name, b"<x/>");
+    assert!(matches!(scene.stream.next().await, Some(Err(Error::Malformed { .. }))));
+    let kept = scene.admin.take_all(&dead(&scene.config.name)).await.remove(0);
+    assert_eq!((&kept.body[..], kept.properties.app_id()), (&b"<x/>"[..], &Some("raw".into())));
     scene.end().await;
 }
 

@@ -34,6 +34,8 @@ mod permissions;
 mod policies;
 mod processes;
 mod publishing;
+#[path = "../../../queuey-rabbitmq/tests/raw/mod.rs"]
+mod raw;
 mod recovery;
 mod scene;
 mod session;
