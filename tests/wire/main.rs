@@ -2,11 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
+mod fleet;
 mod fuzz;
 
 use std::time::Duration;
 
-use queuey::{Envelope, prelude::*};
+// The sources that `fleet` includes import `BoxFuture`, `Rate` and `Result` from here.
+use queuey::{BoxFuture, Envelope, Rate, Result, prelude::*};
 use serde_json::value::RawValue;
 
 /// A golden file without the newline at its end.

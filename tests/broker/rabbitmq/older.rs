@@ -85,3 +85,22 @@ async fn a_plan_names_dead_letters_that_are_not_replicated() {
     assert!(letters.drawback.as_ref().is_some_and(|drawback| drawback.contains("not replicated")));
     clear(&backend, &admin, &[&queue.name], &[]).await;
 }
+
+#[tokio::test]
+async fn a_slow_link_is_announced_with_the_golden_arguments() {
+    let Some(url) = shared_broker() else { return };
+    let golden: serde_json::Value =
+        serde_json::from_str(include_str!("../../wire/golden/slow_link.json")).unwrap();
+    let mut arguments = lapin::types::FieldTable::default();
+    for (name, value) in golden["arguments"].as_object().unwrap() {
+        let text = || LongString(value.as_str().unwrap().into());
+        arguments.insert(name.as_str().into(), value.as_i64().map_or_else(text, LongLongInt));
+    }
+    let (admin, queue) = (Admin::new(&url), unique("older", "control.slow"));
+    admin.declare(&queue, arguments).await.unwrap();
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let time = std::time::Duration::from_millis(golden["arguments"]["x-expires"].as_u64().unwrap());
+    assert!(backend.cancel_streams().unwrap().announce(&queue, time).await.unwrap());
+    backend.close().await.unwrap();
+    admin.delete(&queue).await;
+}

@@ -1,0 +1,47 @@
+//! The formats that workers of different versions share. They are private, so the suite compiles their sources.
+
+use serde_json::Value;
+
+use crate::golden;
+
+#[allow(dead_code, unreachable_pub, reason = "the tests use only the names and times")]
+#[path = "../../queuey-core/src/fleet/cancel/log/transport.rs"]
+mod cancel;
+#[allow(dead_code, reason = "the tests use only the messages")]
+#[path = "../../queuey-core/src/fleet/permits/message.rs"]
+mod permits;
+
+use permits::{KeyLimit, Message, Reply, encode};
+
+#[test]
+fn golden_permit_messages_come_back_byte_for_byte() {
+    for text in include_str!("golden/permit_messages.jsonl").lines() {
+        let message: Message = serde_json::from_str(text).unwrap();
+        assert_eq!(String::from_utf8(encode(&message)).unwrap(), text);
+    }
+    let text = golden(include_str!("golden/permit_reply.json"));
+    let reply: Reply = serde_json::from_str(text).unwrap();
+    assert_eq!(String::from_utf8(encode(&reply)).unwrap(), text);
+}
+
+#[test]
+fn permit_messages_without_shares_and_priorities_are_read() {
+    let message = serde_json::from_str(include_str!("golden/permit_request_minimal.json")).unwrap();
+    let Message::Request(request) = message else { panic!("{message:?}") };
+    assert!(matches!(request.jobs[..], [Some(KeyLimit { key: 7, priority: 0, .. })]));
+    let reply: Reply = serde_json::from_str(include_str!("golden/permit_reply_minimal.json")).unwrap();
+    assert_eq!((request.share, reply.share), (None, None));
+}
+
+#[test]
+fn a_slow_link_has_the_golden_name_and_times() {
+    let golden: Value = serde_json::from_str(include_str!("golden/slow_link.json")).unwrap();
+    assert_eq!(golden["queue"], cancel::slow_link_name("shop.control"));
+    for (millis, time) in [
+        (&golden["lease_ms"], cancel::LEASE),
+        (&golden["slow_lease_ms"], cancel::SLOW_LEASE),
+        (&golden["arguments"]["x-expires"], cancel::ANNOUNCEMENT_TIME),
+    ] {
+        assert_eq!(millis.as_u64().map(u128::from), Some(time.as_millis()));
+    }
+}
