@@ -31,6 +31,7 @@ mod ordered;
 mod ordered_delays;
 mod ordered_fleet;
 mod permissions;
+mod permit_queues;
 mod policies;
 mod processes;
 mod publishing;
