@@ -11,7 +11,7 @@ use super::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const SILENT: Link = Link { latency: Duration::ZERO, is_silent: true, refused: None };
+const SILENT: Link = Link { latency: Duration::ZERO, is_silent: true, refused: None, refuses_appends: false };
 
 /// Declares `Set` with one queue, and its job `Call`.
 macro_rules! calls {
@@ -138,4 +138,20 @@ async fn no_job_starts_while_an_unreadable_log_takes_cancellations() {
     let (_, _worker, starts) = start::<Call>(Link { refused: Some(".cancel"), ..Link::default() }).await;
     sleep(SECOND * 60).await;
     assert_eq!(starts.count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_start_without_a_broken_log_but_not_after_an_outage_of_the_worker() {
+    calls!(|queue| queue.rate("1/s".parse().unwrap()));
+    let refusing = |end| Link { refused: Some(end), refuses_appends: true, ..Link::default() };
+    let (backend, worker, starts) = start::<Call>(refusing("")).await;
+    sleep(SECOND * 60).await;
+    assert_eq!(starts.count(), 0);
+    backend.set(refusing(".cancel"));
+    worker.until_ended(1).await;
+    backend.set(refusing(""));
+    sleep(SECOND * 5).await;
+    let count = starts.count();
+    sleep(SECOND * 30).await;
+    assert_eq!(starts.count(), count);
 }

@@ -18,7 +18,7 @@ use super::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const SILENT: Link = Link { latency: Duration::ZERO, is_silent: true, refused: None };
+const SILENT: Link = Link { latency: Duration::ZERO, is_silent: true, refused: None, refuses_appends: false };
 
 /// Declares `Set` with one queue, and its job `Call`.
 macro_rules! calls {

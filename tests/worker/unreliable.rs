@@ -22,6 +22,8 @@ pub(crate) struct Link {
     pub(crate) is_silent: bool,
     /// End of the names of the queues that refuse subscribers.
     pub(crate) refused: Option<&'static str>,
+    /// True if those queues also refuse appends.
+    pub(crate) refuses_appends: bool,
 }
 
 #[derive(Clone, Default)]
@@ -146,7 +148,8 @@ impl CancelStreams for Streams {
         self.1.declare(stream)
     }
     fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {
-        self.1.append(stream, body)
+        let appending = self.1.append(stream, body);
+        if self.0.link.borrow().refuses_appends { self.0.checked(stream, appending) } else { appending }
     }
     fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>> {
         Box::pin(async move {

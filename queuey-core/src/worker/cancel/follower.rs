@@ -17,7 +17,10 @@ use tracing::warn;
 use super::{state::Cancellations, subscription::Subscription};
 use crate::{
     Backend, Error, Result,
-    cancel::{CancelStreams, cancel_stream_names, log::record::CancelMessage},
+    cancel::{
+        CancelStreams, cancel_stream_names,
+        log::{record::CancelMessage, transport::slow_link_name},
+    },
     error::format_error_chain,
     observe::{Observation, Observers},
     signal::Signal,
@@ -57,7 +60,9 @@ pub(crate) async fn prepare_cancellations(
         Ok(())
     };
     match timeout(DECLARE_TIMEOUT, preparing).await {
-        Ok(Err(error)) if is_unreadable && is_writable(&*streams, control_log).await => Err(error),
+        Ok(Err(error)) if is_unreadable && probe(&*streams, control_log).await != Probe::Missing => {
+            Err(error)
+        }
         Ok(Err(error)) if is_permanent(&error) => {
             let error = format_error_chain(&error);
             warn!(control_log, error, "cannot declare the cancel log; this worker also runs cancelled jobs");
@@ -67,11 +72,29 @@ pub(crate) async fn prepare_cancellations(
     }
 }
 
-/// Returns `true` if the log takes messages, so that cancellations succeed.
-async fn is_writable(streams: &dyn CancelStreams, control_log: &str) -> bool {
+/// Result of a write to the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Probe {
+    /// The log takes messages, so cancellations succeed.
+    Writable,
+    Missing,
+    /// The broker replies to this worker, but the log takes no messages.
+    Broken,
+    /// The worker is cut off or blocked, so the cancellations of other programs may succeed.
+    Unknown,
+}
+
+async fn probe(streams: &dyn CancelStreams, control_log: &str) -> Probe {
+    let append = async |queue: &str, body| timeout(WRITE_TIMEOUT, streams.append(queue, body)).await;
     let [log, _] = cancel_stream_names(control_log);
-    let appending = streams.append(&log, CancelMessage::new(Vec::new()).to_bytes());
-    matches!(timeout(WRITE_TIMEOUT, appending).await, Ok(Ok(())))
+    match append(&log, CancelMessage::new(Vec::new()).to_bytes()).await {
+        Ok(Ok(())) => Probe::Writable,
+        Ok(Err(Error::NoQueue(_))) => Probe::Missing,
+        _ => match append(&slow_link_name(control_log), Vec::new()).await {
+            Ok(Ok(()) | Err(Error::NoQueue(_))) => Probe::Broken,
+            _ => Probe::Unknown,
+        },
+    }
 }
 
 /// Spawns the task that follows the log, and waits for its first read or a shutdown. Dropping the result
@@ -146,19 +169,29 @@ async fn open<'a>(
         Ok(subscription) => return Ok(Some(subscription)),
     };
     let is_lasting = is_permanent(&error) || outage.since.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
-    let may_waive = is_lasting && !known.is_used() && !outage.was_writable.load(Relaxed);
-    if may_waive && is_writable(streams, &known.control_log).await {
-        outage.was_writable.store(true, Relaxed);
-        known.lease.end();
-    } else if may_waive && !known.lease.is_held() {
+    if is_lasting && !known.is_used() && !outage.was_writable.load(Relaxed) {
+        match probe(streams, &known.control_log).await {
+            Probe::Missing => waive(known),
+            // A log that was never read may hold cancellations.
+            Probe::Broken if outage.since.is_some() => waive(known),
+            probe => {
+                outage.was_writable.store(probe == Probe::Writable, Relaxed);
+                known.lease.end();
+            }
+        }
+    }
+    observers.tell(&Observation::CancelLog { is_readable: false });
+    Err(error)
+}
+
+fn waive(known: &Cancellations) {
+    if !known.lease.is_held() {
         warn!(
             control_log = known.control_log,
             "jobs start without the cancel log, in which this worker has seen no cancellation"
         );
         known.lease.waive();
     }
-    observers.tell(&Observation::CancelLog { is_readable: false });
-    Err(error)
 }
 
 async fn declare(streams: &dyn CancelStreams, control_log: &str) -> Result<()> {

@@ -62,9 +62,13 @@ impl Cancellations {
         *missing = missing.or(*last);
     }
 
-    /// Returns all cancellations if the log has lost the expected one, and otherwise none.
+    /// Returns all cancellations if the log has lost the expected one, and otherwise none. The expected one
+    /// comes last, so that an interrupted write-back is repeated.
     pub(super) fn lost_records(&self) -> Vec<Record> {
-        self.witnesses.lock().1.map(|_| self.set.read().records()).unwrap_or_default()
+        let Some(missing) = self.witnesses.lock().1 else { return Vec::new() };
+        let mut records = self.set.read().records();
+        records.sort_by_key(|record| record.key == missing.key);
+        records
     }
 
     pub(super) fn extend(&self, records: &[Record]) {
@@ -88,6 +92,19 @@ impl Cancellations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_write_back_is_complete_only_with_its_last_record() {
+        let known = Cancellations::new(String::new());
+        let record = |key| Record { key: uuid::Uuid::from_u128(key), at_ms: clock::now_ms() };
+        known.extend(&Vec::from_iter((0..1_000).rev().map(record)));
+        known.expect_again();
+        let lost = known.lost_records();
+        known.extend(&lost[..999]);
+        assert_eq!(known.lost_records().len(), 1_000);
+        known.extend(&lost[999..]);
+        assert!(known.lost_records().is_empty());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_first_cancellation_ends_a_waiver() {
