@@ -37,6 +37,9 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 /// Number of such delays, and the time for them, after which a leader resigns.
 const MAX_DELAYS: (usize, Duration) = (3, Duration::from_secs(10));
 
+/// Number of its own requests that a leader recognizes.
+const MAX_OWN_REQUESTS: usize = 64;
+
 /// State of one subscription. It stays empty until the broker makes the subscription the active consumer.
 pub(crate) struct Leader {
     term: Uuid,
@@ -55,8 +58,10 @@ pub(crate) struct Leader {
     published: VecDeque<(Option<Uuid>, Instant, bool)>,
     /// Ends of the recent delays above [`MAX_DELAY`].
     delays: Vec<Instant>,
-    /// Reply address of the first request, and `true` once another worker has made a request.
-    first_worker: Option<(String, bool)>,
+    /// This worker's latest requests.
+    own_requests: VecDeque<Uuid>,
+    /// Time of another worker's last request.
+    rival_at: Option<Instant>,
 }
 
 impl Leader {
@@ -72,8 +77,18 @@ impl Leader {
             random,
             published: VecDeque::new(),
             delays: Vec::new(),
-            first_worker: None,
+            own_requests: VecDeque::new(),
+            rival_at: None,
         }
+    }
+
+    /// Returns the publish of a message of this worker.
+    pub(crate) fn on_own_message(&mut self, message: &Message) -> Outgoing {
+        if let Message::Request(request) = message {
+            self.own_requests.truncate(MAX_OWN_REQUESTS - 1);
+            self.own_requests.push_front(request.id);
+        }
+        Outgoing::Request(encode(message))
     }
 
     /// Handles a message of the permit queue. An unknown message is only acknowledged.
@@ -118,14 +133,17 @@ impl Leader {
 
     /// Returns `true` if this worker is too slow to lead, and another worker could take over.
     pub(crate) fn should_resign(&self) -> bool {
-        self.delays.len() >= MAX_DELAYS.0 && matches!(self.first_worker, Some((_, true)))
+        let is_recent = |(last, rival_at): (&Instant, Instant)| *last - rival_at < MAX_DELAYS.1;
+        self.delays.len() >= MAX_DELAYS.0 && self.delays.last().zip(self.rival_at).is_some_and(is_recent)
     }
 
     fn on_request(&mut self, request: &Request, reply_to: String, now: Now) -> Vec<Outgoing> {
-        let (first, has_rivals) = self.first_worker.get_or_insert_with(|| (reply_to.clone(), false));
-        *has_rivals |= *first != reply_to;
         let mut reply = Reply { id: request.id, decisions: Vec::new(), wait_ms: 0, share: Some(0) };
         let is_ready = self.ready_at.is_some_and(|at| at <= now.at);
+        // Earlier requests may be from this worker's former subscription.
+        if is_ready && !self.own_requests.contains(&request.id) {
+            self.rival_at = Some(now.at);
+        }
         let closed_for = request.rate.map_or(Duration::ZERO, |_| self.closed_until - now.at);
         let (grants, wait) = match request.share.zip(request.rate) {
             _ if !is_ready || !closed_for.is_zero() => {
@@ -255,6 +273,21 @@ mod tests {
         fixture.deliver(&encode(&Message::Report { id, used: false }), 4_000);
         assert_eq!(fixture.records.len(), records);
         assert_eq!(fixture.ask(Uuid::now_v7(), "1/h", 0, 4_000), Decision::Start);
+    }
+
+    #[test]
+    fn a_slow_leader_resigns_only_while_another_worker_makes_requests() {
+        for (rival_ms, resigns) in [(100, false), (19_000, true)] {
+            let (mut fixture, id) = (Fixture::new(), Uuid::now_v7());
+            fixture.run(0, rival_ms);
+            let own = Message::Request(Request { id, rate: None, jobs: Vec::new(), share: None });
+            fixture.leader.on_own_message(&own);
+            fixture.deliver(&encode(&own), 20_000);
+            for ms in [20_000, 21_000, 22_000] {
+                fixture.leader.on_delay(LEASE, fixture.now(ms).at);
+            }
+            assert_eq!(fixture.leader.should_resign(), resigns);
+        }
     }
 
     #[test]

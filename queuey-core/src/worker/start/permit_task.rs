@@ -13,10 +13,10 @@ use uuid::Uuid;
 use crate::{
     QueueConfig, clock,
     permits::{
-        Incoming, Outgoing, PermitTransport, Subscription,
+        Incoming, PermitTransport, Subscription,
         leader::Leader,
         ledger::Now,
-        message::{Message, Reply, encode},
+        message::{Message, Reply},
     },
     worker::subscription::Resubscribe,
 };
@@ -68,7 +68,7 @@ impl PermitTask {
                     sweep.set(sleep(clock::scale_for_paused_clock(SWEEP_INTERVAL)));
                     leader.sweep(now())
                 }
-                Some(message) = self.messages.recv() => vec![Outgoing::Request(encode(&message))],
+                Some(message) = self.messages.recv() => vec![leader.on_own_message(&message)],
                 received = incoming.next() => match received {
                     Some(Incoming::Delivery { tag, reply_to, body }) => {
                         leader.on_delivery(tag, reply_to, &body, now())
