@@ -42,7 +42,9 @@ pub(crate) async fn consume_stream(
         let channel = live.channel().await.map_err(|error| stream_error(stream, &error))?;
         match channel.consume_stream(&name, prefetch, from.clone()).await {
             Ok(consumer) => return Ok(StreamConsumer { consumer, channel, live, side }),
-            Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.text.contains("replica")) => {}
+            Err(error)
+                if Refusal::of(&error)
+                    .is_some_and(|refusal| refusal.text.contains("replica on the local node")) => {}
             Err(error) => return Err(stream_error(stream, &error)),
         }
         if let Some(side) = &side {

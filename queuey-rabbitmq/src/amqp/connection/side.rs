@@ -54,8 +54,11 @@ impl SideConnection {
         Ok(side)
     }
 
-    /// Makes the next call of [`get`](Self::get) open another connection than `side`.
+    /// Makes the next call of [`get`](Self::get) open another connection than `side`, if possible to another node.
     pub(crate) async fn leave(&self, side: &Arc<Side>) {
+        if let Some(node) = side.live.node_address {
+            self.dialler.failed.record(node, true);
+        }
         let mut current = self.current.lock().await;
         if current.ptr_eq(&Arc::downgrade(side)) {
             *current = Weak::new();
