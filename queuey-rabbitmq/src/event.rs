@@ -33,7 +33,8 @@ pub enum ConnectionEvent {
         queue: String,
     },
     /// Deliveries of a queue can't be settled until an operator fixes a problem on the broker, such as a
-    /// refused hold queue or dead letter. The backend keeps the deliveries and retries.
+    /// refused hold queue, a refused dead letter or a network partition. The backend keeps the deliveries and
+    /// retries.
     SettlingHeldUp {
         /// Name of the queue.
         queue: String,

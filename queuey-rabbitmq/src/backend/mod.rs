@@ -27,6 +27,7 @@ mod batch;
 mod health;
 mod cancel;
 mod operate;
+mod partitions;
 mod permits;
 mod shard_counts;
 mod shards;
@@ -34,7 +35,8 @@ mod shards;
 use crate::{
     amqp::{
         connection::{
-            ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, SideConnection,
+            ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, OpenConnections,
+            SideConnection,
         },
         message::{Message, short_name},
     },
@@ -80,12 +82,13 @@ struct Shared {
     consuming: OnceCell<ConnectionHandle>,
     /// Failed attempts to open the consume connection. `None` before the first attempt and after a success.
     consume_connect_failure: Mutex<Option<Reconnecting>>,
-    consumers: Consumers,
+    consumers: Arc<Consumers>,
     /// Connection for the permit queues.
     rates: SideConnection,
     /// Connection for streams that have no replica on the node of the consume connection.
     other_node: SideConnection,
     shard_counts: shard_counts::ShardCounts,
+    watched_queues: partitions::WatchedQueues,
     /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
 }
@@ -122,6 +125,7 @@ impl RabbitMqBackend {
             heartbeat: options.heartbeat_seconds(),
             last: LastAddress::default(),
             failed: FailedAddresses::default(),
+            open: OpenConnections::default(),
         };
         let options = Arc::new(options);
         let closed = CancellationToken::new();
@@ -135,7 +139,7 @@ impl RabbitMqBackend {
         let connection =
             ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish")).await?;
         let services = Arc::new(SettleServices::new(context.clone(), connection, &dialler));
-        let (consuming, consumers) = (OnceCell::new(), Consumers::default());
+        let (consuming, consumers) = (OnceCell::new(), Arc::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             rates: SideConnection::new("rates", &dialler, &context.closed),
             other_node: SideConnection::new("streams", &dialler, &context.closed),
@@ -147,6 +151,7 @@ impl RabbitMqBackend {
             consume_connect_failure: Mutex::default(),
             consumers,
             shard_counts: Default::default(),
+            watched_queues: Arc::default(),
             _close_guard: close_guard,
         })))
     }
@@ -238,6 +243,7 @@ impl Shared {
         self.ensure_open()?;
         self.declared_config(&config.name)?;
         let connection = self.consume_connection().await?;
+        self.watch_for_partitions(config, connection);
         let target =
             ConsumeTarget { config: Arc::new(config.clone()), old_queue: old.map(short_name).transpose()? };
         self.consumers.open(&self.services, connection, target, stop).await

@@ -22,7 +22,7 @@ use socket2::{SockRef, Socket as RawSocket};
 use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 
-use super::{LiveConnection, peer::Peer};
+use super::{LiveConnection, OpenConnections, peer::Peer};
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
@@ -43,6 +43,7 @@ pub(crate) struct Dialler {
     pub(crate) heartbeat: u16,
     pub(crate) last: LastAddress,
     pub(crate) failed: FailedAddresses,
+    pub(crate) open: OpenConnections,
 }
 
 /// Socket addresses that did not connect, in the order of their last failure. A host name may have several
@@ -94,12 +95,30 @@ impl Dialler {
                 Ok(dialled) => {
                     *last() = Some(index);
                     let valid_for = credentials.and_then(|credentials| credentials.valid_for);
-                    return Ok(Arc::new(LiveConnection { valid_for, ..dialled }));
+                    let live = Arc::new(LiveConnection { valid_for, ..dialled });
+                    self.open.add(&live);
+                    return Ok(live);
                 }
                 Err(error) => errors.push(error),
             }
         }
         Err(combine_dial_errors(errors))
+    }
+
+    /// Connects to one node. The connection is missing from `open`, and its password is never renewed.
+    pub(super) async fn dial_peer(&self, peer: &Peer) -> Result<LiveConnection> {
+        let address = peer.address.with_credentials(self.current_credentials().await?.as_ref());
+        self.dial_socket(&address, peer.socket_address, self.timeout).await
+    }
+
+    /// Returns the socket addresses of all configured addresses that resolve.
+    pub(super) async fn peers(&self) -> Vec<Peer> {
+        let mut peers = Vec::new();
+        for address in self.addresses.iter() {
+            let sockets = self.resolve(address).await.unwrap_or_default().into_iter();
+            peers.extend(sockets.map(|socket_address| Peer { address: address.clone(), socket_address }));
+        }
+        peers
     }
 
     /// Asks the application for user and password. `None` if the login in the addresses is used.
@@ -298,6 +317,7 @@ mod tests {
             heartbeat: 1,
             last: LastAddress::default(),
             failed: FailedAddresses::default(),
+            open: OpenConnections::default(),
         };
         let error = dialler.dial_all(&address, all, Instant::now() + timeout).await.err().expect("no answer");
         assert!(error.to_string().contains("several:5672: no answer within"), "{error}");

@@ -22,9 +22,11 @@ mod outage;
 mod password_renewal;
 mod side;
 mod liveness;
+mod majority;
 mod supervise;
 
 pub(crate) use dial::{Dialler, FailedAddresses, LastAddress};
+pub(crate) use majority::{MajorityProbes, OpenConnections};
 pub(crate) use report::EventReporter;
 pub(crate) use side::{Side, SideConnection};
 pub(crate) use supervise::MIN_HEALTHY_UPTIME;

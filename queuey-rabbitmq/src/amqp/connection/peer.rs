@@ -13,9 +13,10 @@ use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 use crate::{address::Address, error::dial_error};
 
 /// A configured address, and the socket address at which it was reached.
+#[derive(Clone)]
 pub(crate) struct Peer {
     pub(crate) address: Address,
-    pub(super) socket_address: SocketAddr,
+    pub(crate) socket_address: SocketAddr,
 }
 
 impl Peer {

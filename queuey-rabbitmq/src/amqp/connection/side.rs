@@ -25,6 +25,19 @@ pub(crate) struct Side {
     _close_guard: DropGuard,
 }
 
+impl Side {
+    /// Takes over a connection, which also closes when `closed` fires.
+    pub(super) fn new(live: Arc<LiveConnection>, closed: &CancellationToken) -> Self {
+        let closed = closed.child_token();
+        let side = Side { live: live.clone(), _close_guard: closed.clone().drop_guard() };
+        tokio::spawn(async move {
+            closed.cancelled().await;
+            live.close().await;
+        });
+        side
+    }
+}
+
 impl SideConnection {
     /// Creates a source whose connections end when `closed` fires.
     pub(crate) fn new(label: &'static str, dialler: &Dialler, closed: &CancellationToken) -> Self {
@@ -44,12 +57,7 @@ impl SideConnection {
         if let Some(side) = current.upgrade().filter(is_usable) {
             return Ok(side);
         }
-        let (live, closed) = (self.dialler.dial_with_renewal(self.label).await?, self.closed.child_token());
-        let side = Arc::new(Side { live: live.clone(), _close_guard: closed.clone().drop_guard() });
-        tokio::spawn(async move {
-            closed.cancelled().await;
-            live.close().await;
-        });
+        let side = Arc::new(Side::new(self.dialler.dial_with_renewal(self.label).await?, &self.closed));
         *current = Arc::downgrade(&side);
         Ok(side)
     }
