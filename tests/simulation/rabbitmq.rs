@@ -41,7 +41,7 @@ fn fleets_keep_their_promises_on_one_node() {
 
 #[test]
 fn fleets_keep_their_promises_on_three_nodes() {
-    let Some(cluster) = start_if_long(Cluster::start_with_defaults()) else { return };
+    let Some(cluster) = start_if_long(Cluster::start()) else { return };
     let urls = cluster.members().iter().map(|node| node.url().to_owned()).collect();
     run_all(&Broker { urls, own_node: None }, chosen_seeds().unwrap_or(60..90), MAX_SCENARIOS / 2);
 }

@@ -1,10 +1,32 @@
-//! Cancelling and shared rates on a cluster with the broker's default settings.
+//! Cancelling, shared rates, order and schedules on a cluster.
+
+use std::time::Instant;
 
 use queuey::{Envelope, QueueKind::Quorum, cancel::cancel_stream_names, control::control_name, prelude::*};
-use queuey_broker_tests::{Cluster, Node, Running, queue_set, until};
-use queuey_tests::{Starts, shared_rate};
+use queuey_broker_tests::{Cluster, Node, Running, eventually, queue_set, until};
+use queuey_tests::{Ledger, Starts, shared_rate};
 
 use crate::SECOND;
+
+queue_set!(Set {
+    Work: |queue| shared_rate(queue.kind(Quorum), "10/s"),
+    Ordered: |queue| queue.kind(Quorum).shards(2),
+    Scheduled: |queue| queue.kind(Quorum),
+});
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Work, name = "call")]
+struct Call;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Ordered, key = key)]
+struct Book {
+    key: u32,
+}
+
+#[derive(Serialize, Deserialize, Default, Job)]
+#[job(queue = Set::Scheduled, every = "1s")]
+struct Sweep;
 
 /// Returns a backend that begins on `first`, and knows all nodes.
 async fn connect_at(cluster: &Cluster, first: &Node) -> Arc<RabbitMqBackend> {
@@ -15,16 +37,9 @@ async fn connect_at(cluster: &Cluster, first: &Node) -> Arc<RabbitMqBackend> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_find_a_replica_of_the_streams_and_survive_each_node() {
-    queue_set!(Set { Work: |queue| shared_rate(queue.kind(Quorum), "10/s") });
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, name = "call")]
-    struct Call;
-    let Some(cluster) = Cluster::start_with_defaults().await else { return };
+    let Some(cluster) = Cluster::start().await else { return };
     let ([home, others @ ..], starts) = (cluster.members(), Starts::default()) else { panic!("no members") };
-    if queuey_broker_tests::broker_version() == "4.3" {
-        let policy = r#"{"consumer-disconnected-timeout":2000}"#;
-        home.ctl(&["set_policy", "--apply-to", "quorum_queues", "leaders", r"\.rate-permits$", policy]).await;
-    }
+    cluster.set_failover_policy().await;
     let start = |backend| {
         Running::start(Worker::<Set>::builder(backend).control(true).handler(starts.handler::<Call>()))
     };
@@ -35,11 +50,18 @@ async fn workers_find_a_replica_of_the_streams_and_survive_each_node() {
     first.stop().await;
 
     // Only the first node keeps its replicas.
-    let control = control_name([Set::Work.name()]);
+    let control = control_name(Set::all().iter().map(QueueSet::name));
     let streams = Vec::from_iter(cancel_stream_names(&control).into_iter().chain([control]));
     let change = |function: &str| {
         let names = Vec::from_iter(streams.iter().map(|name| format!("<<\"{name}\">>"))).join(",");
-        format!("[ok = rabbit_stream_queue:{function}(<<\"/\">>, Name, node()) || Name <- [{names}]].")
+        // The broker refuses a new replica while the previous replica catches up.
+        format!(
+            r#"Change = fun Change(Name) -> case rabbit_stream_queue:{function}(<<"/">>, Name, node()) of
+                ok -> ok;
+                {{error, {{disallowed, out_of_sync_replica}}}} -> timer:sleep(200), Change(Name)
+            end end,
+            lists:foreach(Change, [{names}])."#
+        )
     };
     for node in others {
         node.ctl(&["eval", &change("delete_replica")]).await;
@@ -61,18 +83,53 @@ async fn workers_find_a_replica_of_the_streams_and_survive_each_node() {
     for node in others {
         node.ctl(&["eval", &change("add_replica")]).await;
     }
-
-    // Without the policy, the broker keeps the leader of a killed node for a minute.
     producer.enqueue_many(&Vec::from_iter((0..3_000).map(|_| Call))).await;
-    let worker = start(connect_at(&cluster, home).await).await;
+    kill_each_node(&cluster).await;
+}
+
+/// Checks that all three queues continue. Without the policy, each would wait for a minute.
+async fn kill_each_node(cluster: &Cluster) {
+    let (calls, sweeps, books) = (Starts::default(), Starts::default(), Arc::new(Ledger::default()));
+    let book = FnHandler::<Book, _>::with(books.clone(), async |books: Arc<Ledger>, _, ctx| {
+        books.finished(ctx.job_id);
+        Ok(())
+    });
+    let backend = connect_at(cluster, &cluster.members()[0]).await;
+    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let builder = Worker::<Set, _>::builder(backend).control(true).handler(book);
+    let worker =
+        Running::start(builder.handler(calls.handler::<Call>()).handler(sweeps.handler::<Sweep>())).await;
+    let book_each_key = async || {
+        for key in 0..8 {
+            // A quorum queue may nack publishes until it has elected a new leader.
+            let enqueue =
+                async || producer.enqueue(&Book { key }).await.map(|job| books.enqueued(job)).is_ok();
+            eventually("it is enqueued", enqueue).await;
+        }
+        until("each key continues", || books.open() == 0).await;
+    };
+    let go_on = async || {
+        let (limited, scheduled) = (calls.count() + 30, sweeps.count() + 3);
+        tokio::join!(
+            timed("30 limited jobs", until("limited jobs continue", || calls.count() >= limited)),
+            timed("3 scheduled runs", until("the schedule continues", || sweeps.count() >= scheduled)),
+            timed("8 ordered jobs", book_each_key()),
+        );
+    };
+    go_on().await;
     for node in cluster.members() {
-        worker.until_ended(worker.ended() + 10).await;
-        let (before, began) = (starts.count(), std::time::Instant::now());
+        println!("killing a node");
         node.kill9().await;
-        until("jobs continue", || starts.count() > before + 30).await;
-        println!("30 jobs after a kill took {:?}", began.elapsed());
-        assert!(began.elapsed() < 50 * SECOND);
+        go_on().await;
         node.restart().await;
     }
+    println!("longest gaps: limited {:.1?}, scheduled {:.1?}", calls.longest_gap(), sweeps.longest_gap());
     worker.stop().await;
+}
+
+async fn timed(what: &str, work: impl Future<Output = ()>) {
+    let began = Instant::now();
+    work.await;
+    println!("{what} took {:.1?}", began.elapsed());
+    assert!(began.elapsed() < 50 * SECOND, "{what} took as long as the broker's timeout");
 }

@@ -14,14 +14,16 @@ use queuey::{Error, prelude::*};
 use queuey_broker_tests::{
     Admin, Cluster, Ledger, Node, Running, broker_version, can_retry_in_place, queue_set, until,
 };
-use tokio::time::{interval_at, sleep, timeout};
+use tokio::time::{interval_at, sleep, timeout, timeout_at};
 use uuid::Uuid;
 
-use crate::SECOND;
+use crate::{LONG_OUTAGE, SECOND, until_health_names};
 
-/// Time without progress after which missing jobs count as lost. The broker takes a minute to declare a node
-/// down.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// Time without progress after which missing jobs count as lost. A delay level repeats an unconfirmed job
+/// after three minutes, and sometimes only at its second check.
+const PATIENCE: Duration = Duration::from_secs(400);
+/// Time within which a new job must run after a fault.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(120);
 /// Number of producers. Each enqueues one job per second, so that delayed jobs become due continuously.
 const PRODUCERS: u32 = 25;
 const RETRIES: [Duration; 2] = [SECOND, Duration::from_secs(2)];
@@ -81,6 +83,10 @@ pub(crate) enum Fault {
     Crash(Which, Duration),
     /// Freezes a node for this time. Its connections stay open but get no replies.
     Freeze(Which, Duration),
+    /// Cuts a node off from the other nodes, until a new job has run and for at least this time.
+    Partition(Which, Duration),
+    /// Raises the disk alarm of a node for this time.
+    DiskAlarm(Which, Duration),
     /// Restarts all nodes gracefully, one at a time.
     RestartEach,
 }
@@ -93,15 +99,19 @@ pub(crate) enum Which {
     Ours,
     /// The node of the consuming connections.
     Consumer,
+    /// The node whose address the test lacks.
+    Unused,
 }
 
-/// Runs jobs on a new cluster while injecting `fault`. Asserts that every job has its expected outcome, that
+/// Runs jobs on a new cluster while injecting `faults`. Asserts that every job has its expected outcome, that
 /// none runs early, and that the quorum queue keeps working while the node is down.
-pub(crate) async fn load(kind: QueueKind, fault: Fault) {
+pub(crate) async fn load(kind: QueueKind, faults: &[Fault]) {
     let start = Instant::now();
-    let Some(cluster) = Cluster::start().await else { return };
+    let has_partition = faults.iter().any(|fault| matches!(fault, Fault::Partition(..)));
+    let cluster = if has_partition { Cluster::start_with_proxies().await } else { Cluster::start().await };
+    let Some(cluster) = cluster else { return };
     println!("a cluster in {:.1?}", start.elapsed());
-    run_load(Scene::set(cluster, kind, false).await, &[fault]).await;
+    run_load(Scene::set(cluster, kind, false).await, faults).await;
 }
 
 /// Runs jobs like [`load`] with `retry_in_place`, and injects `faults` one after another.
@@ -142,8 +152,6 @@ struct Scene {
     ledger: Arc<Ledger>,
     /// Behavior of each job, including jobs whose enqueue failed.
     tasks: Mutex<HashMap<Uuid, How>>,
-    /// Number of jobs that failed to finish while a node was down.
-    late: AtomicUsize,
 }
 
 impl Scene {
@@ -160,7 +168,7 @@ impl Scene {
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let ledger = Arc::new(Ledger::default());
         let worker = Running::start(worker(backend, &ledger)).await;
-        Scene { cluster, kind, producer, worker, ledger, tasks: Mutex::default(), late: AtomicUsize::new(0) }
+        Scene { cluster, kind, producer, worker, ledger, tasks: Mutex::default() }
     }
 
     /// Enqueues at least `jobs` jobs, and continues until `is_over` is set.
@@ -222,7 +230,12 @@ impl Scene {
             Fault::Crash(which, away) => {
                 let node = self.node(which).await;
                 node.kill9().await;
+                let had = self.open();
                 self.go_on(away).await;
+                // Before 4.3, a delay level may stall for minutes; see docs/clusters.md.
+                if away >= LONG_OUTAGE && broker_version() == "4.3" {
+                    assert_eq!(self.until_ended(&had).await, 0, "jobs wait for the node");
+                }
                 node.restart().await;
             }
             Fault::Freeze(which, away) => {
@@ -230,6 +243,20 @@ impl Scene {
                 node.pause().await;
                 self.go_on(away).await;
                 node.resume().await;
+            }
+            Fault::Partition(which, away) => {
+                self.cluster.cut_off(self.node(which).await).await;
+                self.go_on(away).await;
+                self.cluster.heal().await;
+                self.go_on(5 * SECOND).await;
+            }
+            Fault::DiskAlarm(which, time) => {
+                let node = self.node(which).await;
+                node.disk_alarm(true).await;
+                until_health_names(&self.worker, "low on disk").await;
+                sleep(time).await;
+                node.disk_alarm(false).await;
+                self.go_on(2 * SECOND).await;
             }
             Fault::RestartEach => {
                 for node in self.cluster.members() {
@@ -247,23 +274,26 @@ impl Scene {
             Which::Leader => self.cluster.leader_of(queue.name()).await,
             Which::Ours => self.cluster.connected_to(&format!("{NAME} (publish)")).await,
             Which::Consumer => self.cluster.connected_to(&format!("{NAME} (consume)")).await,
+            Which::Unused => &self.cluster.members()[2],
         }
     }
 
-    /// Waits at least `away` while a node is down, and checks that a new job runs on the quorum queue. If
-    /// that queue is under test, also waits for its earlier jobs and counts the unfinished jobs as late.
+    /// Checks that a new job runs on the quorum queue, and waits for at least `away`.
     async fn go_on(&self, away: Duration) {
         let (start, had) = (Instant::now(), self.open());
-        let enqueued = timeout(60 * SECOND, self.enqueue(QueueKind::Quorum, How::Succeeds));
-        let (job, enqueued) = (enqueued.await.expect("a new job is enqueued"), start.elapsed());
-        until("a new job runs", || self.ledger.has_ended(job)).await;
-        println!("a new job is enqueued after {enqueued:.1?} and has run after {:.1?}", start.elapsed());
-        if self.kind == QueueKind::Quorum {
-            let late = self.until_ended(&had).await;
-            println!("of {} jobs under way {late} did not end within {:.1?}", had.len(), start.elapsed());
-            self.late.fetch_add(late, Relaxed);
+        // The broker delivers some jobs to a consumer on an unreachable node, until its prefetch is full.
+        let mut new = Vec::new();
+        while !new.iter().any(|job| self.ledger.has_ended(*job)) {
+            let enqueued = timeout_at((start + RESUME_TIMEOUT).into(), async {
+                new.push(self.enqueue(QueueKind::Quorum, How::Succeeds).await);
+                sleep(SECOND / 5).await;
+            });
+            enqueued.await.expect("a new job runs");
         }
+        println!("a new job has run after {:.1?}", start.elapsed());
         sleep(away.saturating_sub(start.elapsed())).await;
+        let late = had.iter().filter(|job| !self.ledger.has_ended(**job)).count();
+        println!("of {} open jobs, {late} did not end within {:.1?}", had.len(), start.elapsed());
     }
 
     /// Returns the enqueued jobs that are unfinished.
@@ -290,11 +320,10 @@ impl Scene {
     }
 
     async fn end(self) {
-        let Scene { cluster, producer, worker, ledger, tasks, late, .. } = self;
+        let Scene { cluster, producer, worker, ledger, tasks, .. } = self;
         let failures = worker.stats().settle_failures;
         worker.stop().await;
         producer.backend().close().await.unwrap();
-        let version = cluster.members()[0].ctl(&["version"]).await;
         let admin = Admin::new(cluster.members()[0].url());
         let mut dead = HashMap::new();
         for queue in Set::all() {
@@ -308,10 +337,6 @@ impl Scene {
             ledger.open(),
         );
         println!("{} jobs ended more than once", ledger.assert_balanced(&[]));
-        let late = late.into_inner();
-        println!("{late} jobs waited for a node");
-        // On 3.x a delay level may stall until the node returns; see docs/clusters.md.
-        assert!(late == 0 || version.starts_with("3."), "{late} jobs waited for a node of {version}");
         assert_ended_as_they_should(&tasks.into_inner().unwrap(), &ledger, &dead);
     }
 }

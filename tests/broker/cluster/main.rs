@@ -11,12 +11,13 @@ mod replay;
 #[allow(dead_code, reason = "it is that of the recurring jobs, which die in more ways")]
 mod scene;
 mod ticks;
+mod unreachable;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use queuey::QueueKind::{Classic, Quorum};
 use queuey::{control::control_name, prelude::*};
-use queuey_broker_tests::{Cluster, Node, Running, eventually, is_long, queue_set};
+use queuey_broker_tests::{Cluster, Node, Running, eventually, is_long, queue_set, until};
 
 use crate::load::{Fault, Which, load, load_in_place};
 
@@ -27,21 +28,44 @@ const LONG_OUTAGE: Duration = Duration::from_secs(70);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_finish_when_the_queue_leader_fails() {
-    load(Quorum, Fault::Crash(Which::Leader, 10 * SECOND)).await;
+    load(Quorum, &[Fault::Crash(Which::Leader, 10 * SECOND)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_finish_when_the_connected_node_fails() {
-    load(Quorum, Fault::Crash(Which::Ours, 10 * SECOND)).await;
+    load(Quorum, &[Fault::Crash(Which::Ours, 10 * SECOND)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_finish_when_nodes_are_cut_off() {
+    // After 75 s at most, both sides of a partition consider each other down.
+    let last = if is_long() { 80 * SECOND } else { Duration::ZERO };
+    let partitions =
+        [(Which::Leader, Duration::ZERO), (Which::Ours, Duration::ZERO), (Which::Consumer, last)];
+    load(Quorum, &partitions.map(|(which, time)| Fault::Partition(which, time))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_finish_after_disk_alarms() {
+    load(Quorum, &[Which::Ours, Which::Unused].map(|which| Fault::DiskAlarm(which, 6 * SECOND))).await;
+}
+
+/// Waits until a check of the worker's health has `reason` in its detail.
+async fn until_health_names(worker: &Running, reason: &str) {
+    let began = Instant::now();
+    let has_reason = || worker.handle.health().checks.iter().any(|check| check.detail.contains(reason));
+    until(&format!("health says `{reason}`"), has_reason).await;
+    println!("health says `{reason}` after {:.1?}", began.elapsed());
+    assert!(began.elapsed() < 40 * SECOND, "health was as slow as the broker");
 }
 
 /// Declares tests that run [`load`] only in a long run.
 macro_rules! long_loads {
-    ($($name:ident: $kind:expr, $fault:expr;)+) => {$(
+    ($($name:ident: $kind:expr, $($fault:expr),+;)+) => {$(
         #[tokio::test(flavor = "multi_thread")]
         async fn $name() {
             if is_long() {
-                load($kind, $fault).await;
+                load($kind, &[$($fault),+]).await;
             }
         }
     )+};
@@ -49,9 +73,9 @@ macro_rules! long_loads {
 
 long_loads! {
     jobs_finish_when_the_queue_leader_stays_down: Quorum, Fault::Crash(Which::Leader, LONG_OUTAGE);
-    jobs_finish_when_the_queue_leader_freezes: Quorum, Fault::Freeze(Which::Leader, 40 * SECOND);
     jobs_finish_when_the_connected_node_stays_down: Quorum, Fault::Crash(Which::Ours, LONG_OUTAGE);
-    jobs_finish_when_the_connected_node_freezes: Quorum, Fault::Freeze(Which::Ours, 40 * SECOND);
+    jobs_finish_when_nodes_freeze: Quorum,
+        Fault::Freeze(Which::Leader, 40 * SECOND), Fault::Freeze(Which::Ours, 40 * SECOND);
     jobs_finish_when_each_node_restarts: Quorum, Fault::RestartEach;
     jobs_finish_when_the_node_of_a_classic_queue_fails: Classic, Fault::Crash(Which::Leader, 15 * SECOND);
 }

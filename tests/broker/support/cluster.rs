@@ -1,22 +1,26 @@
 //! A three-node cluster for tests of node failures, run by `scripts/broker-node`.
 
-use crate::node::{Node, installed_version, new_place, script, started};
+use crate::{
+    network::Network,
+    node::{Node, broker_version, installed_version, new_place, script, started},
+};
 
 const MEMBERS: usize = 3;
 
-/// Shortens two broker timeouts: until the unacked messages of a lost node are redelivered (since 4.3,
-/// default one minute), and until an unconfirmed dead letter is republished (default three minutes).
-const PATIENCE: &str = "[{rabbit, [{consumer_disconnected_timeout, 5000}, {dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
+/// The only setting that differs from the defaults, and only on 3.10. After a crash, a delay level of that
+/// version stalls until it repeats its unconfirmed jobs, which can take six minutes by default.
+const SHORT_REPEAT: &str = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
 
-/// Speeds up failure detection. On 3.10 a frozen node blocks connects and declares on the other nodes until
-/// they consider it down, which takes a minute by default.
-const TICK: &str = "net_ticktime = 10";
+/// Erlang code that lists the processes which send a stream to a replica.
+const STREAM_SENDERS: &str = "{_, Sender, _, _} <- supervisor:which_children(osiris_replica_reader_sup)";
 
-/// A running cluster, whose [`Node`]s can be killed, stopped and paused individually. Dropping it stops the
-/// nodes and deletes their files.
+/// A cluster with the broker's default settings, whose [`Node`]s can be killed, stopped and paused
+/// individually. Dropping it stops the nodes and deletes their files.
 #[derive(Debug)]
 pub struct Cluster {
     members: Vec<Node>,
+    /// `None` if the nodes connect to each other directly.
+    network: Option<Network>,
 }
 
 impl Cluster {
@@ -29,15 +33,17 @@ impl Cluster {
     ///
     /// Panics if the start fails, or instead of skipping if `QUEUEY_NODE_REQUIRED` is set.
     pub async fn start() -> Option<Self> {
-        Self::launch(true).await
-    }
-
-    /// Starts a cluster like [`start`](Self::start), but keeps the broker's default timeouts.
-    pub async fn start_with_defaults() -> Option<Self> {
         Self::launch(false).await
     }
 
-    async fn launch(has_short_timeouts: bool) -> Option<Self> {
+    /// Starts a cluster like [`start`](Self::start), with the proxies that [`cut_off`](Self::cut_off) needs.
+    ///
+    /// Returns `None` before RabbitMQ 4.3, where a node needs a restart after a long partition.
+    pub async fn start_with_proxies() -> Option<Self> {
+        if broker_version() == "4.3" { Self::launch(true).await } else { None }
+    }
+
+    async fn launch(has_proxies: bool) -> Option<Self> {
         let version = installed_version().await?;
         let (name, folder) = new_place();
         // Create the `Node`s first, so that their `Drop` cleans up after a failed start.
@@ -49,18 +55,59 @@ impl Cluster {
         let mut members: Vec<_> = (1..=MEMBERS).map(member).collect();
         let folder = folder.to_str().expect("a folder's name is text");
         let mut start = script(&["cluster", &MEMBERS.to_string(), &version, &name, folder]);
-        if has_short_timeouts {
-            start.env("ADVANCED_CONF", PATIENCE);
+        if version == "3.10" {
+            start.env("ADVANCED_CONF", SHORT_REPEAT);
         }
-        if has_short_timeouts && version != "4.3" {
-            start.env("EXTRA_CONF", TICK);
+        let mut network = None;
+        if has_proxies {
+            let names = Vec::from_iter(members.iter().map(|member| member.name.clone()));
+            let ports = &network.insert(Network::start(names).await).ports;
+            start.env("EPMD_PORTS", Vec::from_iter(ports.iter().map(u16::to_string)).join(" "));
         }
         let urls = started(start).await;
         assert_eq!(urls.len(), MEMBERS);
         for (member, url) in members.iter_mut().zip(urls) {
             member.url = url;
         }
-        Some(Cluster { members })
+        Some(Cluster { members, network })
+    }
+
+    /// Sets the policy that `queuey doctor` prints for a cluster of RabbitMQ 4.3. Earlier versions need none.
+    pub async fn set_failover_policy(&self) {
+        let (pattern, keys) =
+            (r"\.(rate-permits|cron|s\d+\.\d+)$", r#"{"consumer-disconnected-timeout":2000}"#);
+        if broker_version() == "4.3" {
+            let command = ["set_policy", "queuey-failover", pattern, keys, "--apply-to", "quorum_queues"];
+            self.members[0].ctl(&command).await;
+        }
+    }
+
+    /// Stops all traffic between `node` and the other nodes, without closing a connection. Clients still
+    /// reach all nodes.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the cluster has no [proxies](Self::start_with_proxies).
+    pub async fn cut_off(&self, node: &Node) {
+        // Streams replicate over sockets of their own, which bypass the proxies.
+        let suspend = format!(
+            "[sys:suspend(Sender) || {STREAM_SENDERS}, lists:member('{}@localhost',
+                [node() | [node(Pid) || Pid <- tuple_to_list(sys:get_state(Sender)), is_pid(Pid)]])].",
+            node.name
+        );
+        self.evaluate_on_all(&suspend).await;
+        self.network.as_ref().expect("the cluster has proxies").cut_off(Some(&node.name));
+    }
+
+    /// Ends the partition of [`cut_off`](Self::cut_off).
+    pub async fn heal(&self) {
+        self.network.as_ref().expect("the cluster has proxies").cut_off(None);
+        self.evaluate_on_all(&format!("[catch sys:resume(Sender) || {STREAM_SENDERS}].")).await;
+    }
+
+    async fn evaluate_on_all(&self, code: &str) {
+        let command = ["eval", code];
+        futures_util::future::join_all(self.members.iter().map(|member| member.ctl(&command))).await;
     }
 
     /// Returns the three nodes.

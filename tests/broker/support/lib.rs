@@ -6,6 +6,7 @@
 mod broker;
 mod browser;
 mod node;
+mod network;
 mod cluster;
 mod database_server;
 mod proxy;

@@ -283,6 +283,12 @@ impl Node {
         self.ctl(&["eval", &format!("vm_memory_monitor:set_vm_memory_high_watermark({part}).")]).await;
     }
 
+    /// Raises or clears the disk alarm. Use it only in a cluster, because a reused node keeps the alarm.
+    pub async fn disk_alarm(&self, on: bool) {
+        let bytes: u64 = if on { 1 << 60 } else { 50_000_000 };
+        self.ctl(&["eval", &format!("rabbit_disk_monitor:set_disk_free_limit({bytes}).")]).await;
+    }
+
     async fn boot(&self, version: &str, options: &NodeOptions) -> String {
         let folder = self.folder.to_str().expect("a folder's name is text");
         // Port 0 selects a free port.
