@@ -127,7 +127,8 @@ async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     clean_up(&world, &url).await;
 }
 
-/// Prints the share of the limit in use, for each round trip, without and with the cancel log.
+/// Prints the share of the limit in use, for each round trip, without and with the cancel log. Needs a
+/// runtime with one thread, because a descheduled handler would seem to start above the limit.
 async fn check_slow_links<J: Job + Default>(limit: usize) {
     let Some(url) = shared_broker().filter(|_| is_long()) else { return };
     for (round_trip_ms, has_control) in [0, 100, 300].into_iter().flat_map(|ms| [(ms, false), (ms, true)]) {
@@ -152,13 +153,13 @@ async fn check_slow_links<J: Job + Default>(limit: usize) {
     crate::Place::broker(&url).clear::<J::Queue>().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_slow_link_keeps_to_10_per_second() {
     limited!("10/s", 100);
     check_slow_links::<Call>(10).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn a_slow_link_keeps_to_100_per_second() {
     limited!("100/s", 100);
     check_slow_links::<Call>(100).await;

@@ -239,7 +239,7 @@ async fn the_doctor_reports_the_policy_that_the_broker_applies() {
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     backend.declare(&[QueueConfig::new("applied.work")]).await.unwrap();
     // The broker skips the first policy, because classic queues have no `delivery-limit`.
-    node.ctl(&["set_policy", "skipped", "work$", r#"{"delivery-limit":-1}"#, "--priority", "9"]).await;
+    node.ctl(&["set_policy", "skipped", "work$", r#"{"delivery-limit":50}"#, "--priority", "9"]).await;
     node.ctl(&["set_policy", "applied", "work$", r#"{"message-ttl":1000}"#]).await;
     let findings = examine(&backend, Some(&api)).await;
     let is_reported =
