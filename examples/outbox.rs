@@ -58,7 +58,7 @@ async fn main() -> anyhow::Result<()> {
         let mut tx = pool.begin().await?;
         sqlx::query("insert into orders values (?)").bind(order).execute(&mut *tx).await?;
         outbox.enqueue(&mut tx, &WriteReceipt { order }).await?;
-        outbox.enqueue_unique(&mut tx, &Reindex { shop }, Unique::key(shop)).await?;
+        outbox.enqueue_unique(&mut tx, &Reindex { shop }, Unique::key(shop).until_started()).await?;
         if order == 2 {
             println!("order {order} is rolled back");
             tx.rollback().await?;

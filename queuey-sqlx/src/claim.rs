@@ -7,7 +7,7 @@ use tracing::{Instrument, warn};
 
 use crate::{
     counters::count_once,
-    database::{Database, within},
+    database::{Database, Step, within},
     keys::{Key, STORE_TIMEOUT},
 };
 
@@ -40,7 +40,13 @@ async fn renew_and_release<DB: Database>(
     stop: CancellationToken,
 ) {
     while timeout(key.lifetime / 3, stop.cancelled()).await.is_err() {
-        match within(STORE_TIMEOUT, async { key.renew::<DB>(&mut *pool.acquire().await?).await }).await {
+        let renew = async {
+            let mut step = Step::begin(&pool).await?;
+            let is_held = key.renew::<DB>(step.connection()).await?;
+            step.commit().await?;
+            Ok(is_held)
+        };
+        match within(STORE_TIMEOUT, renew).await {
             Ok(true) => {}
             Ok(false) => {
                 count_once(job_type, "lease_lost");
@@ -50,7 +56,11 @@ async fn renew_and_release<DB: Database>(
             Err(error) => warn!(%error, "cannot renew the job's lease; retrying"),
         }
     }
-    let release = async { key.release::<DB>(&mut *pool.acquire().await?).await };
+    let release = async {
+        let mut step = Step::begin(&pool).await?;
+        key.release::<DB>(step.connection()).await?;
+        Ok(step.commit().await?)
+    };
     if let Err(error) = within(STORE_TIMEOUT, release).await {
         warn!(%error, "cannot release the job's claim; its next run may wait until the lease expires");
     }

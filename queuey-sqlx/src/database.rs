@@ -6,7 +6,7 @@
 use std::{future::pending, io, time::Duration};
 
 use queuey_core::BoxFuture;
-use sqlx::{Pool, Transaction};
+use sqlx::{Pool, Transaction, pool::PoolConnection};
 use tokio::sync::Notify;
 
 use crate::error::Result;
@@ -26,7 +26,12 @@ pub trait Database: Dialect + Driver {}
 ///
 /// Fails if the database is unreachable, or its user may not create tables.
 pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
-    Ok(DB::script(&mut *pool.acquire().await?, DB::SCHEMA).await?)
+    let Some(statement) = DB::BEGIN_MIGRATION else {
+        return Ok(DB::script(&mut *pool.acquire().await?, DB::SCHEMA).await?);
+    };
+    let mut tx = pool.begin_with(statement).await?;
+    DB::script(&mut *tx, DB::SCHEMA).await?;
+    Ok(tx.commit().await?)
 }
 
 /// The SQL that differs between databases.
@@ -37,6 +42,16 @@ pub trait Dialect: sqlx::Database {
     const NOW_MS: &str;
     /// Script that begins a transaction of the relay.
     const BEGIN: &str;
+    /// Script that begins a [`Step`]. `None` if each statement commits by itself.
+    const BEGIN_STEP: Option<&str> = None;
+    /// Scripts that limit a session's waits for locks to a second, and that undo this.
+    const LIMIT_LOCK_WAITS: Option<[&str; 2]> = None;
+    /// Statement that begins the transaction of a migration. `None` if the migration has none.
+    const BEGIN_MIGRATION: Option<&str> = None;
+    /// True if a statement that finds no row locks the gap in its place.
+    const LOCKS_GAPS: bool = false;
+    /// True if an insert with [`REPLACE_EXPIRED`](Self::REPLACE_EXPIRED) counts a row only if it takes the key.
+    const COUNTS_TAKEN_KEYS: bool = true;
     /// True if parameters are written as `$1`, `$2` and so on.
     const NUMBERS_PARAMETERS: bool = false;
     /// True if the database supports `for update` and `skip locked`.
@@ -49,8 +64,8 @@ pub trait Dialect: sqlx::Database {
     const REPLACE_EXPIRED: &str = "on conflict (name) do update \
         set token = excluded.token, job_id = excluded.job_id, expires_at = excluded.expires_at \
         where queuey_once.expires_at <= NOW_MS";
-    /// Statement that deletes at most `?` expired keys.
-    const DELETE_EXPIRED: &str;
+    /// Statement that deletes at most `?` expired keys. `None` if it would wait for locked keys.
+    const DELETE_EXPIRED: Option<&str>;
 
     /// Notifies `wake` of each commit that adds outbox rows, until the connection fails. The default waits
     /// forever.
@@ -100,6 +115,36 @@ pub(crate) async fn begin<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<Transac
     // The application's next writes would stay uncommitted, so a task completes the call.
     let pool = pool.clone();
     tokio::spawn(async move { pool.begin_with(DB::BEGIN).await }).await.map_err(io::Error::from)?
+}
+
+/// A connection for a few statements of a worker.
+///
+/// On PostgreSQL they share a transaction, or a pooler could send a statement and its values to different
+/// sessions. Other databases can't limit the idle time of a transaction, so a vanished worker would keep its locks.
+pub(crate) enum Step<DB: Database> {
+    Transaction(Transaction<'static, DB>),
+    Autocommit(PoolConnection<DB>),
+}
+
+impl<DB: Database> Step<DB> {
+    pub(crate) async fn begin(pool: &Pool<DB>) -> sqlx::Result<Self> {
+        match DB::BEGIN_STEP {
+            Some(script) => pool.begin_with(script).await.map(Step::Transaction),
+            None => pool.acquire().await.map(Step::Autocommit),
+        }
+    }
+
+    pub(crate) fn connection(&mut self) -> &mut DB::Connection {
+        match self {
+            Step::Transaction(tx) => tx,
+            Step::Autocommit(connection) => connection,
+        }
+    }
+
+    pub(crate) async fn commit(self) -> sqlx::Result<()> {
+        let Step::Transaction(tx) = self else { return Ok(()) };
+        tx.commit().await
+    }
 }
 
 /// Runs `work` with a time limit, because sqlx waits forever for a server that has vanished.

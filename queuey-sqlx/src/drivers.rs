@@ -16,9 +16,17 @@ impl Dialect for sqlx::Postgres {
     const BEGIN: &str = "begin isolation level read committed; \
         set local enable_seqscan = off; set local enable_bitmapscan = off; set local enable_sort = off; \
         set local idle_in_transaction_session_timeout = '5min'";
+    const BEGIN_STEP: Option<&str> = Some(
+        "begin isolation level read committed; \
+        set local idle_in_transaction_session_timeout = '10s'; set local lock_timeout = '1s'",
+    );
+    // A stricter level would take its snapshot before the script's lock.
+    const BEGIN_MIGRATION: Option<&str> = Some("begin isolation level read committed");
     const NUMBERS_PARAMETERS: bool = true;
-    const DELETE_EXPIRED: &str = "delete from queuey_once where name = any(array(\
-        select name from queuey_once where expires_at <= NOW_MS limit ? for update skip locked))";
+    const DELETE_EXPIRED: Option<&str> = Some(
+        "delete from queuey_once where name = any(array(\
+        select name from queuey_once where expires_at <= NOW_MS limit ? for update skip locked))",
+    );
 
     fn listen<'a>(pool: &'a sqlx::PgPool, wake: &'a tokio::sync::Notify) -> Reply<'a, ()> {
         Box::pin(async move {
@@ -26,10 +34,13 @@ impl Dialect for sqlx::Postgres {
             let own = sqlx::PgPool::connect_lazy_with((*pool.connect_options()).clone());
             let mut listener = sqlx::postgres::PgListener::connect_with(&own).await?;
             listener.listen("queuey_outbox").await?;
-            loop {
+            // The listener would reconnect without a pause for a whole outage.
+            listener.eager_reconnect(false);
+            wake.notify_one();
+            while listener.try_recv().await?.is_some() {
                 wake.notify_one();
-                listener.try_recv().await?;
             }
+            Err(sqlx::Error::Io(std::io::ErrorKind::ConnectionAborted.into()))
         })
     }
 }
@@ -40,8 +51,10 @@ impl Dialect for sqlx::Sqlite {
     const NOW_MS: &str = "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)";
     const BEGIN: &str = "begin";
     const LOCKS_ROWS: bool = false;
-    const DELETE_EXPIRED: &str = "delete from queuey_once where name in (\
-        select name from queuey_once where expires_at <= NOW_MS limit ?)";
+    const DELETE_EXPIRED: Option<&str> = Some(
+        "delete from queuey_once where name in (\
+        select name from queuey_once where expires_at <= NOW_MS limit ?)",
+    );
 }
 
 #[cfg(feature = "mysql")]
@@ -59,8 +72,13 @@ impl Dialect for sqlx::MySql {
         token = if(expires_at <= NOW_MS, values(token), token), \
         job_id = if(expires_at <= NOW_MS, values(job_id), job_id), \
         expires_at = if(expires_at <= NOW_MS, values(expires_at), expires_at)";
-    const DELETE_EXPIRED: &str =
-        "delete from queuey_once where expires_at <= NOW_MS order by expires_at limit ?";
+    const DELETE_EXPIRED: Option<&str> = None;
+    const LIMIT_LOCK_WAITS: Option<[&str; 2]> = Some([
+        "set @queuey_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1",
+        "set innodb_lock_wait_timeout = @queuey_lock_wait",
+    ]);
+    const LOCKS_GAPS: bool = true;
+    const COUNTS_TAKEN_KEYS: bool = false;
 }
 
 macro_rules! impl_driver {
@@ -123,9 +141,9 @@ where
 fn translate<DB: Dialect>(sql: &str) -> AssertSqlSafe<String> {
     let mut sql = sql.replace("NOW_MS", DB::NOW_MS);
     if DB::NUMBERS_PARAMETERS {
-        for number in 1..=sql.matches('?').count() {
-            sql = sql.replacen('?', &format!("${number}"), 1);
-        }
+        let numbered =
+            |(number, part)| if number == 0 { String::from(part) } else { format!("${number}{part}") };
+        sql = sql.split('?').enumerate().map(numbered).collect();
     }
     AssertSqlSafe(sql)
 }

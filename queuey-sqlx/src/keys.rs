@@ -19,6 +19,8 @@ use crate::{
 /// Time limit of a worker's access to the table.
 pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
+const DELETE: &str = "delete from queuey_once where name = ?";
+
 /// The meaning of a row.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Purpose {
@@ -30,6 +32,8 @@ pub(crate) enum Purpose {
     Effect,
     /// A unique job exists.
     Unique,
+    /// A unique job has yet to start. A holder in another mode could be running or finished.
+    Unstarted,
 }
 
 impl Purpose {
@@ -40,6 +44,7 @@ impl Purpose {
             Purpose::Done => "done",
             Purpose::Effect => "effect",
             Purpose::Unique => "unique",
+            Purpose::Unstarted => "unstarted",
         };
         let namespace = Uuid::new_v5(&Uuid::nil(), job_type.as_bytes());
         format!("{prefix}:{}", Uuid::new_v5(&namespace, key.as_bytes()))
@@ -76,32 +81,38 @@ impl Key {
         let sql = format!("select token, job_id from queuey_once where name = ? {lock}");
         // Outside a transaction, the holder can release the key between the two statements.
         loop {
-            self.insert::<DB>(connection).await?;
+            // Under `serializable`, the read would make unrelated keys conflict.
+            if self.insert::<DB>(connection).await? > 0 && DB::COUNTS_TAKEN_KEYS {
+                return Ok(Holder::Caller);
+            }
             let Some(row) = DB::fetch(connection, &sql, &[Text(&self.name)]).await?.pop() else { continue };
             if DB::text(&row, 0)? == self.token {
                 return Ok(Holder::Caller);
             }
-            let job_id = Uuid::parse_str(DB::text(&row, 1)?);
-            return Ok(Holder::Other(job_id.map_err(|error| sqlx::Error::Decode(error.into()))?));
+            return Ok(Holder::Other(job_id::<DB>(&row, 1)?));
         }
     }
 
-    /// Takes the key if it is free or expired. Waits for any open transaction that has written the key.
-    pub(crate) async fn insert<DB: Database>(&self, connection: &mut DB::Connection) -> Result<()> {
+    /// Takes the key if it is free or expired, and returns the number of affected rows. Waits for any open
+    /// transaction that has written the key.
+    pub(crate) async fn insert<DB: Database>(&self, connection: &mut DB::Connection) -> Result<u64> {
         let sql = format!(
             "insert into queuey_once (name, token, job_id, expires_at) values (?, ?, ?, NOW_MS + ?) {}",
             DB::REPLACE_EXPIRED
         );
         let values =
             [Text(&self.name), Text(&self.token), Text(&self.job_id), Integer(millis(self.lifetime))];
-        DB::execute(connection, &sql, &values).await?;
-        Ok(())
+        Ok(DB::execute(connection, &sql, &values).await?)
     }
 
-    /// Returns `true` if any contender holds the key.
-    pub(crate) async fn exists<DB: Database>(&self, connection: &mut DB::Connection) -> Result<bool> {
-        let sql = "select 1 from queuey_once where name = ? and expires_at > NOW_MS";
-        Ok(!DB::fetch(connection, sql, &[Text(&self.name)]).await?.is_empty())
+    /// Returns the id of the job that holds the key, if any.
+    pub(crate) async fn holder<DB: Database>(&self, connection: &mut DB::Connection) -> Result<Option<Uuid>> {
+        let sql = "select job_id from queuey_once where name = ? and expires_at > NOW_MS";
+        DB::fetch(connection, sql, &[Text(&self.name)])
+            .await?
+            .first()
+            .map(|row| job_id::<DB>(row, 0))
+            .transpose()
     }
 
     /// Restarts the lifetime. Returns `false` if this contender has lost the key.
@@ -130,15 +141,53 @@ pub(crate) async fn release_for_job<DB: Database>(
     Ok(())
 }
 
-/// Deletes a key regardless of its holder. Returns `false` if the key was missing.
-pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, name: &str) -> Result<bool> {
-    Ok(DB::execute(connection, "delete from queuey_once where name = ?", &[Text(name)]).await? > 0)
+/// Deletes a key like [`release_for_job`], but returns `false` instead of waiting for an open transaction.
+pub(crate) async fn release_unless_locked<DB: Database>(
+    connection: &mut DB::Connection,
+    name: &str,
+    job_id: Uuid,
+) -> Result<bool> {
+    let (sql, id) = ("select 1 from queuey_once where name = ? and job_id = ?", job_id.to_string());
+    let values = [Text(name), Text(&id)];
+    if DB::LOCKS_ROWS
+        && DB::fetch(connection, &format!("{sql} for update skip locked"), &values).await?.is_empty()
+    {
+        return Ok(DB::fetch(connection, sql, &values).await?.is_empty());
+    }
+    release_for_job::<DB>(connection, name, job_id).await.map(|()| true)
 }
 
-/// Deletes one batch of expired keys. Returns `true` if more may be left.
+/// Deletes a key regardless of its holder. Returns `false` if the key was missing.
+pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, name: &str) -> Result<bool> {
+    if DB::LOCKS_GAPS {
+        // With a placeholder for a missing key, the delete locks no other keys.
+        let sql = "insert into queuey_once (name, token, job_id, expires_at) values (?, '', '', 0) \
+            on duplicate key update name = name";
+        DB::execute(connection, sql, &[Text(name)]).await?;
+        if DB::execute(connection, &format!("{DELETE} and token = ''"), &[Text(name)]).await? > 0 {
+            return Ok(false);
+        }
+    }
+    Ok(DB::execute(connection, DELETE, &[Text(name)]).await? > 0)
+}
+
+/// Deletes one batch of expired keys, except those that are locked. Returns `true` if more may be left.
 pub(crate) async fn delete_expired<DB: Database>(connection: &mut DB::Connection) -> Result<bool> {
     const MAX_KEYS: u16 = 1_000;
-    Ok(DB::execute(connection, DB::DELETE_EXPIRED, &[Integer(MAX_KEYS.into())]).await? == u64::from(MAX_KEYS))
+    let limit = [Integer(MAX_KEYS.into())];
+    if let Some(sql) = DB::DELETE_EXPIRED {
+        return Ok(DB::execute(connection, sql, &limit).await? == u64::from(MAX_KEYS));
+    }
+    let sql = "select name from queuey_once where expires_at <= NOW_MS order by expires_at limit ? for update skip locked";
+    let rows = DB::fetch(connection, sql, &limit).await?;
+    for row in &rows {
+        DB::execute(connection, DELETE, &[Text(DB::text(row, 0)?)]).await?;
+    }
+    Ok(rows.len() == usize::from(MAX_KEYS))
+}
+
+fn job_id<DB: Database>(row: &DB::Row, column: usize) -> Result<Uuid> {
+    Ok(Uuid::parse_str(DB::text(row, column)?).map_err(|error| sqlx::Error::Decode(error.into()))?)
 }
 
 #[cfg(test)]
@@ -147,11 +196,11 @@ mod tests {
 
     #[test]
     fn stored_names_never_change() {
-        let names = [Purpose::Claim, Purpose::Done, Purpose::Effect, Purpose::Unique]
+        let names = [Purpose::Claim, Purpose::Done, Purpose::Effect, Purpose::Unique, Purpose::Unstarted]
             .map(|purpose| purpose.name("reindex", "7"));
         assert_eq!(
             names,
-            ["claim", "done", "effect", "unique"]
+            ["claim", "done", "effect", "unique", "unstarted"]
                 .map(|prefix| format!("{prefix}:b158162a-995c-59c9-9d2b-03ed9d6ba586"))
         );
     }

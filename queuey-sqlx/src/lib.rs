@@ -17,6 +17,7 @@ mod keys;
 mod rows;
 mod unique;
 mod claim;
+mod release;
 mod once;
 mod outbox;
 mod relay;

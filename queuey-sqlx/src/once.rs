@@ -5,15 +5,17 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 use queuey_core::{DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next};
 use sqlx::{Pool, Transaction};
 use tokio::time::{sleep, timeout};
-use tracing::warn;
+use tracing::{Instrument, warn};
+use uuid::Uuid;
 
 use crate::{
     claim::Claim,
     counters::{count_once, describe},
-    database::{Database, within},
+    database::{Database, Step, within},
     error::{Error, Result},
-    keys::{Holder, Key, Purpose, STORE_TIMEOUT, release_for_job},
-    unique::UNIQUE_METADATA,
+    keys::{Holder, Key, Purpose, STORE_TIMEOUT},
+    release::Releaser,
+    unique::{UNIQUE_METADATA, UNTIL_STARTED_METADATA},
 };
 
 /// Name by which unique jobs require the layer.
@@ -40,6 +42,7 @@ pub struct Once<DB: Database> {
     lease: Duration,
     retention: Duration,
     keys: Arc<HashMap<&'static str, KeyFn>>,
+    releaser: Releaser,
 }
 
 /// The result of [`Once::begin`].
@@ -56,14 +59,21 @@ pub enum Begun {
 enum Admission {
     Claimed,
     Busy,
-    Done,
+    /// The job with this id has finished.
+    Done(Uuid),
 }
 
 impl<DB: Database> Once<DB> {
     /// Creates the layer. The key of a job is its id and its number of replays.
     pub fn new(pool: Pool<DB>) -> Self {
         describe();
-        Once { pool, lease: DEFAULT_LEASE, retention: DEFAULT_RETENTION, keys: Arc::default() }
+        Once {
+            pool,
+            lease: DEFAULT_LEASE,
+            retention: DEFAULT_RETENTION,
+            keys: Arc::default(),
+            releaser: Releaser::new(),
+        }
     }
 
     /// Identifies jobs of type `J` by their fields instead: `.key(|job: &Charge| job.order)`.
@@ -114,50 +124,85 @@ impl<DB: Database> Once<DB> {
     }
 
     async fn admit(&self, claim: &Key, done: &Key) -> Result<Admission> {
-        let mut connection = self.pool.acquire().await?;
+        let mut step = Step::begin(&self.pool).await?;
         // The mark is read after the claim, because the previous holder writes the mark before its release.
-        let holder = claim.acquire::<DB>(&mut connection).await?;
-        Ok(match (done.exists::<DB>(&mut connection).await?, holder) {
-            (true, _) => Admission::Done,
-            (false, Holder::Caller) => Admission::Claimed,
-            (false, Holder::Other(_)) => Admission::Busy,
+        let holder = claim.acquire::<DB>(step.connection()).await?;
+        let finished = done.holder::<DB>(step.connection()).await?;
+        step.commit().await?;
+        Ok(match (finished, holder) {
+            (Some(job_id), _) => Admission::Done(job_id),
+            (None, Holder::Caller) => Admission::Claimed,
+            (None, Holder::Other(_)) => Admission::Busy,
         })
     }
 
     /// Writes the mark `done` if there is one, releases the job's unique key, and returns `result`. Retries
     /// until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
     async fn finish(&self, ctx: &JobContext, done: Option<&Key>, result: JobResult) -> JobResult {
-        let unique = ctx.metadata.get(UNIQUE_METADATA);
-        let write = || async {
-            if let Some(done) = done {
-                done.insert::<DB>(&mut *self.pool.acquire().await?).await?;
-            }
-            if let Some(name) = unique {
-                release_for_job::<DB>(&mut *self.pool.acquire().await?, name, ctx.job_id).await?;
-            }
-            Ok(())
-        };
-        while let Err(error) = within(STORE_TIMEOUT, write()).await {
+        let unique = ctx.metadata.get(UNIQUE_METADATA).filter(|_| key_until_start(ctx).is_none());
+        let is_cancelled = async || timeout(self.pause(), ctx.cancelled()).await.is_ok();
+        while let Some(done) = done
+            && let Err(error) = within(STORE_TIMEOUT, self.mark(done)).await
+        {
             count_once(ctx.job_type, "error");
             warn!(%error, "cannot record that the job is done; retrying");
-            if timeout(self.pause(), ctx.cancelled()).await.is_ok() {
+            if is_cancelled().await {
                 return if unique.is_some() { Err(JobError::requeue()) } else { result };
+            }
+        }
+        while let Some(name) = unique
+            && !self.release(name, ctx).await
+        {
+            if is_cancelled().await {
+                return Err(JobError::requeue());
             }
         }
         result
     }
 
+    async fn mark(&self, done: &Key) -> Result<()> {
+        let mut step = Step::begin(&self.pool).await?;
+        done.insert::<DB>(step.connection()).await?;
+        Ok(step.commit().await?)
+    }
+
+    /// Tries to release the unique key of a running job, and counts a failure. Returns `true` on success.
+    async fn release(&self, name: &str, ctx: &JobContext) -> bool {
+        let released = self.try_release(name, ctx.job_id).await;
+        released.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
+    }
+
     /// Releases the unique key of a dead letter or a cancelled job, if the job has one.
     async fn release_unique(&self, job: &Envelope) {
-        let Some(name) = job.metadata.get(UNIQUE_METADATA) else { return };
-        let job_id = job.job_id;
-        let release =
-            || async { release_for_job::<DB>(&mut *self.pool.acquire().await?, name, job_id).await };
-        // The worker ends this loop at the time limit of a hook.
-        while let Err(error) = within(STORE_TIMEOUT, release()).await {
-            warn!(%job_id, %error, "cannot release the job's unique key; retrying");
-            sleep(self.pause()).await;
+        let Some(name) = job.metadata.get(UNIQUE_METADATA).cloned() else { return };
+        let (once, job_id) = (self.clone(), job.job_id);
+        // An open transaction can outlast the time limit of a hook, so a task keeps trying.
+        let releasing = async move {
+            while once.try_release(&name, job_id).await.is_err() && !once.pool.is_closed() {
+                sleep(once.pause()).await;
+            }
+        };
+        let _ = tokio::spawn(releasing.in_current_span()).await;
+    }
+
+    /// Tries to release a unique key. Logs a failure, and returns its event.
+    async fn try_release(&self, name: &str, job_id: Uuid) -> Result<(), &'static str> {
+        match self.releaser.release(&self.pool, name, job_id, MAX_PAUSE).await {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                warn!(%job_id, "an open transaction has locked the job's unique key; retrying until it ends");
+                Err("locked")
+            }
+            Err(error) => {
+                warn!(%job_id, %error, "cannot release the job's unique key; retrying");
+                Err("error")
+            }
         }
+    }
+
+    async fn requeue(&self, ctx: &JobContext) -> JobResult {
+        let _ = timeout(self.pause(), ctx.cancelled()).await;
+        Err(JobError::requeue())
     }
 
     fn pause(&self) -> Duration {
@@ -168,6 +213,12 @@ impl<DB: Database> Once<DB> {
 impl<DB: Database> Layer for Once<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         let key = self.key_from_fields(&ctx)?.unwrap_or_else(|| format!("{}/{}", ctx.job_id, ctx.replays));
+        // Each transaction that got `Exists` has locked the key, so the run follows its commit.
+        if let Some(name) = key_until_start(&ctx)
+            && !self.release(name, &ctx).await
+        {
+            return self.requeue(&ctx).await;
+        }
         let claim = Key::new(Purpose::Claim.name(ctx.job_type, &key), ctx.job_id, self.lease);
         let done = Key::new(Purpose::Done.name(ctx.job_type, &key), ctx.job_id, self.retention);
         let admission = within(STORE_TIMEOUT, self.admit(&claim, &done)).await;
@@ -185,12 +236,16 @@ impl<DB: Database> Layer for Once<DB> {
                 claim.release().await;
                 return result;
             }
-            Ok(Admission::Done) => {
+            Ok(Admission::Done(finished)) => {
                 count_once(ctx.job_type, "duplicate");
                 keep().release().await;
                 // The first run may have crashed before it published the next job of its chain.
                 let discard = JobError::discard_msg("duplicate of a finished job");
-                return self.finish(&ctx, None, if ctx.has_next_job() { Ok(()) } else { Err(discard) }).await;
+                let continues = ctx.has_next_job() && finished == ctx.job_id;
+                if ctx.has_next_job() && !continues {
+                    warn!(%finished, "another job with the same key has finished, so the rest of this chain is discarded");
+                }
+                return self.finish(&ctx, None, if continues { Ok(()) } else { Err(discard) }).await;
             }
             Ok(Admission::Busy) => count_once(ctx.job_type, "busy"),
             Err(error) => {
@@ -200,8 +255,7 @@ impl<DB: Database> Layer for Once<DB> {
                 keep().release().await;
             }
         }
-        let _ = timeout(self.pause(), ctx.cancelled()).await;
-        Err(JobError::requeue())
+        self.requeue(&ctx).await
     }
 
     async fn before_dead_letter(&self, dead: &DeadLetter) {
@@ -217,6 +271,11 @@ impl<DB: Database> Layer for Once<DB> {
     }
 }
 
+/// Returns the name of the job's unique key if the job's start releases it.
+fn key_until_start(ctx: &JobContext) -> Option<&String> {
+    ctx.metadata.get(UNIQUE_METADATA).filter(|_| ctx.metadata.contains_key(UNTIL_STARTED_METADATA))
+}
+
 /// Returns `true` for a success or a discard. After any other result the same job id may have to run again.
 fn is_done(result: &JobResult) -> bool {
     result.as_ref().err().is_none_or(|error| error.kind() == JobErrorKind::Discard)
@@ -224,7 +283,7 @@ fn is_done(result: &JobResult) -> bool {
 
 impl<DB: Database> Clone for Once<DB> {
     fn clone(&self) -> Self {
-        Once { pool: self.pool.clone(), keys: self.keys.clone(), ..*self }
+        Once { pool: self.pool.clone(), keys: self.keys.clone(), releaser: self.releaser.clone(), ..*self }
     }
 }
 

@@ -1,19 +1,25 @@
 //! Enqueuing inside a transaction.
 
-use std::{fmt, marker::PhantomData, slice, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    marker::PhantomData,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::Duration,
+};
 
 use queuey_core::{EnqueueOptions, Envelope, Job, QueueSet, SameSet, propagator::Propagator, require_layer};
 use sqlx::Transaction;
-use tracing::{Instrument, Span};
+use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
 use crate::{
     database::{Database, MAX_DURATION},
     error::{Error, Result},
-    keys::{self, Holder, Key, Purpose},
+    keys::{self, Holder, Key},
     once::LAYER_NAME,
     rows,
-    unique::{UNIQUE_METADATA, Unique, UniqueJob},
+    unique::{UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
 };
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
@@ -63,7 +69,21 @@ impl<Q: QueueSet> Outbox<Q> {
         options: EnqueueOptions,
     ) -> Result<Uuid> {
         let (envelope, delay) = prepare(job, options)?;
-        self.insert(tx, envelope, delay).await
+        let job_id = envelope.job_id;
+        self.insert(tx, vec![envelope], delay).await.map(|()| job_id)
+    }
+
+    /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
+    /// if any job is invalid.
+    pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(
+        &self,
+        tx: &mut Transaction<'_, impl Database>,
+        jobs: &[J],
+    ) -> Result<Vec<Uuid>> {
+        let prepare = |job| prepare(job, EnqueueOptions::now()).map(|(envelope, _)| envelope);
+        let envelopes = jobs.iter().map(prepare).collect::<Result<Vec<_>>>()?;
+        let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
+        self.insert(tx, envelopes, Duration::ZERO).await.map(|()| ids)
     }
 
     /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
@@ -90,16 +110,21 @@ impl<Q: QueueSet> Outbox<Q> {
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
         let (mut envelope, delay) = prepare(job, options)?;
-        let key =
-            Key::new(Purpose::Unique.name(J::NAME, &unique.key), envelope.job_id, unique.lifetime(delay));
+        let key = Key::new(unique.name(J::NAME), envelope.job_id, unique.lifetime(delay));
         if unique.period.is_none() {
             if !require_layer::<J>(LAYER_NAME) {
                 return Err(Error::MissingLayer { job: J::NAME });
             }
             envelope.metadata.insert(UNIQUE_METADATA.to_owned(), key.name.clone());
+            if unique.ends_at_start {
+                envelope.metadata.insert(UNTIL_STARTED_METADATA.to_owned(), String::new());
+            }
         }
         match key.acquire::<DB>(&mut **tx).await? {
-            Holder::Caller => self.insert(tx, envelope, delay).await.map(UniqueJob::Enqueued),
+            Holder::Caller => {
+                let job = UniqueJob::Enqueued(envelope.job_id);
+                self.insert(tx, vec![envelope], delay).await.map(|()| job)
+            }
             Holder::Other(job_id) => Ok(UniqueJob::Exists(job_id)),
         }
     }
@@ -110,21 +135,26 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut Transaction<'_, DB>,
         unique: Unique,
     ) -> Result<bool> {
-        keys::delete::<DB>(&mut **tx, &Purpose::Unique.name(J::NAME, &unique.key)).await
+        keys::delete::<DB>(&mut **tx, &unique.name(J::NAME)).await
     }
 
     async fn insert<DB: Database>(
         &self,
         tx: &mut Transaction<'_, DB>,
-        mut envelope: Envelope,
+        mut envelopes: Vec<Envelope>,
         delay: Duration,
-    ) -> Result<Uuid> {
+    ) -> Result<()> {
         let mut span = Span::none();
-        if let Some(propagator) = &self.propagator {
-            (span, envelope.trace) = propagator.enqueue(slice::from_ref(&envelope));
+        if let Some(propagator) = self.propagator.as_ref().filter(|_| !envelopes.is_empty()) {
+            match catch_unwind(AssertUnwindSafe(|| propagator.enqueue(&envelopes))) {
+                Ok((opened, trace)) => {
+                    span = opened;
+                    envelopes.iter_mut().for_each(|envelope| envelope.trace.clone_from(&trace));
+                }
+                Err(_) => error!("the propagator panicked; the jobs are enqueued without a trace"),
+            }
         }
-        rows::insert::<DB>(&mut **tx, &envelope, delay).instrument(span).await?;
-        Ok(envelope.job_id)
+        rows::insert::<DB>(&mut **tx, &envelopes, delay).instrument(span).await
     }
 }
 

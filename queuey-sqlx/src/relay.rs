@@ -5,12 +5,13 @@ use std::{fmt, sync::Arc, time::Duration};
 use queuey_core::{Backend, Envelope, Error as QueueError, backend::format_error_chain};
 use sqlx::Pool;
 use tokio::{
-    sync::Notify,
+    sync::{Mutex, Notify},
     task::JoinHandle,
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
+use uuid::Uuid;
 
 use crate::{
     counters::{count_error, count_published, describe, set_gauges},
@@ -50,6 +51,8 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     batch_size: usize,
     poll_interval: Duration,
     retry_pause: Duration,
+    /// Confirmed rows whose delete has failed. The relay publishes nothing until they are deleted.
+    undeleted: Arc<Mutex<Vec<(i64, Uuid)>>>,
 }
 
 /// A running relay. Dropping the handle leaves the relay running.
@@ -63,7 +66,8 @@ pub struct RelayHandle {
 #[derive(Default)]
 struct Outcomes {
     taken: usize,
-    confirmed: Vec<i64>,
+    /// Rows with the ids of their jobs.
+    confirmed: Vec<(i64, Uuid)>,
     transient: Vec<i64>,
     permanent: Vec<(DueRow, String)>,
     /// The error of a backend that will never publish again.
@@ -75,7 +79,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub fn new(pool: Pool<DB>, backend: Arc<B>) -> Self {
         describe();
         let second = Duration::from_secs(1);
-        Relay { pool, backend, batch_size: 500, poll_interval: second, retry_pause: second }
+        Relay {
+            pool,
+            backend,
+            batch_size: 500,
+            poll_interval: second,
+            retry_pause: second,
+            undeleted: Arc::default(),
+        }
     }
 
     /// Sets the number of rows that are in memory and in flight at once, from 1 to 1,000. Default: 500.
@@ -131,12 +142,18 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Lists up to `limit` rows that are set aside, the oldest first.
     pub async fn set_aside(&self, limit: u32) -> Result<Vec<SetAside>> {
-        rows::list_set_aside::<DB>(&mut *self.pool.acquire().await?, limit).await
+        let mut tx = begin(&self.pool).await?;
+        let rows = rows::list_set_aside::<DB>(&mut tx, limit).await?;
+        tx.commit().await?;
+        Ok(rows)
     }
 
     /// Gives a row ten more tries. Returns `false` unless the row was set aside.
     pub async fn put_back(&self, row: i64) -> Result<bool> {
-        rows::put_back::<DB>(&mut *self.pool.acquire().await?, row).await
+        let mut tx = begin(&self.pool).await?;
+        let was_set_aside = rows::put_back::<DB>(&mut tx, row).await?;
+        tx.commit().await?;
+        Ok(was_set_aside)
     }
 
     async fn run(&self, wake: &Notify, stop: &CancellationToken) {
@@ -161,22 +178,40 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 
     async fn move_batch(&self) -> Result<Outcomes> {
+        self.delete_undeleted().await?;
         let mut tx = begin(&self.pool).await?;
         let due = rows::take_due::<DB>(&mut tx, self.batch_size).await?;
-        let mut outcomes;
         if due.is_empty() {
-            outcomes = Outcomes::default();
-        } else if DB::LOCKS_ROWS {
-            outcomes = self.publish(due).await;
-        } else {
-            // An open transaction on SQLite could block all writers while the relay waits for the broker.
             tx.commit().await?;
-            outcomes = self.publish(due).await;
-            tx = begin(&self.pool).await?;
+            return Ok(Outcomes::default());
         }
-        self.record(&mut tx, &outcomes).await?;
-        tx.commit().await?;
+        // An open transaction on SQLite could block all writers while the relay waits for the broker.
+        let tx = if DB::LOCKS_ROWS { Some(tx) } else { tx.commit().await.map(|()| None)? };
+        let mut outcomes = self.publish(due).await;
+        let recording = async {
+            let mut tx = match tx {
+                Some(tx) => tx,
+                None => begin(&self.pool).await?,
+            };
+            self.record(&mut tx, &outcomes).await?;
+            Ok(tx.commit().await?)
+        };
+        if let Err(error) = recording.await {
+            self.undeleted.lock().await.extend(outcomes.confirmed);
+            return Err(error);
+        }
         outcomes.closed.take().map_or(Ok(outcomes), |error| Err(error.into()))
+    }
+
+    async fn delete_undeleted(&self) -> Result<()> {
+        let mut undeleted = self.undeleted.lock().await;
+        if !undeleted.is_empty() {
+            let mut tx = begin(&self.pool).await?;
+            rows::delete_jobs::<DB>(&mut tx, &undeleted).await?;
+            tx.commit().await?;
+            undeleted.clear();
+        }
+        Ok(())
     }
 
     async fn publish(&self, due: Vec<(DueRow, Option<Envelope>)>) -> Outcomes {
@@ -195,15 +230,16 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if let Some(error) = results.iter().find_map(|result| result.as_ref().err()) {
             warn!(%error, "the relay cannot publish some jobs; they stay in the outbox");
         }
-        for (row, result) in readable.into_iter().zip(results) {
-            outcomes.add(row, result.inspect_err(|error| count_error(error.kind())));
+        for ((row, envelope), result) in readable.into_iter().zip(&envelopes).zip(results) {
+            outcomes.add(row, envelope.job_id, result.inspect_err(|error| count_error(error.kind())));
         }
         count_published(outcomes.confirmed.len());
         outcomes
     }
 
     async fn record(&self, connection: &mut DB::Connection, outcomes: &Outcomes) -> Result<()> {
-        rows::delete::<DB>(connection, &outcomes.confirmed).await?;
+        let confirmed = Vec::from_iter(outcomes.confirmed.iter().map(|(row, _)| *row));
+        rows::delete::<DB>(connection, &confirmed).await?;
         rows::postpone::<DB>(connection, &outcomes.transient, self.retry_pause).await?;
         for (row, error) in &outcomes.permanent {
             let pause = pause_after(row.tries.saturating_add(1), self.retry_pause);
@@ -260,9 +296,9 @@ impl RelayHandle {
 }
 
 impl Outcomes {
-    fn add(&mut self, row: DueRow, result: Result<(), QueueError>) {
+    fn add(&mut self, row: DueRow, job_id: Uuid, result: Result<(), QueueError>) {
         match result {
-            Ok(()) => self.confirmed.push(row.id),
+            Ok(()) => self.confirmed.push((row.id, job_id)),
             Err(error @ (QueueError::ShutDown | QueueError::GaveUp { .. })) => self.closed = Some(error),
             Err(
                 QueueError::NotConnected
@@ -283,7 +319,12 @@ fn pause_after(failures: i64, first: Duration) -> Option<Duration> {
 
 impl<DB: Database, B: Backend + ?Sized> Clone for Relay<DB, B> {
     fn clone(&self) -> Self {
-        Relay { pool: self.pool.clone(), backend: self.backend.clone(), ..*self }
+        Relay {
+            pool: self.pool.clone(),
+            backend: self.backend.clone(),
+            undeleted: self.undeleted.clone(),
+            ..*self
+        }
     }
 }
 

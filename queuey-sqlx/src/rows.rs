@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use queuey_core::Envelope;
+use uuid::Uuid;
 
 use crate::{
     database::{
@@ -14,6 +15,12 @@ use crate::{
     },
     error::Result,
 };
+
+/// Maximum number of rows in one insert. Databases limit the number of parameters.
+const MAX_INSERTED_ROWS: usize = 1_000;
+
+/// Size from which an insert takes no further row. MySQL limits the size of a statement.
+const MAX_INSERTED_BYTES: usize = 1 << 20;
 
 /// An outbox row that the relay has stopped publishing after ten permanent failures.
 #[derive(Debug, Clone)]
@@ -47,12 +54,23 @@ pub(crate) struct DueRow {
 
 pub(crate) async fn insert<DB: Database>(
     connection: &mut DB::Connection,
-    envelope: &Envelope,
+    envelopes: &[Envelope],
     delay: Duration,
 ) -> Result<()> {
-    let sql = "insert into queuey_outbox (due_at, envelope) values (NOW_MS + ?, ?)";
-    let body = envelope.to_bytes();
-    DB::execute(connection, sql, &[Integer(millis(delay)), Text(&String::from_utf8_lossy(&body))]).await?;
+    let (mut bodies, mut bytes) = (Vec::new(), 0);
+    for (position, envelope) in envelopes.iter().enumerate() {
+        let body = String::from_utf8_lossy(&envelope.to_bytes()).into_owned();
+        bytes += body.len();
+        bodies.push(body);
+        if bodies.len() == MAX_INSERTED_ROWS || bytes >= MAX_INSERTED_BYTES || position + 1 == envelopes.len()
+        {
+            let rows = vec!["(NOW_MS + ?, ?)"; bodies.len()].join(", ");
+            let sql = format!("insert into queuey_outbox (due_at, envelope) values {rows}");
+            let values = Vec::from_iter(bodies.iter().flat_map(|body| [Integer(millis(delay)), Text(body)]));
+            DB::execute(connection, &sql, &values).await?;
+            (bodies, bytes) = (Vec::new(), 0);
+        }
+    }
     Ok(())
 }
 
@@ -74,6 +92,18 @@ pub(crate) async fn take_due<DB: Database>(
 
 pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, ids: &[i64]) -> Result<()> {
     change::<DB>(connection, "delete from queuey_outbox", ids).await
+}
+
+/// Deletes rows if they still have these jobs. After a failover, a new row may have the id of a lost row.
+pub(crate) async fn delete_jobs<DB: Database>(
+    connection: &mut DB::Connection,
+    rows: &[(i64, Uuid)],
+) -> Result<()> {
+    for (id, job_id) in rows {
+        let sql = "delete from queuey_outbox where id = ? and envelope like ?";
+        DB::execute(connection, sql, &[Integer(*id), Text(&format!("%{job_id}%"))]).await?;
+    }
+    Ok(())
 }
 
 /// Makes rows due after `pause`, without counting a try.

@@ -4,8 +4,13 @@ use std::{fmt::Display, time::Duration};
 
 use uuid::Uuid;
 
+use crate::keys::Purpose;
+
 /// Metadata entry with the name of the key that a worker releases when the job has finished.
 pub(crate) const UNIQUE_METADATA: &str = "queuey.unique";
+
+/// Metadata entry of a job whose key is released at its start instead.
+pub(crate) const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
 
 const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
 
@@ -15,9 +20,11 @@ const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
 #[derive(Debug, Clone)]
 #[must_use = "a key does nothing until it is given to `enqueue_unique`"]
 pub struct Unique {
-    pub(crate) key: String,
+    key: String,
     /// Fixed lifetime of the key. `None` if a worker releases the key.
     pub(crate) period: Option<Duration>,
+    /// True if a worker releases the key before the job runs.
+    pub(crate) ends_at_start: bool,
     expiry: Duration,
 }
 
@@ -25,12 +32,19 @@ impl Unique {
     /// Allows one job of a type with this key, until that job succeeds, is discarded or becomes a dead
     /// letter. Its workers need the layer [`Once`](crate::Once), which releases the key.
     pub fn key(key: impl Display) -> Self {
-        Unique { key: key.to_string(), period: None, expiry: DEFAULT_EXPIRY }
+        Unique { key: key.to_string(), period: None, ends_at_start: false, expiry: DEFAULT_EXPIRY }
+    }
+
+    /// Frees the key when the job starts instead. [`UniqueJob::Exists`] then means that a run starts after the
+    /// caller's commit, so the job misses no change. Replaces [`for_`](Self::for_), and
+    /// shares no keys with the other modes.
+    pub fn until_started(self) -> Self {
+        Unique { period: None, ends_at_start: true, ..self }
     }
 
     /// Keeps the key for `period` from the enqueue instead, regardless of the job's outcome. Needs no layer.
     pub fn for_(self, period: Duration) -> Self {
-        Unique { period: Some(period), ..self }
+        Unique { period: Some(period), ends_at_start: false, ..self }
     }
 
     /// Sets the time from the job's due time until an unreleased key expires. Default: 24 hours.
@@ -39,6 +53,11 @@ impl Unique {
     /// together with [`for_`](Self::for_).
     pub fn expire_after(self, expiry: Duration) -> Self {
         Unique { expiry, ..self }
+    }
+
+    /// Returns the name of the key's row.
+    pub(crate) fn name(&self, job_type: &str) -> String {
+        if self.ends_at_start { Purpose::Unstarted } else { Purpose::Unique }.name(job_type, &self.key)
     }
 
     /// Returns the lifetime of the key of a job with this delay.

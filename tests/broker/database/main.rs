@@ -29,4 +29,5 @@ mod process;
 mod outbox;
 mod once;
 mod unique;
+mod busy;
 mod crashes;

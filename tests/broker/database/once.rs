@@ -20,6 +20,7 @@ on_each_database!(shared:
     only_a_success_or_a_discard_stops_later_deliveries,
     fields_can_identify_a_job,
     a_duplicate_in_a_chain_has_the_outcome_of_the_first_run,
+    a_second_chain_with_the_same_key_ends_at_its_first_job,
     a_duplicate_waits_while_the_lease_is_renewed,
     a_worker_with_an_expired_lease_leaves_the_next_claim_alone,
     a_failing_store_neither_runs_nor_loses_a_job,
@@ -118,6 +119,19 @@ async fn fields_can_identify_a_job<DB: Db>(store: Store<DB>) {
     for order in [1, 2, 11] {
         deliver(&backend, &running, &envelope(order)).await;
     }
+    assert_eq!((running.stats().succeeded, running.stats().discarded), (2, 1));
+}
+
+async fn a_second_chain_with_the_same_key_ends_at_its_first_job<DB: Db>(store: Store<DB>) {
+    let (backend, running, gate) =
+        gated(Once::new(store.pool.clone()).key(|order: &Order| order.0), || Ok(())).await;
+    gate.open();
+    let producer = Producer::<Work, _>::new_undeclared(backend.clone());
+    for next in 1..=2 {
+        Chain::of(&Order(0)).then(&Order(next)).enqueue(&producer).await.unwrap();
+        until("the chain has ended", || backend.is_idle(&[Work])).await;
+    }
+    running.until_ended(3).await;
     assert_eq!((running.stats().succeeded, running.stats().discarded), (2, 1));
 }
 

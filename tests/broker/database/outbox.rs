@@ -26,6 +26,8 @@ use crate::{
 on_each_database!(shared:
     options_arrive_and_mistakes_fail_at_the_call,
     a_delay_counts_from_the_enqueue,
+    many_jobs_arrive_in_order_although_the_propagator_panics,
+    a_migration_accepts_restored_tables_without_a_version,
     refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back,
     a_stalled_broker_costs_no_try_and_keeps_no_lock,
     a_batch_neither_deletes_nor_blocks_other_rows,
@@ -42,7 +44,8 @@ impl Observer for FixedTrace {
 }
 
 impl Propagator for FixedTrace {
-    fn enqueue(&self, _: &[Envelope]) -> (Span, Option<TraceContext>) {
+    fn enqueue(&self, jobs: &[Envelope]) -> (Span, Option<TraceContext>) {
+        assert_eq!(jobs.len(), 1, "in the propagator");
         (Span::none(), TraceContext::new(TRACE, None))
     }
 
@@ -76,6 +79,24 @@ async fn options_arrive_and_mistakes_fail_at_the_call<DB: Db>(store: Store<DB>) 
     let job = backend.pending(Work).remove(0);
     assert_eq!((job.job_id, job.priority, &job.metadata["text"]), (id, 3, &text));
     assert_eq!(job.trace.unwrap().traceparent(), TRACE);
+}
+
+async fn many_jobs_arrive_in_order_although_the_propagator_panics<DB: Db>(store: Store<DB>) {
+    let (backend, outbox) = (memory().await, Outbox::<Work>::new().with_propagator(FixedTrace));
+    let mut tx = store.pool.begin().await.unwrap();
+    assert!(outbox.enqueue_many::<Order>(&mut tx, &[]).await.unwrap().is_empty());
+    let ids = outbox.enqueue_many(&mut tx, &Vec::from_iter((0..1_001).map(Order))).await.unwrap();
+    tx.commit().await.unwrap();
+    let relay = Relay::new(store.pool.clone(), backend.clone());
+    while relay.run_once().await.unwrap() > 0 {}
+    let jobs = backend.pending(Work).into_iter().map(|job| (job.decode::<Order>().unwrap().0, job.job_id));
+    assert!(ids.len() == 1_001 && jobs.eq(ids.into_iter().enumerate()));
+}
+
+async fn a_migration_accepts_restored_tables_without_a_version<DB: Db>(store: Store<DB>) {
+    store.sql("delete from queuey_schema").await;
+    migrate(&store.pool).await.unwrap();
+    assert_eq!(store.count("queuey_schema where version = 1").await, 1);
 }
 
 async fn a_delay_counts_from_the_enqueue<DB: Db>(store: Store<DB>) {
@@ -239,4 +260,20 @@ async fn a_postgres_relay_reads_only_its_batch_of_a_sudden_backlog() {
     eventually("the statistics arrive", || async { store.count(table).await == 1 }).await;
     let read = store.sql(&format!("select (seq_tup_read + idx_tup_fetch)::text from {table}")).await;
     assert!(read[0].parse::<u32>().unwrap() < 2_000, "{read:?} rows were read");
+}
+
+#[tokio::test]
+async fn a_row_whose_delete_fails_is_published_only_once() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let backend = memory().await;
+    let relay = Relay::new(store.pool.clone(), backend.clone());
+    store.enqueue(&Order(1), EnqueueOptions::now()).await;
+    store.sql("create table holder (id bigint references queuey_outbox)").await;
+    store.sql("insert into holder select id from queuey_outbox").await;
+    for _ in 0..3 {
+        relay.run_once().await.unwrap_err();
+    }
+    store.sql("drop table holder").await;
+    relay.run_once().await.unwrap();
+    assert_eq!((backend.pending(Work).len(), store.count("queuey_outbox").await), (1, 0));
 }
