@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::prelude::*;
+use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Running, captured, eventually, is_long, until};
 use queuey_sqlx::{Once, Outbox, Relay, Unique, UniqueJob};
 use sqlx::{MySql, Pool, Postgres, Transaction, pool::PoolOptions};
@@ -41,6 +41,17 @@ const OUTBOX: Outbox<Work> = Outbox::new();
 
 async fn enqueue<DB: Db>(tx: &mut Transaction<'_, DB>, order: usize, unique: Unique) -> UniqueJob {
     OUTBOX.enqueue_unique(tx, &Order(order), unique).await.unwrap()
+}
+
+/// Returns a published unique job, and an open transaction that has locked its key.
+async fn job_with_locked_key<DB: Db>(store: &Store<DB>) -> (Envelope, Transaction<'static, DB>) {
+    let (backend, mut tx) = (memory().await, store.pool.begin().await.unwrap());
+    enqueue(&mut tx, 0, Unique::key(0)).await;
+    tx.commit().await.unwrap();
+    Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
+    let mut open = store.pool.begin().await.unwrap();
+    enqueue(&mut open, 0, Unique::key(0)).await;
+    (backend.pending(Work).remove(0), open)
 }
 
 async fn a_key_until_the_start_misses_no_change<DB: Db>(store: Store<DB>) {
@@ -145,13 +156,8 @@ async fn locked_keys_leave_the_pool_to_other_jobs<DB: Db>(store: Store<DB>) {
 }
 
 async fn a_key_is_released_after_the_time_limit_of_a_hook<DB: Db>(store: Store<DB>) {
-    let (backend, mut tx) = (memory().await, store.pool.begin().await.unwrap());
-    enqueue(&mut tx, 0, Unique::key(0)).await;
-    tx.commit().await.unwrap();
-    Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
-    let mut open = store.pool.begin().await.unwrap();
-    enqueue(&mut open, 0, Unique::key(0)).await;
-    let (once, job) = (Once::new(store.pool.clone()), backend.pending(Work).remove(0));
+    let (job, open) = job_with_locked_key(&store).await;
+    let once = Once::new(store.pool.clone());
     timeout(MOMENT, once.before_cancel(&job)).await.unwrap_err();
     open.commit().await.unwrap();
     eventually("the key is free", async || store.count("queuey_once").await == 0).await;
@@ -216,14 +222,9 @@ async fn each_job_runs_once_through_a_pooler_in_transaction_mode() {
 #[tokio::test]
 async fn a_wait_for_a_key_leaves_the_lock_timeout_of_a_mysql_session_unchanged() {
     let Some(store) = Store::<MySql>::shared().await else { return };
-    let (backend, mut tx) = (memory().await, store.pool.begin().await.unwrap());
-    enqueue(&mut tx, 0, Unique::key(0)).await;
-    tx.commit().await.unwrap();
-    Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
-    let mut open = store.pool.begin().await.unwrap();
-    enqueue(&mut open, 0, Unique::key(0)).await;
+    let (job, open) = job_with_locked_key(&store).await;
     let pool = PoolOptions::<MySql>::new().max_connections(1).connect_lazy(&store.url).unwrap();
-    let (once, job) = (Once::new(pool.clone()), backend.pending(Work).remove(0));
+    let once = Once::new(pool.clone());
     let read = async |name| {
         let sql = format!("select cast(coalesce({name}, 0) as char)");
         MySql::run(&mut pool.acquire().await.unwrap(), &sql).await.unwrap().remove(0)
