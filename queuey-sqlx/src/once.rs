@@ -15,7 +15,7 @@ use crate::{
     error::{Error, Result},
     keys::{Holder, Key, Purpose, STORE_TIMEOUT},
     release::Releaser,
-    unique::{UNIQUE_METADATA, UNTIL_STARTED_METADATA},
+    unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
 };
 
 /// Name by which unique jobs require the layer.
@@ -227,7 +227,7 @@ impl<DB: Database> Layer for Once<DB> {
             Ok(Admission::Claimed) => {
                 count_once(ctx.job_type, "claimed");
                 let claim = keep();
-                let mut result = next.run(ctx.clone()).await;
+                let mut result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
                 if is_done(&result) {
                     // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
                     let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());

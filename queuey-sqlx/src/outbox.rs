@@ -10,7 +10,7 @@ use std::{
 
 use queuey_core::{EnqueueOptions, Envelope, Job, QueueSet, SameSet, propagator::Propagator, require_layer};
 use sqlx::Transaction;
-use tracing::{Instrument, Span, error};
+use tracing::{Instrument, Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     keys::{self, Holder, Key},
     once::LAYER_NAME,
     rows,
-    unique::{UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
+    unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
 };
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
@@ -125,7 +125,12 @@ impl<Q: QueueSet> Outbox<Q> {
                 let job = UniqueJob::Enqueued(envelope.job_id);
                 self.insert(tx, vec![envelope], delay).await.map(|()| job)
             }
-            Holder::Other(job_id) => Ok(UniqueJob::Exists(job_id)),
+            Holder::Other(job_id) => {
+                if RUNNING_JOB.try_with(|running| *running == job_id).unwrap_or(false) {
+                    warn!(%job_id, "this job holds the unique key, so its successor is not enqueued; use `Unique::until_started`");
+                }
+                Ok(UniqueJob::Exists(job_id))
+            }
         }
     }
 

@@ -12,6 +12,11 @@ pub(crate) const UNIQUE_METADATA: &str = "queuey.unique";
 /// Metadata entry of a job whose key is released at its start instead.
 pub(crate) const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
 
+tokio::task_local! {
+    /// Id of the job that runs inside the layer `Once`.
+    pub(crate) static RUNNING_JOB: Uuid;
+}
+
 const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
 
 /// The key of a unique job, for [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).

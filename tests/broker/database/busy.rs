@@ -20,6 +20,7 @@ use crate::{
 on_each_database!(shared:
     a_key_until_the_start_misses_no_change,
     a_handler_can_enqueue_its_successor_under_its_own_key,
+    a_successor_that_meets_the_key_of_its_running_job_is_reported,
 );
 
 /// On SQLite, an open transaction blocks all writers.
@@ -124,6 +125,24 @@ async fn a_handler_can_enqueue_its_successor_under_its_own_key<DB: Db>(store: St
         running.until_ended(pages).await;
     }
     assert_eq!((running.stats().succeeded, running.stats().retried), (3, 0));
+}
+
+async fn a_successor_that_meets_the_key_of_its_running_job_is_reported<DB: Db>(store: Store<DB>) {
+    let enqueue_page = async |pool: Pool<DB>| {
+        let mut tx = pool.begin().await.unwrap();
+        enqueue(&mut tx, 0, Unique::key("poll")).await;
+        tx.commit().await.unwrap();
+        Ok(())
+    };
+    let (backend, pool, (log, _guard)) = (memory().await, store.pool.clone(), captured());
+    let worker = worker(backend.clone(), move |_, _| enqueue_page(pool.clone()));
+    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    for _ in 0..2 {
+        enqueue_page(store.pool.clone()).await.unwrap();
+    }
+    Relay::new(store.pool.clone(), backend).run_once().await.unwrap();
+    running.until_ended(1).await;
+    assert_eq!(log.text().matches("use `Unique::until_started`").count(), 1);
 }
 
 async fn locked_keys_leave_the_pool_to_other_jobs<DB: Db>(store: Store<DB>) {
