@@ -25,6 +25,7 @@ pub mod operate;
 mod monitoring;
 mod producer;
 mod handler;
+pub mod outbox;
 mod worker;
 mod memory;
 #[doc(hidden)]

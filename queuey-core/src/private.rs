@@ -18,9 +18,11 @@ pub use crate::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
         batch::call_batch,
         extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
-        job_error::JobResult,
+        job_error::{JobResult, requeue_after},
     },
     job::{Job, JobRegistration, Question, unraw::Unraw},
+    monitoring::health::CheckReporter,
+    outbox::row::{readdress, sql_millis},
     queue::{
         OnRetry, QueueConfig, QueueKind, QueueSet,
         rate::{Rate, RateLimiter, RateOver},
@@ -32,6 +34,12 @@ pub use crate::{
 /// Returns the queue of each derived job in this program.
 pub fn registered_queues() -> Vec<QueueConfig> {
     inventory::iter::<JobRegistration>().map(|job| (job.queue_config)()).collect()
+}
+
+/// Gives the context of a unit test the payload of its job.
+pub fn with_payload(mut ctx: crate::JobContext, job: &crate::Envelope) -> crate::JobContext {
+    ctx.payload = Some(job.payload.get().into());
+    ctx
 }
 
 /// Converts milliseconds to a duration.

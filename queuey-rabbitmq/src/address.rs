@@ -18,7 +18,7 @@ pub(crate) struct Address {
     password: String,
     host: String,
     port: u16,
-    vhost: String,
+    pub(crate) vhost: String,
 }
 
 impl fmt::Debug for Address {

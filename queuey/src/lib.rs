@@ -85,7 +85,7 @@ pub use queuey_core::{
     Chain, NextJob, Question, Unanswered,
     backend::{Continuation, Inbox},
 };
-pub use queuey_core::{cancel, control, observe, operate, permits, propagator, recurring};
+pub use queuey_core::{cancel, control, observe, operate, outbox, permits, propagator, recurring};
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;
 pub use queuey_macros::{Job, Queues, handler};

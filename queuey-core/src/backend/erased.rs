@@ -78,6 +78,8 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn publish_reply<'a>(&'a self, address: &'a str, job_id: Uuid, body: Vec<u8>)
             -> BoxFuture<'a, Result<bool>>;
         fn permit_transport(&self) -> Option<&dyn PermitTransport>;
+        fn declared_queues(&self) -> Vec<QueueConfig>;
+        fn virtual_host(&self) -> Option<String>;
         fn health(&self) -> BoxFuture<'_, Health>;
         fn close(&self) -> BoxFuture<'_, Result<()>>;
     }

@@ -289,6 +289,18 @@ pub trait Backend: Send + Sync + 'static {
         None
     }
 
+    /// Returns the latest configuration of each queue that was declared on this backend. An outbox relay follows
+    /// their renames and shards. The default returns none.
+    fn declared_queues(&self) -> Vec<QueueConfig> {
+        Vec::new()
+    }
+
+    /// Returns the name of the broker's virtual host, by which outbox relays recognize the relays of another
+    /// application. The default, `None`, means that the backend has none.
+    fn virtual_host(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the state of the connections and consumers. Health probes poll the future only once, so it
     /// should be ready immediately.
     fn health(&self) -> BoxFuture<'_, Health>;

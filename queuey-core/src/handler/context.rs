@@ -305,9 +305,15 @@ impl JobContext {
         self
     }
 
-    /// Returns the job as JSON, for layers. Returns `None` in a worker without layers, and outside a worker.
+    /// Returns the job as JSON, for layers. Returns `None` in a worker without layers, and in a context from
+    /// [`new`](Self::new) unless `queuey::testing` runs the job.
     pub fn raw_payload(&self) -> Option<&str> {
         self.payload.as_deref()
+    }
+
+    /// Returns the job's [key](Job::order_key) on an ordered queue. `None` on other queues and after the run.
+    pub fn order_key(&self) -> Option<String> {
+        self.access_output(|running, _| running.order_key()).flatten()
     }
 
     /// Returns `true` if `max_attempts` allows no further attempt. An earlier attempt can also be the last,

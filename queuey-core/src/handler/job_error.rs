@@ -210,6 +210,12 @@ impl JobError {
         self.source().map(format_error_chain).unwrap_or_default()
     }
 
+    /// Returns the pause of an error from [`requeue_after`], or `None` for other errors.
+    pub(crate) fn requeue_pause(&self) -> Option<Duration> {
+        let pause = self.chain().find_map(|error| error.downcast_ref::<RequeuePause>());
+        pause.filter(|_| self.kind == JobErrorKind::Requeue).map(|pause| pause.0)
+    }
+
     /// Writes the kind as a prefix of the message. Writes nothing for `Retryable`.
     fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind() {
@@ -227,6 +233,12 @@ impl JobError {
     fn chain(&self) -> impl Iterator<Item = &(dyn StdError + 'static)> {
         self.source().into_iter().flat_map(chain)
     }
+}
+
+/// Requeues a job that a layer can't run yet. The job keeps its priority, and first waits in the worker for
+/// `pause`, without a slot. A deferral would be less safe, because the delay queues of a classic queue can lose jobs.
+pub fn requeue_after(pause: Duration) -> JobError {
+    JobError::with_source(JobErrorKind::Requeue, RequeuePause(pause))
 }
 
 /// An error that `?` converts to a [`JobError`]: every type that implements [`std::error::Error`].
@@ -329,6 +341,10 @@ impl StdError for SharedSource {
         Some(&*self.0)
     }
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("a layer can't run the job yet")]
+struct RequeuePause(Duration);
 
 /// A handler panicked with this message.
 #[derive(Debug, thiserror::Error)]

@@ -5,6 +5,8 @@
 
 use std::{fmt, future::Future, sync::Arc};
 
+use uuid::Uuid;
+
 use crate::{BoxFuture, DeadLetter, Envelope, JobContext, JobResult};
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
@@ -44,6 +46,13 @@ pub trait Layer: Send + Sync + 'static {
     fn before_cancel(&self, job: &Envelope) -> impl Future<Output = ()> + Send {
         let _ = job;
         async {}
+    }
+
+    /// Receives the ids that were [cancelled](crate::Producer::cancel) in the last hour, as soon as the worker
+    /// reads them. The jobs may be anywhere, and an id may repeat or belong to no job. The call must not block.
+    /// Does nothing by default.
+    fn on_cancellations(&self, job_ids: &[Uuid]) {
+        let _ = job_ids;
     }
 
     /// Returns the name by which a library can [require](crate::require_layer) this layer. Default: `None`.
@@ -104,6 +113,7 @@ pub(crate) trait ErasedLayer: Send + Sync {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult>;
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
     fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()>;
+    fn cancellations(&self, job_ids: &[Uuid]);
     fn name(&self) -> Option<&'static str>;
 }
 
@@ -118,6 +128,10 @@ impl<L: Layer> ErasedLayer for L {
 
     fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()> {
         Box::pin(self.before_cancel(job))
+    }
+
+    fn cancellations(&self, job_ids: &[Uuid]) {
+        self.on_cancellations(job_ids);
     }
 
     fn name(&self) -> Option<&'static str> {

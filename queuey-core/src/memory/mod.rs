@@ -90,6 +90,8 @@ impl std::panic::RefUnwindSafe for MemoryBackend {}
 #[derive(Default)]
 struct Shared {
     queues: Arc<AllQueues>,
+    /// The latest configuration of each queue. A queue itself keeps its first.
+    declared: RwLock<BTreeMap<String, QueueConfig>>,
     inbox: Arc<Inbox>,
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     shard_routes: shard_routes::ShardRoutes,
@@ -248,6 +250,7 @@ impl Shared {
             }
         }
         for config in configs {
+            self.declared.write().insert(config.name.clone(), config.clone());
             self.declare_shards(config);
             self.record_shard_counts(config);
             let new = || Arc::new(MemoryQueue::new(config.clone()));
@@ -373,6 +376,10 @@ impl Backend for MemoryBackend {
 
     fn permit_transport(&self) -> Option<&dyn PermitTransport> {
         Some(&self.0.permits)
+    }
+
+    fn declared_queues(&self) -> Vec<QueueConfig> {
+        self.0.declared.read().values().cloned().collect()
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

@@ -77,33 +77,55 @@ impl<Q: QueueSet> Chain<Q> {
         self,
         producer: &Producer<Q, B>,
     ) -> BoxFuture<'static, Result<Vec<Uuid>>> {
-        let (Chain { first: (first, mode), rest, tags, .. }, publisher) = (self, producer.publisher.clone());
+        let (assembled, publisher) = (self.assemble(), producer.publisher.clone());
         Box::pin(async move {
-            let (mut first, mut rest) = (first?, rest.into_iter().collect::<Result<Vec<_>>>()?);
-            for job in iter::once(&mut first).chain(rest.iter_mut().map(|step| &mut step.job)) {
-                job.metadata.extend(tags.iter().map(|tag| (tag.clone(), String::new())));
-            }
-            let ids = iter::once(first.job_id).chain(rest.iter().map(|step| step.job.job_id)).collect();
-            first.set_chain(&rest);
+            let (first, mode, ids) = assembled?;
             match publisher.publish(Ok(first), mode).await {
                 Err(Error::TooLarge { size, limit }) => Err(Error::ChainTooLarge { size, limit }),
                 published => published.map(|_| ids),
             }
         })
     }
+
+    /// Returns the checked message of the chain and its delay, for storing the chain and publishing it later.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`EnqueueOptions::into_envelope`] for any of the jobs, and [`Error::DelayTooLong`] above
+    /// [`MAX_DELAY`].
+    pub fn into_envelope(self) -> Result<(Envelope, Duration)> {
+        let (first, mode, _) = self.assemble()?;
+        first.check()?;
+        Ok((first, checked_delay(mode)?))
+    }
+
+    /// Returns the first job with the rest of the chain, its timing, and the ids of all jobs.
+    fn assemble(self) -> Result<(Envelope, PublishMode, Vec<Uuid>)> {
+        let Chain { first: (first, mode), rest, tags, .. } = self;
+        let (mut first, mut rest) = (first?, rest.into_iter().collect::<Result<Vec<_>>>()?);
+        for job in iter::once(&mut first).chain(rest.iter_mut().map(|step| &mut step.job)) {
+            job.metadata.extend(tags.iter().map(|tag| (tag.clone(), String::new())));
+        }
+        let ids = iter::once(first.job_id).chain(rest.iter().map(|step| step.job.job_id)).collect();
+        first.set_chain(&rest);
+        Ok((first, mode, ids))
+    }
+}
+
+fn checked_delay(mode: PublishMode) -> Result<Duration> {
+    match mode {
+        PublishMode::Now => Ok(Duration::ZERO),
+        PublishMode::After(delay) | PublishMode::Deferred(delay) if delay <= MAX_DELAY => Ok(delay),
+        PublishMode::After(delay) | PublishMode::Deferred(delay) => {
+            Err(Error::DelayTooLong { delay, max: MAX_DELAY })
+        }
+    }
 }
 
 /// Checks a later job now, because its publish happens in a worker.
 fn step(mut job: Envelope, mode: PublishMode, has_fixed_time: bool) -> Result<ChainStep> {
     job.check()?;
-    let (delay, deferred) = match mode {
-        PublishMode::Now => (Duration::ZERO, false),
-        PublishMode::After(delay) => (delay, false),
-        PublishMode::Deferred(delay) => (delay, true),
-    };
-    if delay > MAX_DELAY {
-        return Err(Error::DelayTooLong { delay, max: MAX_DELAY });
-    }
+    let (delay, deferred) = (checked_delay(mode)?, matches!(mode, PublishMode::Deferred(_)));
     if has_fixed_time {
         return Ok(ChainStep { job, delay_ms: 0, deferred });
     }

@@ -381,6 +381,14 @@ impl Backend for RabbitMqBackend {
         Some(self)
     }
 
+    fn declared_queues(&self) -> Vec<QueueConfig> {
+        self.0.context.topology.declared_queues()
+    }
+
+    fn virtual_host(&self) -> Option<String> {
+        self.0.dialler.addresses.first().map(|address| address.vhost.clone())
+    }
+
     fn health(&self) -> BoxFuture<'_, Health> {
         Box::pin(async { self.0.health() })
     }

@@ -74,6 +74,10 @@ impl Topology {
         self.known.lock().get(queue).map(|known| known.config.clone())
     }
 
+    pub(crate) fn declared_queues(&self) -> Vec<QueueConfig> {
+        self.known.lock().values().map(|known| QueueConfig::clone(&known.config)).collect()
+    }
+
     /// Returns `true` unless this backend declared the queue as non-durable.
     pub(crate) fn is_durable(&self, queue: &str) -> bool {
         self.declared_config(queue).is_none_or(|config| config.durable)

@@ -1,7 +1,7 @@
 //! Calls of batch handlers without a worker.
 
 use crate::{
-    __private::{IntoJobResult, call_batch},
+    __private::{IntoJobResult, call_batch, with_payload},
     Envelope, Job, JobBatch, JobContext, JobResult, QueueSet,
 };
 
@@ -32,11 +32,12 @@ pub async fn run_batch_with<J: Job, F: Future<Output: IntoJobResult>>(
     jobs: &[J],
     context: impl FnMut(usize) -> JobContext,
 ) -> Vec<JobResult> {
-    let jobs = jobs.iter().map(through_json).zip((0..).map(context)).collect();
+    let jobs = jobs.iter().zip((0..).map(context)).map(through_json).collect();
     call_batch(jobs, |jobs| async move { handler(jobs).await.into_job_result() }).await
 }
 
-fn through_json<J: Job>(job: &J) -> J {
-    let decoded = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}")).decode();
-    decoded.unwrap_or_else(|error| panic!("cannot deserialize job `{}` from its own JSON: {error}", J::NAME))
+fn through_json<J: Job>((job, ctx): (&J, JobContext)) -> (J, JobContext) {
+    let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
+    let invalid = |error| panic!("cannot deserialize job `{}` from its own JSON: {error}", J::NAME);
+    (envelope.decode().unwrap_or_else(invalid), with_payload(ctx, &envelope))
 }

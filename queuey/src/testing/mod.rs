@@ -20,7 +20,7 @@ pub use batch::{run_batch, run_batch_with};
 use assertions::BackendDump;
 
 use crate::{
-    __private::{IntoJobResult, recorded_answer, run_with_timeout},
+    __private::{IntoJobResult, recorded_answer, run_with_timeout, with_payload},
     Backend, Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question, QueueSet,
     Result, RetryPolicy, Stats, Worker,
 };
@@ -88,6 +88,7 @@ pub async fn run_one<H: Runs<Args>, Args>(handler: &H, job: &H::Job) -> JobResul
 /// Panics if the job fails to serialize or deserialize, or if the handler panics.
 pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: JobContext) -> JobResult {
     let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
+    let ctx = with_payload(ctx, &envelope);
     let job = envelope.decode().unwrap_or_else(|error| {
         panic!("cannot deserialize job `{}` from its own JSON: {error}", H::Job::NAME)
     });

@@ -180,6 +180,14 @@ impl Backend for Recorded {
         Arc::new(self.backend.clone()).operator()
     }
 
+    fn declared_queues(&self) -> Vec<QueueConfig> {
+        self.backend.declared_queues()
+    }
+
+    fn virtual_host(&self) -> Option<String> {
+        self.backend.virtual_host()
+    }
+
     fn health(&self) -> BoxFuture<'_, Health> {
         self.backend.health()
     }

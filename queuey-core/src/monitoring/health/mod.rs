@@ -3,10 +3,12 @@
 use std::{fmt, time::SystemTime};
 
 mod rules;
+mod reporter;
 mod probe;
 
 pub use probe::BackendProbe;
 pub(crate) use probe::{Lasted, Problem};
+pub use reporter::CheckReporter;
 pub(crate) use rules::{ExitReason, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts};
 
 /// Name of the check that reports a broker that blocks publishers.
@@ -29,13 +31,14 @@ pub struct WorkerHealth {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Check {
-    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots` or `queue <name>`.
+    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, or `outbox` for
+    /// a relay on the same backend.
     pub name: String,
     /// Outcome of the check.
     pub state: CheckState,
     /// Start of the problem. `None` if the check is ok or the time is unknown.
     pub since: Option<SystemTime>,
-    /// Description of the problem, or of the queue's pause. Empty otherwise.
+    /// Description of the problem, of a queue's pause, or of the rows of an outbox. Empty otherwise.
     pub detail: String,
 }
 

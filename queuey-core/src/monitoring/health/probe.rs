@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     WorkerHealth,
+    reporter::{address_of, reported_checks},
     rules::{ConnectionStatus, HealthFacts, WorkerFacts, evaluate},
 };
 use crate::{Backend, Health, backend::WeakBackend, clock};
@@ -36,6 +37,7 @@ use crate::{Backend, Health, backend::WeakBackend, clock};
 /// ```
 pub struct BackendProbe {
     backend: WeakBackend,
+    address: usize,
     /// Time at which each current problem was first observed.
     first_seen: Mutex<HashMap<Problem, Instant>>,
 }
@@ -60,7 +62,11 @@ pub(crate) type Lasted<'a> = &'a mut dyn FnMut(Problem) -> Duration;
 impl BackendProbe {
     /// Creates a probe for `backend`.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
-        BackendProbe { backend: WeakBackend::of(backend), first_seen: Mutex::default() }
+        BackendProbe {
+            backend: WeakBackend::of(backend),
+            address: address_of(backend),
+            first_seen: Mutex::default(),
+        }
     }
 
     /// Returns the backend, or `None` if it was dropped.
@@ -98,7 +104,9 @@ impl BackendProbe {
             connection: connection_status(health, lasted),
             blocked: blocked.map(|why| (lasted(Problem::Blocked), why)),
         };
-        evaluate(&facts, clock::now())
+        let mut health = evaluate(&facts, clock::now());
+        health.checks.extend(reported_checks(self.address));
+        health
     }
 }
 

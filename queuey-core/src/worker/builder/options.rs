@@ -176,8 +176,9 @@ impl WorkerOptions {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
+            let layers = self.layers.into();
             let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
-                Some(log) => prepare_cancellations(&*backend, log).await?,
+                Some(log) => prepare_cancellations(&*backend, log, &layers).await?,
                 None => None,
             };
             let mut settings = Settings {
@@ -185,7 +186,7 @@ impl WorkerOptions {
                 batch_queues: Vec::new(),
                 find_queue: set.find_queue,
                 registry,
-                layers: self.layers.into(),
+                layers,
                 dead_letter_hook: self.hook,
                 observers: self.observers,
                 propagation: self.propagation,

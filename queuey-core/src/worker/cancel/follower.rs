@@ -22,6 +22,7 @@ use crate::{
         log::{record::CancelMessage, transport::slow_link_name},
     },
     error::format_error_chain,
+    handler::layer::Layers,
     observe::{Observation, Observers},
     signal::Signal,
     worker::subscription::{Outages, Resubscribe, Topic},
@@ -45,6 +46,7 @@ const END_OFFSET: u64 = i64::MAX as u64;
 pub(crate) async fn prepare_cancellations(
     backend: &dyn Backend,
     control_log: &str,
+    layers: &Layers,
 ) -> Result<Option<Arc<Cancellations>>> {
     let Some(streams) = backend.cancel_streams() else { return Ok(None) };
     let mut is_unreadable = false;
@@ -68,7 +70,7 @@ pub(crate) async fn prepare_cancellations(
             warn!(control_log, error, "cannot declare the cancel log; this worker also runs cancelled jobs");
             Ok(None)
         }
-        _ => Ok(Some(Arc::new(Cancellations::new(control_log.to_owned())))),
+        _ => Ok(Some(Arc::new(Cancellations::new(control_log.to_owned(), layers.clone())))),
     }
 }
 

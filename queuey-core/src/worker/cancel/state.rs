@@ -7,14 +7,19 @@ use std::sync::{
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, futures::Notified};
+use tracing::error;
 
 use crate::{
     Envelope,
     cancel::log::{record::Record, set::CancelSet, transport::LEASE},
     clock,
+    handler::layer::Layers,
     observe::StallReason,
-    worker::lease::Lease,
+    worker::{lease::Lease, panic::catch_panic},
 };
+
+/// Age up to which a cancellation is passed to the layers. Each start of a worker reads the whole log.
+const MAX_PASSED_AGE_MS: u64 = 3_600_000;
 
 /// Cancelled ids and tags, shared between the jobs and the task that reads the log.
 pub(crate) struct Cancellations {
@@ -28,10 +33,11 @@ pub(crate) struct Cancellations {
     extended: Notify,
     /// The last record that was read, and an earlier one that the current subscription has yet to read again.
     witnesses: Mutex<(Option<Record>, Option<Record>)>,
+    layers: Layers,
 }
 
 impl Cancellations {
-    pub(super) fn new(control_log: String) -> Self {
+    pub(super) fn new(control_log: String, layers: Layers) -> Self {
         Cancellations {
             control_log,
             set: RwLock::default(),
@@ -39,6 +45,7 @@ impl Cancellations {
             lease: Arc::new(Lease::new(LEASE, StallReason::CancelLog)),
             extended: Notify::new(),
             witnesses: Mutex::default(),
+            layers,
         }
     }
 
@@ -85,6 +92,18 @@ impl Cancellations {
                 self.lease.end();
             }
             self.extended.notify_waiters();
+            self.pass_to_layers(records);
+        }
+    }
+
+    fn pass_to_layers(&self, records: &[Record]) {
+        let oldest_ms = clock::now_ms().saturating_sub(MAX_PASSED_AGE_MS);
+        let recent = records.iter().filter(|record| record.at_ms >= oldest_ms);
+        let ids = Vec::from_iter(recent.map(|record| record.key));
+        for layer in self.layers.iter().filter(|_| !ids.is_empty()) {
+            if let Err(panic) = catch_panic(|| layer.cancellations(&ids)) {
+                error!(panic, "a layer's `on_cancellations` panicked; continuing without it");
+            }
         }
     }
 }
@@ -95,7 +114,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_write_back_is_complete_only_with_its_last_record() {
-        let known = Cancellations::new(String::new());
+        let known = Cancellations::new(String::new(), Layers::default());
         let record = |key| Record { key: uuid::Uuid::from_u128(key), at_ms: clock::now_ms() };
         known.extend(&Vec::from_iter((0..1_000).rev().map(record)));
         known.expect_again();
@@ -108,7 +127,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_first_cancellation_ends_a_waiver() {
-        let known = Cancellations::new(String::new());
+        let known = Cancellations::new(String::new(), Layers::default());
         known.lease.waive();
         known.extend(&[]);
         assert!(known.lease.is_held());

@@ -208,7 +208,12 @@ fn outcome_of(result: JobResult) -> Outcome {
                 error if error.is_timeout() => Failure::Timeout,
                 _ => Failure::Error,
             };
-            Outcome::Failed { kind: error.kind(), reason: error.reason(), failure }
+            Outcome::Failed {
+                kind: error.kind(),
+                reason: error.reason(),
+                failure,
+                pause: error.requeue_pause(),
+            }
         }
     }
 }

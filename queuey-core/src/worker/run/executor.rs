@@ -124,7 +124,7 @@ impl Executor {
 
     fn on_progress(&mut self, runner: usize, progress: Progress, now: Instant) {
         let Runner { job: Some(job), in_flight, .. } = &mut self.runners[runner] else { return };
-        if matches!(progress, Progress::Settling | Progress::Done(_) | Progress::Died) {
+        if matches!(progress, Progress::Settling | Progress::Pausing | Progress::Done(_) | Progress::Died) {
             if let Some(HeldSlot::Shared(_)) = job.slot {
                 // The permit is unused if the job ended before its layers, for example with an undecodable payload.
                 *in_flight.batch_permit() = None;
@@ -141,6 +141,11 @@ impl Executor {
                 self.starter.record_start(job.queue, now);
             }
             Progress::Settling => job.permit.begin_settling(),
+            Progress::Pausing => {
+                job.permit.begin_settling();
+                // A share of a batch call would keep the gate of the next call closed.
+                job.slot = None;
+            }
             Progress::Done(disposition) => {
                 self.runners[runner].job = None;
                 self.idle_runners.push(runner);

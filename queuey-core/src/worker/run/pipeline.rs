@@ -48,6 +48,8 @@ pub(super) enum Progress {
     NotRepublished,
     /// Only the settlement is left, so the slot is free.
     Settling,
+    /// The slot is free, and no other job may wait for the settlement, because a pause precedes it.
+    Pausing,
     /// The runner is idle again. The disposition is `None` if the job ended before the shutdown began.
     Done(Option<Disposition>),
     /// The runner's task was aborted or has panicked.
@@ -110,7 +112,8 @@ impl Pipeline {
         }
 
         // 4. Release the slot, so that the next job runs while this job waits for the broker.
-        self.report(Progress::Settling);
+        let has_pause = matches!(attempt.outcome, Outcome::Failed { pause: Some(_), .. });
+        self.report(if has_pause { Progress::Pausing } else { Progress::Settling });
 
         // 5. Judge the outcome, and settle the delivery.
         match attempt.outcome {
@@ -207,6 +210,15 @@ impl Pipeline {
 async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &RegisteredHandler, attempt: Attempt) {
     let Attempt { delivery, outcome, own_policy } = attempt;
     context.failure = outcome.failure();
+    if let Outcome::Failed { pause: Some(pause), .. } = outcome {
+        let lost = delivery.lost();
+        tokio::select! {
+            biased;
+            () = context.shared.shutdown.cancelled() => {}
+            () = lost => {}
+            () = tokio::time::sleep(pause) => {}
+        }
+    }
     let verdict = judge(outcome, || Case {
         envelope: delivery.envelope(),
         redeliveries: redelivery_count(&*delivery),

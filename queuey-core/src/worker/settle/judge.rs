@@ -18,6 +18,8 @@ pub(crate) enum Outcome {
         kind: JobErrorKind,
         reason: String,
         failure: Failure,
+        /// Time for which a requeued job first waits in the worker. Such a job keeps its priority.
+        pause: Option<Duration>,
     },
     /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
     Undecodable {
@@ -73,7 +75,7 @@ impl Verdict {
 
 /// Chooses the settlement for an outcome. `case` is lazy, because most jobs succeed and don't need it.
 pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Verdict {
-    let (kind, reason) = match outcome {
+    let (kind, reason, pause) = match outcome {
         Outcome::Succeeded | Outcome::Produced(_) => {
             return Verdict { settlement: Settlement::Ack, reason: String::new() };
         }
@@ -81,11 +83,11 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
             let settlement = Settlement::DeadLetter { cause: DeadLetterCause::Decode, reason };
             return Verdict { settlement, reason: location };
         }
-        Outcome::Failed { kind, reason, .. } => (kind, reason),
+        Outcome::Failed { kind, reason, pause, .. } => (kind, reason, pause),
     };
     let case = &case();
     match kind {
-        JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) if case.stopping => republish(case, reason),
+        JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) if case.stopping => republish(case, 0, reason),
         JobErrorKind::Retryable => retry_or_give_up(case, None, reason),
         JobErrorKind::RetryAfter(delay) => retry_or_give_up(case, Some(delay), reason),
         JobErrorKind::Fatal => Verdict::dead(DeadLetterCause::Fatal, reason),
@@ -93,7 +95,7 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
             defer_or_give_up(case, delay, reason)
         }
         JobErrorKind::Discard => Verdict { settlement: Settlement::Discard, reason },
-        JobErrorKind::Requeue => republish(case, reason),
+        JobErrorKind::Requeue => republish(case, pause.map_or(0, |_| case.envelope.priority), reason),
     }
 }
 
@@ -140,15 +142,15 @@ fn defer_or_give_up(case: &Case<'_>, delay: Duration, reason: String) -> Verdict
 /// Requeues the job as a copy with unchanged counters, because the broker may count a plain requeue as a
 /// redelivery.
 ///
-/// In a shutdown the copy goes to the front of the queue. Otherwise it goes to the back: from the front it
-/// would return to this worker at once and block the other jobs.
-fn republish(case: &Case<'_>, reason: String) -> Verdict {
+/// In a shutdown the copy goes to the front of the queue. Otherwise it goes to the back of `priority`: from
+/// the front it would return to this worker at once and block the other jobs.
+fn republish(case: &Case<'_>, priority: u8, reason: String) -> Verdict {
     let mut next = case.envelope.clone();
     next.redeliveries = case.redeliveries;
     if case.stopping {
         return Verdict { settlement: Settlement::Redeliver { next }, reason };
     }
-    next.priority = 0;
+    next.priority = priority;
     Verdict { settlement: Settlement::Rejoin { next }, reason }
 }
 
@@ -184,7 +186,7 @@ mod tests {
     }
 
     fn failure(kind: JobErrorKind) -> Outcome {
-        Outcome::Failed { kind, reason: "why".into(), failure: Failure::Error }
+        Outcome::Failed { kind, reason: "why".into(), failure: Failure::Error, pause: None }
     }
 
     #[test]

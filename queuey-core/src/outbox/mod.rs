@@ -1,0 +1,13 @@
+//! The parts of the SQL outbox that need no database driver. The crate `queuey-sqlx` has the rest.
+//!
+//! - [`OutboxRow`] has the statement and the values with which any driver enqueues a job.
+//! - [`OutboxTables`] is the interface through which operator tools inspect and repair the tables.
+
+pub(crate) mod row;
+mod tables;
+
+pub use row::OutboxRow;
+pub use tables::{
+    HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
+    TablesReply,
+};

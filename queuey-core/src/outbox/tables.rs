@@ -1,0 +1,186 @@
+//! The interface between operator tools and the tables of an outbox.
+
+use std::time::{Duration, SystemTime};
+
+use uuid::Uuid;
+
+use crate::{BoxError, BoxFuture, Envelope};
+
+/// The result of a call of [`OutboxTables`]. An error comes from the database.
+pub type TablesReply<'a, T> = BoxFuture<'a, Result<T, BoxError>>;
+
+/// The rows and unique keys in a database, for operators. `queuey_sqlx::Tables` implements it.
+///
+/// Every call ends within a minute. Methods added in later versions will have a default.
+pub trait OutboxTables: Send + Sync + 'static {
+    /// Counts the rows of each queue.
+    fn survey(&self) -> TablesReply<'_, OutboxSurvey>;
+
+    /// Lists rows in the order of their ids.
+    fn rows<'a>(&'a self, filter: &'a RowFilter) -> TablesReply<'a, Vec<StoredRow>>;
+
+    /// Gives a row that is set aside ten more tries. With `queue`, also addresses the job to that queue, which works
+    /// for waiting and delayed rows too. Returns `false` if the row is unchanged.
+    fn put_back<'a>(&'a self, row: i64, queue: Option<&'a str>) -> TablesReply<'a, bool>;
+
+    /// Deletes a row, and frees the unique key that its job would release. Returns `false` if the row is
+    /// missing, or if a relay is publishing it.
+    fn delete(&self, row: i64) -> TablesReply<'_, bool>;
+
+    /// Lists the unique keys that are held.
+    fn keys<'a>(&'a self, filter: &'a KeyFilter) -> TablesReply<'a, Vec<HeldKey>>;
+
+    /// Frees a key. Returns `false` if the listed job no longer holds it.
+    fn release<'a>(&'a self, key: &'a HeldKey) -> TablesReply<'a, bool>;
+}
+
+/// The state of an outbox.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OutboxSurvey {
+    /// The queues that have rows, sorted by scope and name.
+    pub queues: Vec<QueueRows>,
+    /// True if the tables have an earlier version, which `queuey_sqlx::migrate` updates.
+    pub needs_migration: bool,
+    /// True if the relays of several virtual hosts take the same rows.
+    pub is_contested: bool,
+}
+
+/// The numbers of rows of one queue.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueRows {
+    /// Scope of the rows. Empty if they have none.
+    pub scope: String,
+    /// Name of the queue at the time of the enqueue. Empty for malformed rows.
+    pub queue: String,
+    /// Rows that are due, including the late rows.
+    pub waiting: u64,
+    /// Rows that have been due for more than [`LATE_AFTER`](Self::LATE_AFTER).
+    pub late: u64,
+    /// Rows that are due later.
+    pub delayed: u64,
+    /// Rows that wait for an operator.
+    pub set_aside: u64,
+    /// Time for which the oldest waiting row has been due.
+    pub lag: Duration,
+    /// The last error of one of the rows, if any has failed.
+    pub error: Option<String>,
+}
+
+impl QueueRows {
+    /// Time after which a due row counts as late.
+    pub const LATE_AFTER: Duration = Duration::from_secs(30);
+
+    /// Returns the number of all rows.
+    pub fn total(&self) -> u64 {
+        self.waiting + self.delayed + self.set_aside
+    }
+}
+
+/// The state of a row.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RowState {
+    /// The row is due, and waits for a relay.
+    #[default]
+    Waiting,
+    /// The row is due later.
+    Delayed,
+    /// Relays have given up on the row.
+    SetAside,
+}
+
+/// Selects rows. The default selects all.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RowFilter {
+    /// Ids of the rows. Empty for any row.
+    pub rows: Vec<i64>,
+    /// Name of the queue.
+    pub queue: Option<String>,
+    /// State of the rows.
+    pub state: Option<RowState>,
+    /// Id after which the list starts, for reading the next page.
+    pub after: Option<i64>,
+    /// Maximum number of rows. The default and the upper limit are 1,000.
+    pub limit: Option<u32>,
+}
+
+/// A row of the outbox.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct StoredRow {
+    /// Id of the row.
+    pub row: i64,
+    /// Scope of the row. Empty if it has none.
+    pub scope: String,
+    /// State of the row.
+    pub state: RowState,
+    /// Time of the next try by the database's clock. `None` if the row is set aside.
+    pub due: Option<SystemTime>,
+    /// Number of permanent failures.
+    pub tries: u64,
+    /// The job. `None` if the row is malformed.
+    pub envelope: Option<Envelope>,
+    /// The last error, if any.
+    pub error: Option<String>,
+}
+
+/// Selects unique keys. The default selects all.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyFilter {
+    /// Name of the job type.
+    pub job_type: Option<String>,
+    /// The key as the application has given it. With `job_type`, this also finds keys that were stored without
+    /// their text.
+    pub key: Option<String>,
+    /// Ids of the jobs that hold the keys. Empty for any job.
+    pub job_ids: Vec<Uuid>,
+    /// Maximum number of keys. The default and the upper limit are 1,000.
+    pub limit: Option<u32>,
+}
+
+/// The event that frees a unique key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeyMode {
+    /// The start of the job.
+    UntilStarted,
+    /// The end of the job.
+    UntilEnded,
+    /// The end of a fixed period.
+    ForPeriod,
+}
+
+impl KeyMode {
+    /// Returns the name in tables and JSON: `until_started`, `until_ended` or `for_period`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::UntilStarted => "until_started",
+            Self::UntilEnded => "until_ended",
+            Self::ForPeriod => "for_period",
+        }
+    }
+}
+
+/// A unique key that a job holds. The optional fields are `None` if an earlier version has stored the key.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HeldKey {
+    /// Name of the key's row.
+    pub name: String,
+    /// Id of the job that holds the key.
+    pub job_id: Uuid,
+    /// Time until the key expires.
+    pub expires_in: Duration,
+    /// Scope of the key. Empty if it has none.
+    pub scope: String,
+    /// Name of the job type.
+    pub job_type: Option<String>,
+    /// The first 255 characters of the key.
+    pub key: Option<String>,
+    /// The event that frees the key.
+    pub mode: Option<KeyMode>,
+}
