@@ -11,33 +11,32 @@ use tokio::sync::Notify;
 
 use crate::error::Result;
 
-/// Longest delay or lifetime: 100 years, which is safe to add to a time in SQL.
-pub(crate) const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 86_400);
-
 /// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.
 #[diagnostic::on_unimplemented(
     note = "enable the feature `postgres`, `sqlite` or `mysql` of queuey-sqlx, and use sqlx 0.9"
 )]
 pub trait Database: Dialect + Driver {}
 
-/// Creates or updates the tables. Several processes may call this at once.
-///
-/// # Errors
-///
-/// Fails if the database is unreachable, or its user may not create tables.
-pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
-    let Some(statement) = DB::BEGIN_MIGRATION else {
-        return Ok(DB::script(&mut *pool.acquire().await?, DB::SCHEMA).await?);
-    };
-    let mut tx = pool.begin_with(statement).await?;
-    DB::script(&mut *tx, DB::SCHEMA).await?;
-    Ok(tx.commit().await?)
+/// A table whose columns depend on its version.
+#[derive(Debug, Clone, Copy)]
+pub enum Table {
+    /// `queuey_outbox`.
+    Outbox,
+    /// `queuey_once`.
+    Once,
 }
 
 /// The SQL that differs between databases.
 pub trait Dialect: sqlx::Database {
-    /// Script that creates the tables.
+    /// Script that creates the tables of version 1.
     const SCHEMA: &str;
+    /// Scripts that lead to version 2, each with the table that shows whether it has run.
+    const UPDATES: &[(Table, &str)];
+    /// Statement that records version 2.
+    const RECORD_VERSION: &str = "insert into queuey_schema values (2) on conflict do nothing";
+    /// Expression for the *label* of an outbox row: the name of its queue as it stands in the JSON, or an empty
+    /// text. A column would be missing from the rows of earlier versions.
+    const LABEL: &str;
     /// Expression for the milliseconds since the Unix epoch. It is constant within a statement.
     const NOW_MS: &str;
     /// Script that begins a transaction of the relay.
@@ -48,9 +47,11 @@ pub trait Dialect: sqlx::Database {
     const LIMIT_LOCK_WAITS: Option<[&str; 2]> = None;
     /// Statement that begins the transaction of a migration. `None` if the migration has none.
     const BEGIN_MIGRATION: Option<&str> = None;
-    /// True if a statement that finds no row locks the gap in its place.
-    const LOCKS_GAPS: bool = false;
-    /// True if an insert with [`REPLACE_EXPIRED`](Self::REPLACE_EXPIRED) counts a row only if it takes the key.
+    /// Script that limits a session's waits for the lock of a table, behind which writers queue up.
+    const LIMIT_TABLE_WAITS: Option<&str> = None;
+    /// True if a failed statement aborts its transaction.
+    const ABORTS_ON_ERROR: bool = false;
+    /// True if an insert with [`replace_expired`](Self::replace_expired) counts a row only if it takes the key.
     const COUNTS_TAKEN_KEYS: bool = true;
     /// True if parameters are written as `$1`, `$2` and so on.
     const NUMBERS_PARAMETERS: bool = false;
@@ -58,14 +59,23 @@ pub trait Dialect: sqlx::Database {
     const LOCKS_ROWS: bool = true;
     /// The outbox table, for reading in the order of due times.
     const OUTBOX_BY_DUE: &str = "queuey_outbox";
+    /// The outbox table, for locking rows by their ids. `None` unless a search keeps the locks of the rows that it
+    /// reads past.
+    const OUTBOX_BY_ID: Option<&str> = None;
     /// Maximum number of outbox rows that one statement changes.
     const MAX_IDS_PER_STATEMENT: usize = usize::MAX;
-    /// Clause of an insert that replaces an expired key, and locks a live key.
-    const REPLACE_EXPIRED: &str = "on conflict (name) do update \
-        set token = excluded.token, job_id = excluded.job_id, expires_at = excluded.expires_at \
-        where queuey_once.expires_at <= NOW_MS";
     /// Statement that deletes at most `?` expired keys. `None` if it would wait for locked keys.
     const DELETE_EXPIRED: Option<&str>;
+
+    /// Returns the clause of an insert that replaces these columns of an expired key, and locks a live key. The
+    /// last column must be `expires_at`.
+    fn replace_expired(columns: &[&str]) -> String {
+        let changes = Vec::from_iter(columns.iter().map(|column| format!("{column} = excluded.{column}")));
+        format!(
+            "on conflict (name) do update set {} where queuey_once.expires_at <= NOW_MS",
+            changes.join(", ")
+        )
+    }
 
     /// Notifies `wake` of each commit that adds outbox rows, until the connection fails. The default waits
     /// forever.
@@ -103,10 +113,21 @@ pub enum Value<'a> {
     Text(&'a str),
 }
 
-/// Returns a duration in milliseconds, capped at [`MAX_DURATION`]. A duration above zero is rounded up and
-/// gets one more millisecond, because `NOW_MS` is rounded.
-pub(crate) fn millis(duration: Duration) -> i64 {
-    duration.min(MAX_DURATION).as_nanos().div_ceil(1_000_000) as i64 + i64::from(!duration.is_zero())
+/// Appends texts to `values`, and returns their placeholders for an `in`. The last text is repeated up to a power
+/// of two, because each length takes a place in the connection's cache of statements.
+pub(crate) fn list<'a>(values: &mut Vec<Value<'a>>, texts: &'a [String]) -> String {
+    let count = texts.len().next_power_of_two();
+    let padding = std::iter::repeat(texts.last().map_or("", String::as_str));
+    values.extend(texts.iter().map(String::as_str).chain(padding).take(count).map(Value::Text));
+    format!("({})", vec!["?"; count].join(", "))
+}
+
+/// Returns a text that every database accepts. PostgreSQL refuses a zero byte.
+pub(crate) fn storable(text: &str, max_characters: usize) -> String {
+    text.chars()
+        .take(max_characters)
+        .map(|character| if character == '\0' { ' ' } else { character })
+        .collect()
 }
 
 /// Begins a transaction of the relay. If the call is cancelled, the transaction is rolled back.

@@ -3,13 +3,15 @@
 use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
 
 use crate::{
-    database::{Database, Dialect, Driver, Reply, Value},
+    database::{Database, Dialect, Driver, Reply, Table, Value},
     schema::Schema,
 };
 
 #[cfg(feature = "postgres")]
 impl Dialect for sqlx::Postgres {
     const SCHEMA: &str = Schema::postgres();
+    const UPDATES: &[(Table, &str)] = &[(Table::Once, Schema::postgres_v2())];
+    const LABEL: &str = r#"split_part(split_part(substr(envelope, 1, 2000), '"queue":"', 2), '"', 1)"#;
     const NOW_MS: &str = "(extract(epoch from statement_timestamp()) * 1000)::bigint";
     // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.
     // The timeout unlocks the rows of a relay whose machine has vanished.
@@ -22,6 +24,7 @@ impl Dialect for sqlx::Postgres {
     );
     // A stricter level would take its snapshot before the script's lock.
     const BEGIN_MIGRATION: Option<&str> = Some("begin isolation level read committed");
+    const ABORTS_ON_ERROR: bool = true;
     const NUMBERS_PARAMETERS: bool = true;
     const DELETE_EXPIRED: Option<&str> = Some(
         "delete from queuey_once where name = any(array(\
@@ -48,6 +51,11 @@ impl Dialect for sqlx::Postgres {
 #[cfg(feature = "sqlite")]
 impl Dialect for sqlx::Sqlite {
     const SCHEMA: &str = Schema::sqlite();
+    const UPDATES: &[(Table, &str)] = &[(Table::Once, Schema::sqlite_v2())];
+    const LABEL: &str = r#"(case when instr(envelope, '"queue":"') = 0 then '' else
+        substr(envelope, instr(envelope, '"queue":"') + 9,
+            max(instr(substr(envelope, instr(envelope, '"queue":"') + 9, 600), '"') - 1, 0)) end)"#;
+    const BEGIN_MIGRATION: Option<&str> = Some("begin immediate");
     const NOW_MS: &str = "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)";
     const BEGIN: &str = "begin";
     const LOCKS_ROWS: bool = false;
@@ -60,25 +68,34 @@ impl Dialect for sqlx::Sqlite {
 #[cfg(feature = "mysql")]
 impl Dialect for sqlx::MySql {
     const SCHEMA: &str = Schema::mysql();
+    const UPDATES: &[(Table, &str)] = &[
+        (Table::Outbox, include_str!("schema/mysql_2_outbox.sql")),
+        (Table::Once, include_str!("schema/mysql_2_once.sql")),
+    ];
+    const RECORD_VERSION: &str = "insert ignore into queuey_schema values (2)";
+    const LIMIT_TABLE_WAITS: Option<&str> = Some("set lock_wait_timeout = 1");
+    const LABEL: &str = r#"(if(locate('"queue":"', envelope) = 0, '',
+        substring_index(substr(envelope, locate('"queue":"', envelope) + 9, 600), '"', 1)) collate utf8mb4_bin)"#;
     const NOW_MS: &str = "(timestampdiff(microsecond, '1970-01-01', utc_timestamp(3)) div 1000)";
     // The default level locks gaps, so enqueues would wait while the relay waits for the broker.
     const BEGIN: &str = "set transaction isolation level read committed; begin";
     // A table scan would wait for the rows of other relays and of open transactions.
     const OUTBOX_BY_DUE: &str = "queuey_outbox force index (queuey_outbox_due)";
+    const OUTBOX_BY_ID: Option<&str> = Some("queuey_outbox force index (primary)");
     // With a list of ids, MariaDB 10.11 also waits for rows outside the list, even with an index hint.
     const MAX_IDS_PER_STATEMENT: usize = 1;
-    // Each assignment sees the earlier assignments, so `expires_at` comes last.
-    const REPLACE_EXPIRED: &str = "on duplicate key update \
-        token = if(expires_at <= NOW_MS, values(token), token), \
-        job_id = if(expires_at <= NOW_MS, values(job_id), job_id), \
-        expires_at = if(expires_at <= NOW_MS, values(expires_at), expires_at)";
     const DELETE_EXPIRED: Option<&str> = None;
     const LIMIT_LOCK_WAITS: Option<[&str; 2]> = Some([
         "set @queuey_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1",
         "set innodb_lock_wait_timeout = @queuey_lock_wait",
     ]);
-    const LOCKS_GAPS: bool = true;
     const COUNTS_TAKEN_KEYS: bool = false;
+
+    // Each assignment sees the earlier assignments, so `expires_at` must come last.
+    fn replace_expired(columns: &[&str]) -> String {
+        let change = |column| format!("{column} = if(expires_at <= NOW_MS, values({column}), {column})");
+        format!("on duplicate key update {}", Vec::from_iter(columns.iter().map(change)).join(", "))
+    }
 }
 
 macro_rules! impl_driver {

@@ -25,4 +25,12 @@ pub enum Error {
         /// The job's name.
         job: &'static str,
     },
+    /// A feature needs columns that the tables lack. Roll the transaction back.
+    #[error("{feature} needs version 2 of queuey's tables: {MIGRATION_HINT}")]
+    NotMigrated {
+        /// The feature, such as "a scope".
+        feature: &'static str,
+    },
 }
+
+pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

@@ -1,19 +1,18 @@
 //! The table `queuey_once`: keys that have one holder each and expire.
-//!
-//! Each [`Purpose`] has its own row. So a leftover claim can't be read as a success, and renewing a claim
-//! doesn't conflict with the handler's transaction.
 
 use std::time::Duration;
 
+use queuey_core::{__private::sql_millis as millis, outbox::KeyMode};
 use uuid::Uuid;
 
 use crate::{
     database::{
         Database,
         Value::{Integer, Text},
-        millis,
+        list,
     },
     error::Result,
+    names::UNIQUE_NAMES,
 };
 
 /// Time limit of a worker's access to the table.
@@ -21,98 +20,116 @@ pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const DELETE: &str = "delete from queuey_once where name = ?";
 
-/// The meaning of a row.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Purpose {
-    /// A worker runs the job.
-    Claim,
-    /// The job has succeeded or was discarded.
-    Done,
-    /// The handler has committed its transaction.
-    Effect,
-    /// A unique job exists.
-    Unique,
-    /// A unique job has yet to start. A holder in another mode could be running or finished.
-    Unstarted,
-}
-
-impl Purpose {
-    /// Returns the name of a key's row. A hash makes it independent of length limits and collations.
-    pub(crate) fn name(self, job_type: &str, key: &str) -> String {
-        let prefix = match self {
-            Purpose::Claim => "claim",
-            Purpose::Done => "done",
-            Purpose::Effect => "effect",
-            Purpose::Unique => "unique",
-            Purpose::Unstarted => "unstarted",
-        };
-        let namespace = Uuid::new_v5(&Uuid::nil(), job_type.as_bytes());
-        format!("{prefix}:{}", Uuid::new_v5(&namespace, key.as_bytes()))
-    }
-}
-
 /// One contender for a key.
 #[derive(Debug)]
 pub(crate) struct Key {
     pub(crate) name: String,
+    /// A key with a lifetime of zero only locks its row.
     pub(crate) lifetime: Duration,
+    /// `None` to write only the columns of version 1.
+    pub(crate) details: Option<Details>,
     /// Random value that distinguishes contenders with the same job id.
     token: String,
     job_id: String,
 }
 
-/// The holder of a key after [`Key::acquire`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Holder {
-    Caller,
-    /// Another contender, with its job id.
-    Other(Uuid),
+/// The columns of version 2.
+#[derive(Debug)]
+pub(crate) struct Details {
+    pub(crate) scope: String,
+    pub(crate) job_type: String,
+    /// The queues that identify the holder's queue set.
+    pub(crate) queues: String,
+    /// Mode and text of a unique key.
+    pub(crate) unique: Option<(KeyMode, String)>,
+    pub(crate) debounce: Option<Debounce>,
+}
+
+/// The times after which a debounced job is due.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Debounce {
+    /// Time from the last enqueue.
+    pub(crate) quiet: Duration,
+    /// Time from the first enqueue.
+    pub(crate) at_most: Duration,
+}
+
+/// A job that holds a key.
+#[derive(Debug)]
+pub(crate) struct Holder {
+    pub(crate) job_id: Uuid,
+    /// See [`Details::queues`]. Empty if the holder or the reader has no details.
+    pub(crate) queues: String,
 }
 
 impl Key {
     pub(crate) fn new(name: String, job_id: Uuid, lifetime: Duration) -> Self {
-        Key { name, lifetime, token: Uuid::now_v7().to_string(), job_id: job_id.to_string() }
+        Key { name, lifetime, details: None, token: Uuid::now_v7().to_string(), job_id: job_id.to_string() }
     }
 
-    /// Takes the key if it is free or expired, and returns its holder.
-    pub(crate) async fn acquire<DB: Database>(&self, connection: &mut DB::Connection) -> Result<Holder> {
+    /// Takes the key if it is free or expired, and returns `None`. Otherwise returns the other holder.
+    pub(crate) async fn acquire<DB: Database>(
+        &self,
+        connection: &mut DB::Connection,
+    ) -> Result<Option<Holder>> {
         // A plain read on MySQL would return the transaction's snapshot.
         let lock = if DB::LOCKS_ROWS { "for update" } else { "" };
-        let sql = format!("select token, job_id from queuey_once where name = ? {lock}");
+        let sql = format!("select {}, token from queuey_once where name = ? {lock}", self.holder_columns());
         // Outside a transaction, the holder can release the key between the two statements.
         loop {
             // Under `serializable`, the read would make unrelated keys conflict.
             if self.insert::<DB>(connection).await? > 0 && DB::COUNTS_TAKEN_KEYS {
-                return Ok(Holder::Caller);
+                return Ok(None);
             }
             let Some(row) = DB::fetch(connection, &sql, &[Text(&self.name)]).await?.pop() else { continue };
-            if DB::text(&row, 0)? == self.token {
-                return Ok(Holder::Caller);
-            }
-            return Ok(Holder::Other(job_id::<DB>(&row, 1)?));
+            return (DB::text(&row, 2)? != self.token).then(|| holder::<DB>(&row)).transpose();
         }
     }
 
     /// Takes the key if it is free or expired, and returns the number of affected rows. Waits for any open
     /// transaction that has written the key.
     pub(crate) async fn insert<DB: Database>(&self, connection: &mut DB::Connection) -> Result<u64> {
-        let sql = format!(
-            "insert into queuey_once (name, token, job_id, expires_at) values (?, ?, ?, NOW_MS + ?) {}",
-            DB::REPLACE_EXPIRED
-        );
+        let mut columns = vec![("token", "?", Text(&self.token)), ("job_id", "?", Text(&self.job_id))];
+        if let Some(Details { scope, job_type, queues, unique, debounce }) = &self.details {
+            let (mode, text) = unique.as_ref().map_or(("", ""), |(mode, text)| (mode.as_str(), text));
+            let (quiet, at_most) = debounce.map_or((-1, -1), |it| (millis(it.quiet), millis(it.at_most)));
+            columns.extend([
+                ("scope", "?", Text(scope)),
+                ("job_type", "?", Text(job_type)),
+                ("queues", "?", Text(queues)),
+                ("key_text", "?", Text(text)),
+                ("key_mode", "nullif(?, '')", Text(mode)),
+                ("due_at", "NOW_MS + nullif(?, -1)", Integer(quiet)),
+                ("latest_at", "NOW_MS + nullif(?, -1)", Integer(at_most)),
+            ]);
+        }
+        // The database's clock may be set back, which must not revive a key without a lifetime.
+        let expiry = if self.lifetime.is_zero() { "?" } else { "NOW_MS + ?" };
+        columns.push(("expires_at", expiry, Integer(millis(self.lifetime))));
+        let (names, places): (Vec<_>, Vec<_>) =
+            columns.iter().map(|(name, place, _)| (*name, *place)).unzip();
         let values =
-            [Text(&self.name), Text(&self.token), Text(&self.job_id), Integer(millis(self.lifetime))];
+            Vec::from_iter([Text(&self.name)].into_iter().chain(columns.iter().map(|column| column.2)));
+        let (places, conflict) = (places.join(", "), DB::replace_expired(&names));
+        let sql =
+            format!("insert into queuey_once (name, {}) values (?, {places}) {conflict}", names.join(", "));
         Ok(DB::execute(connection, &sql, &values).await?)
     }
 
-    /// Returns the id of the job that holds the key, if any.
-    pub(crate) async fn holder<DB: Database>(&self, connection: &mut DB::Connection) -> Result<Option<Uuid>> {
-        let sql = "select job_id from queuey_once where name = ? and expires_at > NOW_MS";
-        DB::fetch(connection, sql, &[Text(&self.name)])
-            .await?
-            .first()
-            .map(|row| job_id::<DB>(row, 0))
-            .transpose()
+    /// Returns the job that holds the key, if any.
+    pub(crate) async fn holder<DB: Database>(
+        &self,
+        connection: &mut DB::Connection,
+    ) -> Result<Option<Holder>> {
+        let sql = format!(
+            "select {} from queuey_once where name = ? and expires_at > NOW_MS",
+            self.holder_columns()
+        );
+        DB::fetch(connection, &sql, &[Text(&self.name)]).await?.first().map(holder::<DB>).transpose()
+    }
+
+    fn holder_columns(&self) -> &'static str {
+        if self.details.is_some() { "job_id, coalesce(queues, '')" } else { "job_id, ''" }
     }
 
     /// Restarts the lifetime. Returns `false` if this contender has lost the key.
@@ -128,6 +145,45 @@ impl Key {
         DB::execute(connection, sql, &[Text(&self.name), Text(&self.token)]).await?;
         Ok(())
     }
+}
+
+/// Makes the holder of a debounced key due after `quiet`, but no later than its upper bound.
+pub(crate) async fn postpone<DB: Database>(
+    connection: &mut DB::Connection,
+    name: &str,
+    quiet: Duration,
+) -> Result<()> {
+    let sql = "update queuey_once set due_at = case when NOW_MS + ? < latest_at then NOW_MS + ? else latest_at end \
+        where name = ? and due_at < latest_at";
+    DB::execute(connection, sql, &[Integer(millis(quiet)), Integer(millis(quiet)), Text(name)]).await?;
+    Ok(())
+}
+
+/// Returns the holders of these debounced keys that are due later, each with its due time.
+pub(crate) async fn postponed<DB: Database>(
+    connection: &mut DB::Connection,
+    names: &[String],
+) -> Result<Vec<(Uuid, i64)>> {
+    let mut values = Vec::new();
+    let names = list(&mut values, names);
+    let sql = format!("select job_id, due_at from queuey_once where name in {names} and due_at > NOW_MS");
+    let rows = DB::fetch(connection, &sql, &values).await?;
+    rows.iter().map(|row| Ok((job_id::<DB>(row, 0)?, DB::integer(row, 1)?))).collect()
+}
+
+/// Returns the names of the unique keys that these jobs would release, each with its job.
+pub(crate) async fn held_by<DB: Database>(
+    connection: &mut DB::Connection,
+    job_ids: &[Uuid],
+) -> Result<Vec<(String, Uuid)>> {
+    let (mut values, ids) = (Vec::new(), Vec::from_iter(job_ids.iter().map(Uuid::to_string)));
+    let ids = list(&mut values, &ids);
+    let sql = format!(
+        "select name, job_id from queuey_once where {UNIQUE_NAMES} and job_id in {ids} \
+         and key_mode in ('until_started', 'until_ended')"
+    );
+    let rows = DB::fetch(connection, &sql, &values).await?;
+    rows.iter().map(|row| Ok((DB::text(row, 0)?.to_owned(), job_id::<DB>(row, 1)?))).collect()
 }
 
 /// Deletes a key if this job holds it. A late duplicate or a replay thus leaves the key of a newer job alone.
@@ -157,20 +213,6 @@ pub(crate) async fn release_unless_locked<DB: Database>(
     release_for_job::<DB>(connection, name, job_id).await.map(|()| true)
 }
 
-/// Deletes a key regardless of its holder. Returns `false` if the key was missing.
-pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, name: &str) -> Result<bool> {
-    if DB::LOCKS_GAPS {
-        // With a placeholder for a missing key, the delete locks no other keys.
-        let sql = "insert into queuey_once (name, token, job_id, expires_at) values (?, '', '', 0) \
-            on duplicate key update name = name";
-        DB::execute(connection, sql, &[Text(name)]).await?;
-        if DB::execute(connection, &format!("{DELETE} and token = ''"), &[Text(name)]).await? > 0 {
-            return Ok(false);
-        }
-    }
-    Ok(DB::execute(connection, DELETE, &[Text(name)]).await? > 0)
-}
-
 /// Deletes one batch of expired keys, except those that are locked. Returns `true` if more may be left.
 pub(crate) async fn delete_expired<DB: Database>(connection: &mut DB::Connection) -> Result<bool> {
     const MAX_KEYS: u16 = 1_000;
@@ -186,22 +228,10 @@ pub(crate) async fn delete_expired<DB: Database>(connection: &mut DB::Connection
     Ok(rows.len() == usize::from(MAX_KEYS))
 }
 
-fn job_id<DB: Database>(row: &DB::Row, column: usize) -> Result<Uuid> {
-    Ok(Uuid::parse_str(DB::text(row, column)?).map_err(|error| sqlx::Error::Decode(error.into()))?)
+fn holder<DB: Database>(row: &DB::Row) -> Result<Holder> {
+    Ok(Holder { job_id: job_id::<DB>(row, 0)?, queues: DB::text(row, 1)?.to_owned() })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stored_names_never_change() {
-        let names = [Purpose::Claim, Purpose::Done, Purpose::Effect, Purpose::Unique, Purpose::Unstarted]
-            .map(|purpose| purpose.name("reindex", "7"));
-        assert_eq!(
-            names,
-            ["claim", "done", "effect", "unique", "unstarted"]
-                .map(|prefix| format!("{prefix}:b158162a-995c-59c9-9d2b-03ed9d6ba586"))
-        );
-    }
+pub(crate) fn job_id<DB: Database>(row: &DB::Row, column: usize) -> Result<Uuid> {
+    Ok(Uuid::parse_str(DB::text(row, column)?).map_err(|error| sqlx::Error::Decode(error.into()))?)
 }

@@ -2,18 +2,24 @@
 
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
-use queuey_core::{DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next};
+use queuey_core::{
+    __private::requeue_after, DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult,
+    Layer, Next,
+};
 use sqlx::{Pool, Transaction};
-use tokio::time::{sleep, timeout};
-use tracing::{Instrument, warn};
+use tokio::time::timeout;
+use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
     claim::Claim,
     counters::{count_once, describe},
-    database::{Database, Step, within},
+    database::{Database, Step, Table, within},
     error::{Error, Result},
-    keys::{Holder, Key, Purpose, STORE_TIMEOUT},
+    keys::{Key, STORE_TIMEOUT},
+    migration::Version,
+    names::{Owner, Purpose, Subject},
+    owned::OwnedKey,
     release::Releaser,
     unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
 };
@@ -22,6 +28,10 @@ use crate::{
 pub(crate) const LAYER_NAME: &str = "queuey_sqlx::Once";
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
+
+/// Default lease of a job on an ordered queue. The claims of a crashed worker hold up whole shards.
+const ORDERED_LEASE: Duration = Duration::from_secs(5);
+
 const MIN_LEASE: Duration = Duration::from_millis(100);
 const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 
@@ -39,10 +49,14 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// A crash between the handler and the mark still repeats the job. [`begin`](Self::begin) closes that gap.
 pub struct Once<DB: Database> {
     pool: Pool<DB>,
-    lease: Duration,
+    scope: Arc<str>,
+    /// `None` for the defaults.
+    lease: Option<Duration>,
     retention: Duration,
-    keys: Arc<HashMap<&'static str, KeyFn>>,
-    releaser: Releaser,
+    /// The key functions for each job name, the latest last. Several queue sets may use one name.
+    keys: Arc<HashMap<&'static str, Vec<(Owner, KeyFn)>>>,
+    version: Version,
+    releaser: Releaser<DB>,
 }
 
 /// The result of [`Once::begin`].
@@ -55,9 +69,17 @@ pub enum Begun {
     AlreadyDone,
 }
 
+/// The identity of a job, which its duplicates share.
+struct Identity {
+    key: String,
+    /// `None` if the key is the job's id, which no other queue set has.
+    owner: Option<Owner>,
+}
+
 /// The state of a job after a worker has tried to claim it.
 enum Admission {
-    Claimed,
+    /// The job may run, and gets this mark when it is done.
+    Claimed(Box<Key>),
     Busy,
     /// The job with this id has finished.
     Done(Uuid),
@@ -68,27 +90,36 @@ impl<DB: Database> Once<DB> {
     pub fn new(pool: Pool<DB>) -> Self {
         describe();
         Once {
+            releaser: Releaser::new(pool.clone()),
             pool,
-            lease: DEFAULT_LEASE,
+            scope: Arc::default(),
+            lease: None,
             retention: DEFAULT_RETENTION,
             keys: Arc::default(),
-            releaser: Releaser::new(),
+            version: Version::new(Table::Once),
         }
+    }
+
+    /// Keeps the marks of this application apart, like [`Outbox::scope`](crate::Outbox::scope). A new scope has no
+    /// marks yet. Default: none.
+    #[must_use]
+    pub fn scope(self, name: &str) -> Self {
+        Once { scope: name.into(), ..self }
     }
 
     /// Identifies jobs of type `J` by their fields instead: `.key(|job: &Charge| job.order)`.
     #[must_use]
     pub fn key<J: Job, K: fmt::Display>(mut self, key: impl Fn(&J) -> K + Send + Sync + 'static) -> Self {
         let read = move |payload: &str| Some(key(&serde_json::from_str(payload).ok()?).to_string());
-        Arc::make_mut(&mut self.keys).insert(J::NAME, Arc::new(read));
+        Arc::make_mut(&mut self.keys).entry(J::NAME).or_default().push((Owner::of::<J>(), Arc::new(read)));
         self
     }
 
     /// Sets the time for which the claim of a crashed worker blocks its job. A running job renews its claim
-    /// three times per lease. Default: 30 s. Minimum: 100 ms.
+    /// three times per lease. Default: 30 s, and 5 s on an ordered queue. Minimum: 100 ms.
     #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
-        Once { lease: lease.max(MIN_LEASE), ..self }
+        Once { lease: Some(lease.max(MIN_LEASE)), ..self }
     }
 
     /// Sets the time for which duplicates of a finished job are detected. Default: 7 days.
@@ -107,32 +138,73 @@ impl<DB: Database> Once<DB> {
     /// [`Error::Database`]. For a job with a [`key`](Self::key), also [`Error::MissingLayer`] and
     /// [`Error::UnreadableKey`].
     pub async fn begin(&self, tx: &mut Transaction<'_, DB>, ctx: &JobContext) -> Result<Begun> {
-        let key = self.key_from_fields(ctx)?.unwrap_or_else(|| ctx.job_id.to_string());
-        let mark = Key::new(Purpose::Effect.name(ctx.job_type, &key), ctx.job_id, self.retention);
-        Ok(match mark.acquire::<DB>(&mut **tx).await? {
-            Holder::Caller => Begun::First,
-            Holder::Other(_) => Begun::AlreadyDone,
+        let identity = self.identify(ctx, || ctx.job_id.to_string())?;
+        let is_done = match self.owned(Purpose::Effect, &identity, ctx) {
+            Some(mark) => mark.acquire::<DB>(tx).await?.1.is_some(),
+            None => {
+                self.row(Purpose::Effect, &identity, ctx, self.retention).acquire::<DB>(tx).await?.is_some()
+            }
+        };
+        Ok(if is_done { Begun::AlreadyDone } else { Begun::First })
+    }
+
+    /// Reads the key from the job's fields. A job type without a key function gets the key `by_id`.
+    fn identify(&self, ctx: &JobContext, by_id: impl FnOnce() -> String) -> Result<Identity> {
+        let job = ctx.job_type;
+        let known = self.keys.get(job).map_or(&[][..], Vec::as_slice);
+        let own = known.iter().rfind(|(owner, _)| owner.owns(ctx.queue));
+        let Some((_, read)) = own.or(known.last()) else { return Ok(Identity { key: by_id(), owner: None }) };
+        let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)
+            .ok_or(Error::UnreadableKey { job })?;
+        Ok(Identity { key, owner: Some(Owner::on(ctx.queue, own.map(|(owner, _)| *owner))) })
+    }
+
+    fn subject<'a>(&'a self, identity: &'a Identity, ctx: &JobContext) -> Subject<'a> {
+        Subject { scope: &self.scope, job_type: ctx.job_type, key: &identity.key }
+    }
+
+    /// Returns a row that all queue sets share.
+    fn row(&self, purpose: Purpose, identity: &Identity, ctx: &JobContext, lifetime: Duration) -> Key {
+        Key::new(self.subject(identity, ctx).name(purpose), ctx.job_id, lifetime)
+    }
+
+    /// Returns a mark of the job's queue set, or `None` if the job is identified by its id.
+    fn owned<'a>(
+        &'a self,
+        purpose: Purpose,
+        identity: &'a Identity,
+        ctx: &JobContext,
+    ) -> Option<OwnedKey<'a>> {
+        let (subject, owner, job_id) = (self.subject(identity, ctx), identity.owner?, ctx.job_id);
+        Some(OwnedKey {
+            purpose,
+            subject,
+            owner,
+            job_id,
+            lifetime: self.retention,
+            mode: None,
+            debounce: None,
         })
     }
 
-    /// Returns the key from the job's fields, or `None` if its type is identified by the job id.
-    fn key_from_fields(&self, ctx: &JobContext) -> Result<Option<String>> {
-        let job = ctx.job_type;
-        let Some(read) = self.keys.get(job) else { return Ok(None) };
-        let payload = ctx.raw_payload().ok_or(Error::MissingLayer { job })?;
-        read(payload).map(Some).ok_or(Error::UnreadableKey { job })
-    }
-
-    async fn admit(&self, claim: &Key, done: &Key) -> Result<Admission> {
+    async fn admit(&self, claim: &Key, identity: &Identity, ctx: &JobContext) -> Result<Admission> {
         let mut step = Step::begin(&self.pool).await?;
+        let connection = step.connection();
         // The mark is read after the claim, because the previous holder writes the mark before its release.
-        let holder = claim.acquire::<DB>(step.connection()).await?;
-        let finished = done.holder::<DB>(step.connection()).await?;
+        let other = claim.acquire::<DB>(connection).await?;
+        let (done, finished) = if let Some(done) = self.owned(Purpose::Done, identity, ctx) {
+            let is_migrated = self.version.is_migrated::<DB>(connection).await?;
+            done.find::<DB>(connection, is_migrated).await?
+        } else {
+            let done = self.row(Purpose::Done, identity, ctx, self.retention);
+            let finished = done.holder::<DB>(connection).await?;
+            (done, finished.map(|holder| holder.job_id))
+        };
         step.commit().await?;
-        Ok(match (finished, holder) {
+        Ok(match (finished, other) {
             (Some(job_id), _) => Admission::Done(job_id),
-            (None, Holder::Caller) => Admission::Claimed,
-            (None, Holder::Other(_)) => Admission::Busy,
+            (None, None) => Admission::Claimed(Box::new(done)),
+            (None, Some(_)) => Admission::Busy,
         })
     }
 
@@ -168,70 +240,45 @@ impl<DB: Database> Once<DB> {
 
     /// Tries to release the unique key of a running job, and counts a failure. Returns `true` on success.
     async fn release(&self, name: &str, ctx: &JobContext) -> bool {
-        let released = self.try_release(name, ctx.job_id).await;
+        let released = self.releaser.try_release(name, ctx.job_id).await;
         released.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
     }
 
     /// Releases the unique key of a dead letter or a cancelled job, if the job has one.
     async fn release_unique(&self, job: &Envelope) {
-        let Some(name) = job.metadata.get(UNIQUE_METADATA).cloned() else { return };
-        let (once, job_id) = (self.clone(), job.job_id);
-        // An open transaction can outlast the time limit of a hook, so a task keeps trying.
-        let releasing = async move {
-            while once.try_release(&name, job_id).await.is_err() && !once.pool.is_closed() {
-                sleep(once.pause()).await;
-            }
-        };
-        let _ = tokio::spawn(releasing.in_current_span()).await;
-    }
-
-    /// Tries to release a unique key. Logs a failure, and returns its event.
-    async fn try_release(&self, name: &str, job_id: Uuid) -> Result<(), &'static str> {
-        match self.releaser.release(&self.pool, name, job_id, MAX_PAUSE).await {
-            Ok(true) => Ok(()),
-            Ok(false) => {
-                warn!(%job_id, "an open transaction has locked the job's unique key; retrying until it ends");
-                Err("locked")
-            }
-            Err(error) => {
-                warn!(%job_id, %error, "cannot release the job's unique key; retrying");
-                Err("error")
-            }
+        if let Some(name) = job.metadata.get(UNIQUE_METADATA) {
+            let _ = self.releaser.spawn_release(name.clone(), job.job_id).await;
         }
     }
 
-    async fn requeue(&self, ctx: &JobContext) -> JobResult {
-        let _ = timeout(self.pause(), ctx.cancelled()).await;
-        Err(JobError::requeue())
-    }
-
     fn pause(&self) -> Duration {
-        MAX_PAUSE.min(self.lease / 10)
+        self.lease.map_or(MAX_PAUSE, |lease| MAX_PAUSE.min(lease / 10))
     }
 }
 
 impl<DB: Database> Layer for Once<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
-        let key = self.key_from_fields(&ctx)?.unwrap_or_else(|| format!("{}/{}", ctx.job_id, ctx.replays));
+        let identity = self.identify(&ctx, || format!("{}/{}", ctx.job_id, ctx.replays))?;
         // Each transaction that got `Exists` has locked the key, so the run follows its commit.
         if let Some(name) = key_until_start(&ctx)
             && !self.release(name, &ctx).await
         {
-            return self.requeue(&ctx).await;
+            return Err(requeue_after(self.pause()));
         }
-        let claim = Key::new(Purpose::Claim.name(ctx.job_type, &key), ctx.job_id, self.lease);
-        let done = Key::new(Purpose::Done.name(ctx.job_type, &key), ctx.job_id, self.retention);
-        let admission = within(STORE_TIMEOUT, self.admit(&claim, &done)).await;
+        let default_lease = || if ctx.order_key().is_some() { ORDERED_LEASE } else { DEFAULT_LEASE };
+        // Equal keys of two queue sets share their claim, which only makes their jobs take turns.
+        let claim = self.row(Purpose::Claim, &identity, &ctx, self.lease.unwrap_or_else(default_lease));
+        let admission = within(STORE_TIMEOUT, self.admit(&claim, &identity, &ctx)).await;
         let keep = || Claim::keep(self.pool.clone(), claim, ctx.job_type);
         match admission {
-            Ok(Admission::Claimed) => {
+            Ok(Admission::Claimed(done)) => {
                 count_once(ctx.job_type, "claimed");
                 let claim = keep();
                 let mut result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
                 if is_done(&result) {
                     // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
                     let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());
-                    result = self.finish(&ctx, may_skip.then_some(&done), result).await;
+                    result = self.finish(&ctx, may_skip.then_some(&*done), result).await;
                 }
                 claim.release().await;
                 return result;
@@ -255,7 +302,7 @@ impl<DB: Database> Layer for Once<DB> {
                 keep().release().await;
             }
         }
-        self.requeue(&ctx).await
+        Err(requeue_after(self.pause()))
     }
 
     async fn before_dead_letter(&self, dead: &DeadLetter) {
@@ -264,6 +311,10 @@ impl<DB: Database> Layer for Once<DB> {
 
     async fn before_cancel(&self, job: &Envelope) {
         self.release_unique(job).await;
+    }
+
+    fn on_cancellations(&self, job_ids: &[Uuid]) {
+        self.releaser.release_cancelled(job_ids);
     }
 
     fn layer_name(&self) -> Option<&'static str> {
@@ -283,13 +334,21 @@ fn is_done(result: &JobResult) -> bool {
 
 impl<DB: Database> Clone for Once<DB> {
     fn clone(&self) -> Self {
-        Once { pool: self.pool.clone(), keys: self.keys.clone(), releaser: self.releaser.clone(), ..*self }
+        Once {
+            pool: self.pool.clone(),
+            scope: self.scope.clone(),
+            keys: self.keys.clone(),
+            version: self.version.clone(),
+            releaser: self.releaser.clone(),
+            ..*self
+        }
     }
 }
 
 impl<DB: Database> fmt::Debug for Once<DB> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Once")
+            .field("scope", &self.scope)
             .field("lease", &self.lease)
             .field("retention", &self.retention)
             .finish_non_exhaustive()

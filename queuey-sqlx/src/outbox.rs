@@ -8,18 +8,22 @@ use std::{
     time::Duration,
 };
 
-use queuey_core::{EnqueueOptions, Envelope, Job, QueueSet, SameSet, propagator::Propagator, require_layer};
+use queuey_core::{
+    Chain, EnqueueOptions, Envelope, Job, QueueSet, SameSet, outbox::OutboxRow, propagator::Propagator,
+    require_layer,
+};
 use sqlx::Transaction;
 use tracing::{Instrument, Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
-    database::{Database, MAX_DURATION},
+    database::Database,
     error::{Error, Result},
-    keys::{self, Holder, Key},
+    keys,
     once::LAYER_NAME,
+    owned::OwnedKey,
     rows,
-    unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
+    unique::{DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
 };
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
@@ -28,7 +32,8 @@ use crate::{
 /// # Errors
 ///
 /// All methods return [`Error::Database`] if a statement fails. An enqueue returns [`Error::Queue`], and
-/// writes nothing, if the job or an option is invalid.
+/// writes nothing, if the job or an option is invalid. A scope or a debounce on tables of version 1 causes
+/// [`Error::NotMigrated`].
 ///
 /// # Cancel safety
 ///
@@ -37,13 +42,29 @@ use crate::{
 #[derive(Clone)]
 pub struct Outbox<Q> {
     propagator: Option<Arc<dyn Propagator>>,
+    scope: Option<Arc<str>>,
+    max_job_size: usize,
     set: PhantomData<fn() -> Q>,
 }
 
 impl<Q: QueueSet> Outbox<Q> {
     /// Creates an outbox.
     pub const fn new() -> Self {
-        Outbox { propagator: None, set: PhantomData }
+        Outbox { propagator: None, scope: None, max_job_size: OutboxRow::MAX_JOB_SIZE, set: PhantomData }
+    }
+
+    /// Separates the rows and keys of this application from those of others in the same tables. Give the
+    /// [`Relay`](crate::Relay::scope) and [`Once`](crate::Once::scope) the same name, of at most 255 characters.
+    /// Default: none, which is the same as an empty name.
+    #[must_use]
+    pub fn scope(self, name: &str) -> Self {
+        Outbox { scope: Some(name.into()), ..self }
+    }
+
+    /// Sets the size in bytes above which an enqueue fails. Match the broker's `max_message_size`. Default: 16 MiB.
+    #[must_use]
+    pub fn max_job_size(self, max_job_size: usize) -> Self {
+        Outbox { max_job_size, ..self }
     }
 
     /// Sets the propagator that stores the caller's trace context in each job. Default: none.
@@ -68,9 +89,9 @@ impl<Q: QueueSet> Outbox<Q> {
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        let (envelope, delay) = prepare(job, options)?;
+        let (envelope, delay) = options.into_envelope(job)?;
         let job_id = envelope.job_id;
-        self.insert(tx, vec![envelope], delay).await.map(|()| job_id)
+        self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| job_id)
     }
 
     /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
@@ -80,10 +101,22 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut Transaction<'_, impl Database>,
         jobs: &[J],
     ) -> Result<Vec<Uuid>> {
-        let prepare = |job| prepare(job, EnqueueOptions::now()).map(|(envelope, _)| envelope);
-        let envelopes = jobs.iter().map(prepare).collect::<Result<Vec<_>>>()?;
+        let prepare = |job| EnqueueOptions::now().into_envelope(job).map(|(envelope, _)| envelope);
+        let envelopes = jobs.iter().map(prepare).collect::<Result<Vec<_>, _>>()?;
         let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
-        self.insert(tx, envelopes, Duration::ZERO).await.map(|()| ids)
+        self.insert(tx, envelopes, Duration::ZERO, self.max_job_size).await.map(|()| ids)
+    }
+
+    /// Adds a chain as one row, and returns the ids of its jobs in order.
+    pub async fn enqueue_chain(
+        &self,
+        tx: &mut Transaction<'_, impl Database>,
+        chain: Chain<Q>,
+    ) -> Result<Vec<Uuid>> {
+        let (first, delay) = chain.into_envelope()?;
+        let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
+        let ids = [&first].into_iter().chain(&rest).map(|job| job.job_id).collect();
+        self.insert(tx, vec![first], delay, self.max_job_size).await.map(|()| ids)
     }
 
     /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
@@ -109,29 +142,39 @@ impl<Q: QueueSet> Outbox<Q> {
         unique: Unique,
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
-        let (mut envelope, delay) = prepare(job, options)?;
-        let key = Key::new(unique.name(J::NAME), envelope.job_id, unique.lifetime(delay));
+        let (mut envelope, mut delay) = options.into_envelope(job)?;
+        if let Some(debounce) = unique.debounce {
+            if debounce.quiet > debounce.at_most {
+                let why = "the quiet time of its debounce is longer than the upper bound".to_owned();
+                return Err(queuey_core::Error::InvalidOption { job_type: envelope.job_type, why }.into());
+            }
+            delay = delay.max(debounce.quiet);
+            envelope.metadata.insert(DEBOUNCED_METADATA.to_owned(), String::new());
+        }
+        if unique.period.is_none() && !require_layer::<J>(LAYER_NAME) {
+            return Err(Error::MissingLayer { job: J::NAME });
+        }
+        // An invalid job must fail before it has a key.
+        OutboxRow::from_envelope(&envelope, delay, self.max_job_size)?;
+        let (name, holder) =
+            unique.request::<J>(self.scope_name(), envelope.job_id, delay).acquire::<DB>(tx).await?;
+        if let Some(job_id) = holder {
+            if let Some(debounce) = unique.debounce {
+                keys::postpone::<DB>(tx, &name, debounce.quiet).await?;
+            }
+            if RUNNING_JOB.try_with(|running| *running == job_id).unwrap_or(false) {
+                warn!(%job_id, "this job holds the unique key, so its successor is not enqueued; use `Unique::until_started`");
+            }
+            return Ok(UniqueJob::Exists(job_id));
+        }
         if unique.period.is_none() {
-            if !require_layer::<J>(LAYER_NAME) {
-                return Err(Error::MissingLayer { job: J::NAME });
-            }
-            envelope.metadata.insert(UNIQUE_METADATA.to_owned(), key.name.clone());
-            if unique.ends_at_start {
-                envelope.metadata.insert(UNTIL_STARTED_METADATA.to_owned(), String::new());
-            }
+            envelope.metadata.insert(UNIQUE_METADATA.to_owned(), name);
         }
-        match key.acquire::<DB>(&mut **tx).await? {
-            Holder::Caller => {
-                let job = UniqueJob::Enqueued(envelope.job_id);
-                self.insert(tx, vec![envelope], delay).await.map(|()| job)
-            }
-            Holder::Other(job_id) => {
-                if RUNNING_JOB.try_with(|running| *running == job_id).unwrap_or(false) {
-                    warn!(%job_id, "this job holds the unique key, so its successor is not enqueued; use `Unique::until_started`");
-                }
-                Ok(UniqueJob::Exists(job_id))
-            }
+        if unique.ends_at_start {
+            envelope.metadata.insert(UNTIL_STARTED_METADATA.to_owned(), String::new());
         }
+        let job = UniqueJob::Enqueued(envelope.job_id);
+        self.insert(tx, vec![envelope], delay, usize::MAX).await.map(|()| job)
     }
 
     /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
@@ -140,7 +183,15 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut Transaction<'_, DB>,
         unique: Unique,
     ) -> Result<bool> {
-        keys::delete::<DB>(&mut **tx, &unique.name(J::NAME)).await
+        // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
+        let request = unique.request::<J>(self.scope_name(), Uuid::nil(), Duration::ZERO);
+        let request = OwnedKey { lifetime: Duration::ZERO, debounce: None, ..request };
+        let (name, Some(job_id)) = request.acquire::<DB>(tx).await? else { return Ok(false) };
+        keys::release_for_job::<DB>(tx, &name, job_id).await.map(|()| true)
+    }
+
+    fn scope_name(&self) -> &str {
+        self.scope.as_deref().unwrap_or_default()
     }
 
     async fn insert<DB: Database>(
@@ -148,6 +199,7 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut Transaction<'_, DB>,
         mut envelopes: Vec<Envelope>,
         delay: Duration,
+        max_size: usize,
     ) -> Result<()> {
         let mut span = Span::none();
         if let Some(propagator) = self.propagator.as_ref().filter(|_| !envelopes.is_empty()) {
@@ -159,18 +211,10 @@ impl<Q: QueueSet> Outbox<Q> {
                 Err(_) => error!("the propagator panicked; the jobs are enqueued without a trace"),
             }
         }
-        rows::insert::<DB>(&mut **tx, &envelopes, delay).instrument(span).await
+        let rows = envelopes.into_iter().map(|envelope| OutboxRow::from_envelope(&envelope, delay, max_size));
+        let rows = rows.collect::<Result<Vec<_>, _>>()?;
+        rows::insert::<DB>(tx, &rows, self.scope_name()).instrument(span).await
     }
-}
-
-/// Checks a job and its options, and returns its envelope and delay.
-fn prepare<J: Job>(job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {
-    let (envelope, delay) = options.into_envelope(job)?;
-    if delay > MAX_DURATION {
-        let why = "its delay is longer than 100 years".to_owned();
-        return Err(queuey_core::Error::InvalidOption { job_type: envelope.job_type, why }.into());
-    }
-    Ok((envelope, delay))
 }
 
 impl<Q: QueueSet> Default for Outbox<Q> {
@@ -181,6 +225,6 @@ impl<Q: QueueSet> Default for Outbox<Q> {
 
 impl<Q> fmt::Debug for Outbox<Q> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Outbox").finish_non_exhaustive()
+        f.debug_struct("Outbox").field("scope", &self.scope).finish_non_exhaustive()
     }
 }

@@ -4,17 +4,21 @@
 
 use std::time::Duration;
 
-use queuey_core::Envelope;
+use queuey_core::{__private::sql_millis as millis, Envelope, outbox::OutboxRow};
 use uuid::Uuid;
 
 use crate::{
     database::{
-        Database,
+        Database, Value,
         Value::{Integer, Text},
-        millis,
+        list, storable,
     },
-    error::Result,
+    error::{Error, Result},
+    migration::lacks_column,
 };
+
+/// Length to which the error of a row is cut.
+const MAX_ERROR_CHARACTERS: usize = 2_000;
 
 /// Maximum number of rows in one insert. Databases limit the number of parameters.
 const MAX_INSERTED_ROWS: usize = 1_000;
@@ -38,60 +42,166 @@ pub struct SetAside {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OutboxStats {
-    /// Time for which the oldest due row has waited for its next try. Zero if no row is due.
+    /// Time for which the oldest due row has been due. Zero if no row is due.
     pub lag: Duration,
     /// Number of rows that are set aside.
     pub set_aside: u64,
 }
 
 /// A row that is due.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) struct DueRow {
     pub(crate) id: i64,
     /// Number of permanent failures so far.
     pub(crate) tries: i64,
+    pub(crate) due_at: i64,
+    /// See [`Dialect::LABEL`](crate::database::Dialect::LABEL).
+    pub(crate) label: String,
 }
 
+/// Selects rows by their scope and their [label](crate::database::Dialect::LABEL).
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Selection {
+    /// `None` for any scope, and for a table without that column.
+    pub(crate) scope: Option<String>,
+    /// `None` for any label.
+    pub(crate) only: Option<Vec<String>>,
+    pub(crate) except: Vec<String>,
+}
+
+impl Selection {
+    /// Selects the rows of a scope, or all rows with `None`.
+    pub(crate) fn of_scope(scope: Option<&str>, is_migrated: bool) -> Result<Self> {
+        if !is_migrated && scope.is_some_and(|scope| !scope.is_empty()) {
+            return Err(Error::NotMigrated { feature: "a scope" });
+        }
+        Ok(Selection { scope: scope.filter(|_| is_migrated).map(str::to_owned), ..Selection::default() })
+    }
+
+    /// Appends the selection's values, and returns its conditions, each after an `and`.
+    pub(crate) fn conditions<'a, DB: Database>(&'a self, values: &mut Vec<Value<'a>>) -> String {
+        let mut sql = String::new();
+        if let Some(scope) = &self.scope {
+            values.push(Text(scope));
+            sql += " and scope = ?";
+        }
+        if let Some(only) = &self.only {
+            sql += &format!(" and {} in {}", DB::LABEL, list(values, only));
+        }
+        if !self.except.is_empty() {
+            sql += &format!(" and {} not in {}", DB::LABEL, list(values, &self.except));
+        }
+        sql
+    }
+}
+
+/// Returns the label of the rows of a queue.
+pub(crate) fn label(queue: &str) -> String {
+    serde_json::Value::from(queue).to_string().split('"').nth(1).unwrap_or_default().to_owned()
+}
+
+/// Inserts rows. Without a scope, the statement also works on tables of version 1.
 pub(crate) async fn insert<DB: Database>(
     connection: &mut DB::Connection,
-    envelopes: &[Envelope],
-    delay: Duration,
+    mut rows: &[OutboxRow],
+    scope: &str,
 ) -> Result<()> {
-    let (mut bodies, mut bytes) = (Vec::new(), 0);
-    for (position, envelope) in envelopes.iter().enumerate() {
-        let body = String::from_utf8_lossy(&envelope.to_bytes()).into_owned();
-        bytes += body.len();
-        bodies.push(body);
-        if bodies.len() == MAX_INSERTED_ROWS || bytes >= MAX_INSERTED_BYTES || position + 1 == envelopes.len()
-        {
-            let rows = vec!["(NOW_MS + ?, ?)"; bodies.len()].join(", ");
-            let sql = format!("insert into queuey_outbox (due_at, envelope) values {rows}");
-            let values = Vec::from_iter(bodies.iter().flat_map(|body| [Integer(millis(delay)), Text(body)]));
-            DB::execute(connection, &sql, &values).await?;
-            (bodies, bytes) = (Vec::new(), 0);
-        }
+    let scope = (!scope.is_empty()).then_some(Text(scope));
+    let (column, place) = if scope.is_some() { (", scope", ", ?") } else { ("", "") };
+    while !rows.is_empty() {
+        let mut bytes = 0;
+        let fits = |row: &&OutboxRow| {
+            let before = bytes;
+            bytes += row.envelope.len();
+            before < MAX_INSERTED_BYTES
+        };
+        let count = rows.iter().take(MAX_INSERTED_ROWS).take_while(fits).count();
+        let places = vec![format!("(NOW_MS + ?, ?{place})"); count].join(", ");
+        let sql = format!("insert into queuey_outbox (due_at, envelope{column}) values {places}");
+        let values = rows[..count].iter().map(|row| [Integer(row.delay_ms), Text(&row.envelope)]);
+        let values = Vec::from_iter(values.flat_map(|values| values.into_iter().chain(scope)));
+        DB::execute(connection, &sql, &values).await.map_err(|error| {
+            match lacks_column(&error, "scope") {
+                true => Error::NotMigrated { feature: "a scope" },
+                false => error.into(),
+            }
+        })?;
+        rows = &rows[count..];
     }
     Ok(())
 }
 
-/// Reads the oldest due rows, and locks them if the database can. A malformed row has the envelope `None`.
+/// A due row with its job, which is `None` if the row is malformed.
+pub(crate) type Taken = (DueRow, Option<Envelope>);
+
+/// Reads the oldest due rows, and locks them if the database can. Also returns `true` if further rows may be due.
 pub(crate) async fn take_due<DB: Database>(
     connection: &mut DB::Connection,
+    selection: &Selection,
     limit: usize,
-) -> Result<Vec<(DueRow, Option<Envelope>)>> {
-    let (table, lock) = (DB::OUTBOX_BY_DUE, if DB::LOCKS_ROWS { "for update skip locked" } else { "" });
-    let sql = format!(
-        "select id, tries, envelope from {table} where due_at <= NOW_MS \
-         order by due_at, id limit {limit} {lock}"
-    );
-    let rows = DB::fetch(connection, &sql, &[]).await?;
-    let read =
-        |row| Ok((DueRow { id: DB::integer(row, 0)?, tries: DB::integer(row, 1)? }, envelope::<DB>(row, 2)));
+) -> Result<(Vec<Taken>, bool)> {
+    let (mut values, lock) = (Vec::new(), if DB::LOCKS_ROWS { "for update skip locked" } else { "" });
+    let (table, conditions) = (DB::OUTBOX_BY_DUE, selection.conditions::<DB>(&mut values));
+    let columns = format!("id, tries, due_at, {}, envelope", DB::LABEL);
+    let (due, order) =
+        (format!("{table} where due_at <= NOW_MS{conditions}"), format!("order by due_at, id limit {limit}"));
+    let Some(by_id) = DB::OUTBOX_BY_ID else {
+        let rows =
+            DB::fetch(connection, &format!("select {columns} from {due} {order} {lock}"), &values).await?;
+        return Ok((read_taken::<DB>(&rows)?, rows.len() == limit));
+    };
+    let (mut last_due, mut last_id) = (i64::MIN, 0);
+    loop {
+        let sql = format!("select id, due_at from {due} and (due_at > ? or (due_at = ? and id > ?)) {order}");
+        let after = [&values[..], &[last_due, last_due, last_id].map(Integer)].concat();
+        let page = DB::fetch(connection, &sql, &after).await?;
+        let Some(last) = page.last() else { return Ok((Vec::new(), false)) };
+        (last_id, last_due) = (DB::integer(last, 0)?, DB::integer(last, 1)?);
+        let mut ids =
+            page.iter().map(|row| DB::integer(row, 0).map(Integer)).collect::<Result<Vec<_>, _>>()?;
+        ids.resize(ids.len().next_power_of_two(), Integer(last_id));
+        let places = vec!["?"; ids.len()].join(", ");
+        let sql = format!("select {columns} from {by_id} where id in ({places}) and due_at <= NOW_MS {lock}");
+        let mut rows = read_taken::<DB>(&DB::fetch(connection, &sql, &ids).await?)?;
+        if !rows.is_empty() || page.len() < limit {
+            rows.sort_unstable_by_key(|(row, _)| (row.due_at, row.id));
+            return Ok((rows, page.len() == limit));
+        }
+    }
+}
+
+fn read_taken<DB: Database>(rows: &[DB::Row]) -> Result<Vec<Taken>> {
+    let read = |row| {
+        let (id, tries, due_at) = (DB::integer(row, 0)?, DB::integer(row, 1)?, DB::integer(row, 2)?);
+        let label = DB::text(row, 3).unwrap_or_default().to_owned();
+        Ok((DueRow { id, tries, due_at, label }, envelope::<DB>(row, 4)))
+    };
     rows.iter().map(read).collect()
 }
 
+/// Returns the ids of the oldest rows that are due up to `due_at` or now, including the rows of other relays.
+pub(crate) async fn oldest<DB: Database>(
+    connection: &mut DB::Connection,
+    selection: &Selection,
+    due_at: Option<i64>,
+    limit: usize,
+) -> Result<Vec<i64>> {
+    let (mut values, time) = (Vec::from_iter(due_at.map(Integer)), due_at.map_or("NOW_MS", |_| "?"));
+    let (table, conditions) = (DB::OUTBOX_BY_DUE, selection.conditions::<DB>(&mut values));
+    let sql =
+        format!("select id from {table} where due_at <= {time}{conditions} order by due_at, id limit ?");
+    values.push(Integer(limit as i64));
+    DB::fetch(connection, &sql, &values).await?.iter().map(|row| Ok(DB::integer(row, 0)?)).collect()
+}
+
 pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, ids: &[i64]) -> Result<()> {
-    change::<DB>(connection, "delete from queuey_outbox", ids).await
+    if !ids.is_empty() {
+        let ids: Vec<_> = ids.iter().map(i64::to_string).collect();
+        let for_ids = |ids: &[String]| format!("delete from queuey_outbox where id in ({});", ids.join(","));
+        let script: String = ids.chunks(DB::MAX_IDS_PER_STATEMENT).map(for_ids).collect();
+        DB::script(connection, &script).await?;
+    }
+    Ok(())
 }
 
 /// Deletes rows if they still have these jobs. After a failover, a new row may have the id of a lost row.
@@ -106,38 +216,59 @@ pub(crate) async fn delete_jobs<DB: Database>(
     Ok(())
 }
 
-/// Makes rows due after `pause`, without counting a try.
+/// Makes a row due at a time of the database.
 pub(crate) async fn postpone<DB: Database>(
     connection: &mut DB::Connection,
-    ids: &[i64],
-    pause: Duration,
+    id: i64,
+    due_at: i64,
 ) -> Result<()> {
-    let update = format!("update queuey_outbox set due_at = NOW_MS + {}", millis(pause));
-    change::<DB>(connection, &update, ids).await
+    let sql = "update queuey_outbox set due_at = ? where id = ?";
+    DB::execute(connection, sql, &[Integer(due_at), Integer(id)]).await?;
+    Ok(())
 }
 
-/// Counts a permanent failure. The row is due after `pause`, or is set aside if `pause` is `None`.
+/// The consequence of a failed publish for its row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Penalty {
+    /// The row keeps its place and its tries.
+    None,
+    /// The row uses up a try, and keeps its place.
+    Try,
+    /// The row uses up a try, and is due after this pause.
+    Pause(Duration),
+    SetAside,
+}
+
 pub(crate) async fn record_failure<DB: Database>(
     connection: &mut DB::Connection,
     id: i64,
     error: &str,
-    pause: Option<Duration>,
+    penalty: Penalty,
 ) -> Result<()> {
-    let sql = "update queuey_outbox \
-        set tries = tries + 1, error = ?, due_at = NOW_MS + nullif(?, -1) where id = ?";
-    // PostgreSQL refuses text with a zero byte.
-    let error = error.replace('\0', " ");
-    DB::execute(connection, sql, &[Text(&error), Integer(pause.map_or(-1, millis)), Integer(id)]).await?;
+    let changes = match penalty {
+        Penalty::None => String::new(),
+        Penalty::Try => ", tries = tries + 1".to_owned(),
+        Penalty::Pause(pause) => format!(", tries = tries + 1, due_at = NOW_MS + {}", millis(pause)),
+        Penalty::SetAside => ", tries = tries + 1, due_at = null".to_owned(),
+    };
+    let sql = format!("update queuey_outbox set error = ?{changes} where id = ?");
+    DB::execute(connection, &sql, &[Text(&storable(error, MAX_ERROR_CHARACTERS)), Integer(id)]).await?;
     Ok(())
 }
 
 pub(crate) async fn list_set_aside<DB: Database>(
     connection: &mut DB::Connection,
+    selection: &Selection,
     limit: u32,
 ) -> Result<Vec<SetAside>> {
-    let sql = "select id, envelope, coalesce(error, '') from queuey_outbox \
-        where due_at is null order by due_at, id limit ?";
-    let rows = DB::fetch(connection, sql, &[Integer(limit.into())]).await?;
+    let mut values = Vec::new();
+    let sql = format!(
+        "select id, envelope, coalesce(error, '') from queuey_outbox where due_at is null{} \
+         order by due_at, id limit ?",
+        selection.conditions::<DB>(&mut values)
+    );
+    values.push(Integer(limit.into()));
+    let rows = DB::fetch(connection, &sql, &values).await?;
     let read = |row| {
         Ok(SetAside {
             row: DB::integer(row, 0)?,
@@ -150,31 +281,35 @@ pub(crate) async fn list_set_aside<DB: Database>(
 
 /// Makes a row due again. Returns `false` unless the row was set aside.
 pub(crate) async fn put_back<DB: Database>(connection: &mut DB::Connection, id: i64) -> Result<bool> {
-    let sql = "update queuey_outbox set due_at = NOW_MS, tries = 0 where id = ? and due_at is null";
+    let sql =
+        "update queuey_outbox set due_at = NOW_MS, tries = 0, error = null where id = ? and due_at is null";
     Ok(DB::execute(connection, sql, &[Integer(id)]).await? > 0)
 }
 
-pub(crate) async fn stats<DB: Database>(connection: &mut DB::Connection) -> Result<OutboxStats> {
+pub(crate) async fn stats<DB: Database>(
+    connection: &mut DB::Connection,
+    selection: &Selection,
+) -> Result<OutboxStats> {
+    let mut values = Vec::new();
+    let (first, second) = (selection.conditions::<DB>(&mut values), selection.conditions::<DB>(&mut values));
     // With `min`, a PostgreSQL plan that was cached for an empty table reads the whole backlog.
-    let sql = "select coalesce(NOW_MS - \
-        (select due_at from queuey_outbox where due_at is not null order by due_at limit 1), 0), \
-        (select count(*) from queuey_outbox where due_at is null)";
-    let row = DB::fetch(connection, sql, &[]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
-    let read = |column| DB::integer(&row, column).map(|value| u64::try_from(value).unwrap_or(0));
-    Ok(OutboxStats { lag: Duration::from_millis(read(0)?), set_aside: read(1)? })
+    let sql = format!(
+        "select coalesce(NOW_MS - \
+        (select due_at from queuey_outbox where due_at <= NOW_MS{first} order by due_at limit 1), 0), \
+        (select count(*) from queuey_outbox where due_at is null{second})"
+    );
+    let row = DB::fetch(connection, &sql, &values).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
+    Ok(OutboxStats {
+        lag: Duration::from_millis(unsigned::<DB>(&row, 0)?),
+        set_aside: unsigned::<DB>(&row, 1)?,
+    })
 }
 
-/// Applies an update or a delete to the rows with these ids.
-async fn change<DB: Database>(connection: &mut DB::Connection, statement: &str, ids: &[i64]) -> Result<()> {
-    if !ids.is_empty() {
-        let ids: Vec<_> = ids.iter().map(i64::to_string).collect();
-        let for_ids = |ids: &[String]| format!("{statement} where id in ({});", ids.join(","));
-        let script: String = ids.chunks(DB::MAX_IDS_PER_STATEMENT).map(for_ids).collect();
-        DB::script(connection, &script).await?;
-    }
-    Ok(())
+/// Reads an integer column. A negative value becomes zero.
+pub(crate) fn unsigned<DB: Database>(row: &DB::Row, column: usize) -> Result<u64> {
+    Ok(u64::try_from(DB::integer(row, column)?).unwrap_or(0))
 }
 
-fn envelope<DB: Database>(row: &DB::Row, column: usize) -> Option<Envelope> {
+pub(crate) fn envelope<DB: Database>(row: &DB::Row, column: usize) -> Option<Envelope> {
     Envelope::from_bytes(DB::text(row, column).ok()?.as_bytes()).ok()
 }

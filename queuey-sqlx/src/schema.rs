@@ -1,25 +1,41 @@
-//! The SQL that creates the tables.
+//! The SQL that creates and updates the tables.
 
 /// The SQL that [`migrate`](crate::migrate) runs, for your own migration tool.
 ///
-/// Each script is safe to repeat, and records its version in the table `queuey_schema`.
+/// Run the script of version 1, and then the script of version 2. A script never changes, and records its version
+/// in the table `queuey_schema`. The scripts of version 1 are safe to repeat.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Schema;
 
 impl Schema {
-    /// Returns the script for PostgreSQL.
+    /// Returns the script of version 1 for PostgreSQL.
     pub const fn postgres() -> &'static str {
         include_str!("schema/postgres.sql")
     }
 
-    /// Returns the script for SQLite.
+    /// Returns the script of version 1 for SQLite.
     pub const fn sqlite() -> &'static str {
         include_str!("schema/sqlite.sql")
     }
 
-    /// Returns the script for MySQL and MariaDB.
+    /// Returns the script of version 1 for MySQL and MariaDB.
     pub const fn mysql() -> &'static str {
         include_str!("schema/mysql.sql")
+    }
+
+    /// Returns the script from version 1 to version 2 for PostgreSQL.
+    pub const fn postgres_v2() -> &'static str {
+        include_str!("schema/postgres_2.sql")
+    }
+
+    /// Returns the script from version 1 to version 2 for SQLite.
+    pub const fn sqlite_v2() -> &'static str {
+        include_str!("schema/sqlite_2.sql")
+    }
+
+    /// Returns the script from version 1 to version 2 for MySQL and MariaDB.
+    pub const fn mysql_v2() -> &'static str {
+        concat!(include_str!("schema/mysql_2_outbox.sql"), include_str!("schema/mysql_2_once.sql"))
     }
 }

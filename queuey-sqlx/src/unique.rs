@@ -2,15 +2,23 @@
 
 use std::{fmt::Display, time::Duration};
 
+use queuey_core::{Job, outbox::KeyMode};
 use uuid::Uuid;
 
-use crate::keys::Purpose;
+use crate::{
+    keys::Debounce,
+    names::{Owner, Purpose, Subject},
+    owned::OwnedKey,
+};
 
 /// Metadata entry with the name of the key that a worker releases when the job has finished.
 pub(crate) const UNIQUE_METADATA: &str = "queuey.unique";
 
 /// Metadata entry of a job whose key is released at its start instead.
 pub(crate) const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
+
+/// Metadata entry of a job whose key has its due time.
+pub(crate) const DEBOUNCED_METADATA: &str = "queuey.debounced";
 
 tokio::task_local! {
     /// Id of the job that runs inside the layer `Once`.
@@ -30,6 +38,7 @@ pub struct Unique {
     pub(crate) period: Option<Duration>,
     /// True if a worker releases the key before the job runs.
     pub(crate) ends_at_start: bool,
+    pub(crate) debounce: Option<Debounce>,
     expiry: Duration,
 }
 
@@ -37,7 +46,13 @@ impl Unique {
     /// Allows one job of a type with this key, until that job succeeds, is discarded or becomes a dead
     /// letter. Its workers need the layer [`Once`](crate::Once), which releases the key.
     pub fn key(key: impl Display) -> Self {
-        Unique { key: key.to_string(), period: None, ends_at_start: false, expiry: DEFAULT_EXPIRY }
+        Unique {
+            key: key.to_string(),
+            period: None,
+            ends_at_start: false,
+            debounce: None,
+            expiry: DEFAULT_EXPIRY,
+        }
     }
 
     /// Frees the key when the job starts instead. [`UniqueJob::Exists`] then means that a run starts after the
@@ -47,9 +62,17 @@ impl Unique {
         Unique { period: None, ends_at_start: true, ..self }
     }
 
+    /// Makes the job due `quiet` after the last enqueue with this key, and at most `at_most` after the first. The
+    /// job has the payload of the first enqueue. Includes [`until_started`](Self::until_started).
+    ///
+    /// An enqueue fails if `quiet` is longer than `at_most`.
+    pub fn debounce(self, quiet: Duration, at_most: Duration) -> Self {
+        Unique { debounce: Some(Debounce { quiet, at_most }), ..self.until_started() }
+    }
+
     /// Keeps the key for `period` from the enqueue instead, regardless of the job's outcome. Needs no layer.
     pub fn for_(self, period: Duration) -> Self {
-        Unique { period: Some(period), ends_at_start: false, ..self }
+        Unique { period: Some(period), ends_at_start: false, debounce: None, ..self }
     }
 
     /// Sets the time from the job's due time until an unreleased key expires. Default: 24 hours.
@@ -60,14 +83,28 @@ impl Unique {
         Unique { expiry, ..self }
     }
 
-    /// Returns the name of the key's row.
-    pub(crate) fn name(&self, job_type: &str) -> String {
-        if self.ends_at_start { Purpose::Unstarted } else { Purpose::Unique }.name(job_type, &self.key)
-    }
-
-    /// Returns the lifetime of the key of a job with this delay.
-    pub(crate) fn lifetime(&self, delay: Duration) -> Duration {
-        self.period.unwrap_or(delay.saturating_add(self.expiry))
+    /// Returns the request for the key by a job with this delay.
+    pub(crate) fn request<'a, J: Job>(
+        &'a self,
+        scope: &'a str,
+        job_id: Uuid,
+        delay: Duration,
+    ) -> OwnedKey<'a> {
+        let (purpose, mode) = match self.period {
+            Some(_) => (Purpose::Unique, KeyMode::ForPeriod),
+            None if self.ends_at_start => (Purpose::Unstarted, KeyMode::UntilStarted),
+            None => (Purpose::Unique, KeyMode::UntilEnded),
+        };
+        let latest = delay.max(self.debounce.map_or(Duration::ZERO, |debounce| debounce.at_most));
+        OwnedKey {
+            purpose,
+            subject: Subject { scope, job_type: J::NAME, key: &self.key },
+            owner: Owner::of::<J>(),
+            job_id,
+            lifetime: self.period.unwrap_or(latest.saturating_add(self.expiry)),
+            mode: Some(mode),
+            debounce: self.debounce,
+        }
     }
 }
 

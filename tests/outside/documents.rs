@@ -123,6 +123,9 @@ mod testing {}
 #[doc = include_str!("../../docs/tracing.md")]
 mod tracing {}
 
+#[doc = include_str!("../../docs/outbox.md")]
+mod outbox {}
+
 #[doc = include_str!("../../docs/transactions.md")]
 mod transactions {}
 

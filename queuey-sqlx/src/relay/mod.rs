@@ -1,28 +1,38 @@
-//! The relay: locks due outbox rows, publishes them, and deletes the confirmed rows.
+//! The relay: its options and its tasks.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
-use queuey_core::{Backend, Envelope, Error as QueueError, backend::format_error_chain};
+use parking_lot::Mutex;
+use queuey_core::{__private::CheckReporter, Backend, QueueConfig, QueueSet, QueueSets};
 use sqlx::Pool;
 use tokio::{
-    sync::{Mutex, Notify},
+    sync::Notify,
     task::JoinHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use uuid::Uuid;
 
+mod routes;
+mod lanes;
+mod judge;
+mod batch;
+mod watch;
+
 use crate::{
-    counters::{count_error, count_published, describe, set_gauges},
-    database::{Database, begin, within},
+    counters::{count_error, describe},
+    database::{Database, Table, begin, within},
     error::{Error, Result},
     keys::delete_expired,
-    rows::{self, DueRow, OutboxStats, SetAside},
+    migration::Version,
+    rows::{self, OutboxStats, Selection, SetAside, label},
 };
-
-/// Number of permanent failures after which a row is set aside.
-const MAX_TRIES: i64 = 10;
+use lanes::{Lanes, Place, Task};
 
 /// Largest batch that the RabbitMQ backend publishes within one publish timeout.
 const MAX_BATCH_SIZE: usize = 1_000;
@@ -30,16 +40,17 @@ const MAX_BATCH_SIZE: usize = 1_000;
 /// Time limit of a transaction, in case the database stops replying.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Pause after a full batch that failed completely. It limits the load from a backlog of refused rows.
+/// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
 const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
 
-/// Interval of updating the gauges, deleting expired keys, and restoring a failed listener.
+/// Interval of surveying the rows, deleting expired keys, and restoring a failed listener.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Publishes the jobs of the [`Outbox`](crate::Outbox): at least once, under their ids, in any order.
+/// Publishes the jobs of the [`Outbox`](crate::Outbox): at least once, under their ids, and in order per
+/// [key](queuey_core::Job::order_key).
 ///
 /// Run any number of relays on PostgreSQL and MySQL. On SQLite, a second relay causes duplicates. A relay
-/// declares no queues.
+/// declares no queues. It follows the renames and shards of the queues that are declared on its backend.
 ///
 /// # Errors
 ///
@@ -52,7 +63,26 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     poll_interval: Duration,
     retry_pause: Duration,
     /// Confirmed rows whose delete has failed. The relay publishes nothing until they are deleted.
-    undeleted: Arc<Mutex<Vec<(i64, Uuid)>>>,
+    undeleted: Arc<tokio::sync::Mutex<Vec<(i64, Uuid)>>>,
+    scope: Arc<str>,
+    /// The queue sets whose rows the relay takes. Empty for all rows.
+    sets: Vec<Vec<QueueConfig>>,
+    version: Version,
+    state: Arc<State>,
+}
+
+/// State that the tasks of one running relay share.
+#[derive(Default)]
+struct State {
+    lanes: Mutex<Lanes>,
+    /// Wakes the task of each [`Place`] when it gets a lane, and the main task after a commit.
+    wake: [Notify; 3],
+    /// Brings the next survey forward.
+    failed: Notify,
+    /// The database's error in the last batch, if any.
+    failure: Mutex<Option<String>>,
+    /// True if the relay of another virtual host takes the same rows.
+    is_contested: AtomicBool,
 }
 
 /// A running relay. Dropping the handle leaves the relay running.
@@ -60,18 +90,6 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
 pub struct RelayHandle {
     stop: CancellationToken,
     task: JoinHandle<()>,
-}
-
-/// The rows of a batch, by the result of their publish.
-#[derive(Default)]
-struct Outcomes {
-    taken: usize,
-    /// Rows with the ids of their jobs.
-    confirmed: Vec<(i64, Uuid)>,
-    transient: Vec<i64>,
-    permanent: Vec<(DueRow, String)>,
-    /// The error of a backend that will never publish again.
-    closed: Option<QueueError>,
 }
 
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
@@ -86,7 +104,23 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             poll_interval: second,
             retry_pause: second,
             undeleted: Arc::default(),
+            scope: Arc::default(),
+            sets: Vec::new(),
+            version: Version::new(Table::Outbox),
+            state: Arc::default(),
         }
+    }
+
+    /// Takes only the rows of this [scope](crate::Outbox::scope). Default: the rows without a scope.
+    pub fn scope(self, name: &str) -> Self {
+        Relay { scope: name.into(), state: Arc::default(), ..self }
+    }
+
+    /// Takes only the rows of this queue set, and follows its renames and shards. Call it once for each set.
+    /// Default: the rows of all queues.
+    pub fn queues<Q: QueueSet>(mut self) -> Self {
+        self.sets.push(Q::configs());
+        Relay { state: Arc::default(), ..self }
     }
 
     /// Sets the number of rows that are in memory and in flight at once, from 1 to 1,000. Default: 500.
@@ -99,25 +133,30 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Relay { poll_interval, ..self }
     }
 
-    /// Sets the pause before a failed row is tried again. Each permanent failure doubles it. Default: 1 s.
+    /// Sets the longest pause of a queue that is full or unreachable. It is also the pause of a row after a permanent
+    /// failure, and doubles with each further one. Default: 1 s.
     pub fn retry_pause(self, retry_pause: Duration) -> Self {
         Relay { retry_pause, ..self }
     }
 
     /// Starts the relay. It outlasts outages, and ends when it finds its pool or its backend closed.
     ///
+    /// While it runs, the health of each worker and probe of the same backend has the check `outbox`.
+    ///
     /// # Panics
     ///
     /// Panics outside a tokio runtime.
     pub fn spawn(&self) -> RelayHandle {
-        let (relay, stop) = (self.clone(), CancellationToken::new());
+        let (relay, stop) = (Relay { state: Arc::default(), ..self.clone() }, CancellationToken::new());
+        let check = CheckReporter::new(&self.backend, format!("outbox {}", self.scope).trim_end().to_owned());
         let stopped = stop.clone();
         let task = tokio::spawn(async move {
-            let wake = Notify::new();
+            let side = |place| relay.run_side(place, &stopped);
             tokio::select! {
-                () = relay.run(&wake, &stopped) => {}
-                () = relay.listen(&wake) => {}
-                () = relay.maintain() => {}
+                _ = async { tokio::join!(relay.run_main(&stopped), side(Place::Slow), side(Place::Failing)) } => {}
+                () = relay.listen() => {}
+                () = relay.watch(check) => {}
+                () = relay.delete_expired_keys() => {}
             }
         });
         RelayHandle { stop, task }
@@ -129,13 +168,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     ///
     /// See [`Relay`], and [`Error::Queue`] if the backend is closed.
     pub async fn run_once(&self) -> Result<usize> {
-        Ok(self.move_batch().await?.confirmed.len())
+        Ok(self.move_batch(&Task::Once).await?.confirmed.len())
     }
 
     /// Returns the lag of the outbox, and the number of rows that are set aside.
     pub async fn stats(&self) -> Result<OutboxStats> {
         let mut tx = begin(&self.pool).await?;
-        let stats = rows::stats::<DB>(&mut tx).await?;
+        let selection = self.selection(&mut tx).await?;
+        let stats = rows::stats::<DB>(&mut tx, &selection).await?;
         tx.commit().await?;
         Ok(stats)
     }
@@ -143,7 +183,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Lists up to `limit` rows that are set aside, the oldest first.
     pub async fn set_aside(&self, limit: u32) -> Result<Vec<SetAside>> {
         let mut tx = begin(&self.pool).await?;
-        let rows = rows::list_set_aside::<DB>(&mut tx, limit).await?;
+        let selection = self.selection(&mut tx).await?;
+        let rows = rows::list_set_aside::<DB>(&mut tx, &selection, limit).await?;
         tx.commit().await?;
         Ok(rows)
     }
@@ -156,129 +197,101 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Ok(was_set_aside)
     }
 
-    async fn run(&self, wake: &Notify, stop: &CancellationToken) {
-        while !stop.is_cancelled() && !self.pool.is_closed() {
-            match within(TRANSACTION_TIMEOUT, self.move_batch()).await {
-                Ok(batch) if batch.taken < self.batch_size => {
-                    stop.run_until_cancelled(timeout(self.poll_interval, wake.notified())).await;
+    /// Selects the rows that belong to this relay.
+    async fn selection(&self, connection: &mut DB::Connection) -> Result<Selection> {
+        let scope =
+            Selection::of_scope(Some(&self.scope), self.version.is_migrated::<DB>(connection).await?)?;
+        Ok(Selection { only: self.own_labels(), ..scope })
+    }
+
+    /// Returns the labels of the relay's rows, or `None` if it takes all rows. Every relay takes malformed rows.
+    fn own_labels(&self) -> Option<Vec<String>> {
+        let names = self.sets.iter().flatten().flat_map(|queue| queue.drains.iter().chain([&queue.name]));
+        (!self.sets.is_empty()).then(|| names.map(|name| label(name)).chain([String::new()]).collect())
+    }
+
+    async fn run_main(&self, stop: &CancellationToken) {
+        let [main, sides @ ..] = &self.state.wake;
+        while !stop.is_cancelled() {
+            let has_more = self.run_batch(&Task::Main, stop).await;
+            sides.iter().for_each(Notify::notify_one);
+            if !has_more {
+                let next = self.state.lanes.lock().next(Place::Main);
+                let pause = next.map_or(Duration::MAX, |(_, until)| until - Instant::now());
+                stop.run_until_cancelled(timeout(self.poll_interval.min(pause), main.notified())).await;
+            }
+        }
+    }
+
+    async fn run_side(&self, place: Place, stop: &CancellationToken) {
+        while !stop.is_cancelled() {
+            let next = self.state.lanes.lock().next(place);
+            match next.map(|(lane, until)| (lane, until - Instant::now())) {
+                Some((lane, Duration::ZERO)) => {
+                    self.run_batch(&Task::Side(lane.clone()), stop).await;
+                    self.state.wake[self.state.lanes.lock().place(&lane) as usize].notify_one();
                 }
-                Ok(batch) if batch.confirmed.is_empty() => sleep(FAILED_BATCH_PAUSE).await,
-                Ok(_) => {}
-                Err(Error::Queue(error)) => {
-                    error!(%error, "the relay has stopped; jobs stay in the outbox until another relay runs");
-                    return;
-                }
-                Err(error) => {
-                    count_error("database");
-                    warn!(%error, "the relay cannot use the outbox table; retrying");
-                    stop.run_until_cancelled(sleep(self.retry_pause)).await;
+                next => {
+                    let pause = next.map_or(Duration::MAX, |(_, pause)| pause);
+                    stop.run_until_cancelled(timeout(pause, self.state.wake[place as usize].notified()))
+                        .await;
                 }
             }
         }
     }
 
-    async fn move_batch(&self) -> Result<Outcomes> {
-        self.delete_undeleted().await?;
-        let mut tx = begin(&self.pool).await?;
-        let due = rows::take_due::<DB>(&mut tx, self.batch_size).await?;
-        if due.is_empty() {
-            tx.commit().await?;
-            return Ok(Outcomes::default());
+    /// Moves a batch, and pauses after a failure. Returns `true` if the next batch should follow at once.
+    async fn run_batch(&self, task: &Task, stop: &CancellationToken) -> bool {
+        let moved = within(TRANSACTION_TIMEOUT, self.move_batch(task)).await;
+        *self.state.failure.lock() = moved.as_ref().err().map(Error::to_string);
+        if moved.as_ref().map_or(true, |batch| !batch.failed.is_empty()) {
+            self.state.failed.notify_one();
         }
-        // An open transaction on SQLite could block all writers while the relay waits for the broker.
-        let tx = if DB::LOCKS_ROWS { Some(tx) } else { tx.commit().await.map(|()| None)? };
-        let mut outcomes = self.publish(due).await;
-        let recording = async {
-            let mut tx = match tx {
-                Some(tx) => tx,
-                None => begin(&self.pool).await?,
-            };
-            self.record(&mut tx, &outcomes).await?;
-            Ok(tx.commit().await?)
-        };
-        if let Err(error) = recording.await {
-            self.undeleted.lock().await.extend(outcomes.confirmed);
-            return Err(error);
-        }
-        outcomes.closed.take().map_or(Ok(outcomes), |error| Err(error.into()))
-    }
-
-    async fn delete_undeleted(&self) -> Result<()> {
-        let mut undeleted = self.undeleted.lock().await;
-        if !undeleted.is_empty() {
-            let mut tx = begin(&self.pool).await?;
-            rows::delete_jobs::<DB>(&mut tx, &undeleted).await?;
-            tx.commit().await?;
-            undeleted.clear();
-        }
-        Ok(())
-    }
-
-    async fn publish(&self, due: Vec<(DueRow, Option<Envelope>)>) -> Outcomes {
-        let mut outcomes = Outcomes { taken: due.len(), ..Outcomes::default() };
-        let (mut readable, mut envelopes) = (Vec::new(), Vec::new());
-        for (row, envelope) in due {
-            if let Some(envelope) = envelope {
-                readable.push(row);
-                envelopes.push(envelope);
-            } else {
-                count_error("malformed");
-                outcomes.permanent.push((row, "malformed envelope".to_owned()));
+        match moved {
+            Ok(batch) => {
+                if batch.confirmed.is_empty() && !batch.failed.is_empty() {
+                    sleep(FAILED_BATCH_PAUSE).await;
+                }
+                return batch.flows.has_more;
+            }
+            Err(_) if self.pool.is_closed() => stop.cancel(),
+            Err(Error::Queue(error)) => {
+                error!(%error, "the relay has stopped; jobs stay in the outbox until another relay runs");
+                stop.cancel();
+            }
+            Err(error) => {
+                count_error("database");
+                warn!(%error, "the relay cannot use the outbox table; retrying");
+                stop.run_until_cancelled(sleep(self.retry_pause)).await;
             }
         }
-        let results = self.backend.publish_many(&envelopes).await;
-        if let Some(error) = results.iter().find_map(|result| result.as_ref().err()) {
-            warn!(%error, "the relay cannot publish some jobs; they stay in the outbox");
-        }
-        for ((row, envelope), result) in readable.into_iter().zip(&envelopes).zip(results) {
-            outcomes.add(row, envelope.job_id, result.inspect_err(|error| count_error(error.kind())));
-        }
-        count_published(outcomes.confirmed.len());
-        outcomes
+        true
     }
 
-    async fn record(&self, connection: &mut DB::Connection, outcomes: &Outcomes) -> Result<()> {
-        let confirmed = Vec::from_iter(outcomes.confirmed.iter().map(|(row, _)| *row));
-        rows::delete::<DB>(connection, &confirmed).await?;
-        rows::postpone::<DB>(connection, &outcomes.transient, self.retry_pause).await?;
-        for (row, error) in &outcomes.permanent {
-            let pause = pause_after(row.tries.saturating_add(1), self.retry_pause);
-            rows::record_failure::<DB>(connection, row.id, error, pause).await?;
-            if pause.is_none() {
-                error!(row = row.id, error, "outbox row set aside: fix the cause and call `Relay::put_back`");
-            }
-        }
-        Ok(())
-    }
-
-    async fn listen(&self, wake: &Notify) {
+    async fn listen(&self) {
         loop {
-            if let Err(error) = DB::listen(&self.pool, wake).await {
+            if let Err(error) = DB::listen(&self.pool, &self.state.wake[Place::Main as usize]).await {
                 warn!(%error, "the relay cannot listen for commits; polling until it can");
             }
             sleep(MAINTENANCE_INTERVAL).await;
         }
     }
 
-    async fn maintain(&self) {
+    async fn delete_expired_keys(&self) {
         loop {
-            match within(TRANSACTION_TIMEOUT, self.maintain_once()).await {
+            let deleting = async {
+                let mut tx = begin(&self.pool).await?;
+                let has_more = delete_expired::<DB>(&mut tx).await?;
+                tx.commit().await?;
+                Ok(has_more)
+            };
+            match within(TRANSACTION_TIMEOUT, deleting).await {
                 Ok(true) => continue,
                 Ok(false) => {}
-                Err(error) => warn!(%error, "the relay cannot update gauges and delete old keys; retrying"),
+                Err(error) => warn!(%error, "the relay cannot delete old keys; retrying"),
             }
             sleep(MAINTENANCE_INTERVAL).await;
         }
-    }
-
-    /// Updates the gauges and deletes a batch of expired keys. Returns `true` if more keys may be left.
-    async fn maintain_once(&self) -> Result<bool> {
-        let stats = self.stats().await?;
-        set_gauges(stats.lag, stats.set_aside);
-        let mut tx = begin(&self.pool).await?;
-        let has_more = delete_expired::<DB>(&mut tx).await?;
-        tx.commit().await?;
-        Ok(has_more)
     }
 }
 
@@ -295,34 +308,16 @@ impl RelayHandle {
     }
 }
 
-impl Outcomes {
-    fn add(&mut self, row: DueRow, job_id: Uuid, result: Result<(), QueueError>) {
-        match result {
-            Ok(()) => self.confirmed.push((row.id, job_id)),
-            Err(error @ (QueueError::ShutDown | QueueError::GaveUp { .. })) => self.closed = Some(error),
-            Err(
-                QueueError::NotConnected
-                | QueueError::Blocked { .. }
-                | QueueError::Unconfirmed { .. }
-                | QueueError::Refused { .. }
-                | QueueError::Unavailable { .. },
-            ) => self.transient.push(row.id),
-            Err(error) => self.permanent.push((row, format_error_chain(&error))),
-        }
-    }
-}
-
-/// Returns the pause after this number of permanent failures, or `None` if the row is to be set aside.
-fn pause_after(failures: i64, first: Duration) -> Option<Duration> {
-    (1..MAX_TRIES).contains(&failures).then(|| first.saturating_mul(1 << (failures - 1)))
-}
-
 impl<DB: Database, B: Backend + ?Sized> Clone for Relay<DB, B> {
     fn clone(&self) -> Self {
         Relay {
             pool: self.pool.clone(),
             backend: self.backend.clone(),
             undeleted: self.undeleted.clone(),
+            scope: self.scope.clone(),
+            sets: self.sets.clone(),
+            version: self.version.clone(),
+            state: self.state.clone(),
             ..*self
         }
     }
@@ -330,17 +325,9 @@ impl<DB: Database, B: Backend + ?Sized> Clone for Relay<DB, B> {
 
 impl<DB: Database, B: Backend + ?Sized> fmt::Debug for Relay<DB, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Relay").field("batch_size", &self.batch_size).finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pause_doubles_until_the_tenth_failure() {
-        let pauses = (1..).map_while(|failures| pause_after(failures, Duration::from_secs(1)));
-        assert!(pauses.map(|pause| pause.as_secs()).eq([1, 2, 4, 8, 16, 32, 64, 128, 256]));
+        f.debug_struct("Relay")
+            .field("scope", &self.scope)
+            .field("batch_size", &self.batch_size)
+            .finish_non_exhaustive()
     }
 }

@@ -38,6 +38,9 @@ mod servers {
         locked_keys_leave_the_pool_to_other_jobs an_open_transaction_holds_up_only_its_own_keys);
 }
 
+/// The unique keys, without the rows that only serve as locks.
+const HELD: &str = "queuey_once where name like 'un%' and expires_at > 0";
+
 const OUTBOX: Outbox<Work> = Outbox::new();
 
 async fn enqueue<DB: Db>(tx: &mut Transaction<'_, DB>, order: usize, unique: Unique) -> UniqueJob {
@@ -166,12 +169,15 @@ async fn locked_keys_leave_the_pool_to_other_jobs<DB: Db>(store: Store<DB>) {
     });
     let running = Running::start(worker.layer(Once::new(pool.connect_lazy(&store.url).unwrap()))).await;
     until("the jobs wait", || log.text().matches("an open transaction has locked").count() >= 16).await;
+    if is_long() {
+        sleep(Duration::from_secs(180)).await;
+    }
     backend.publish(&envelope(9), None).await.unwrap();
     running.until_ended(1).await;
     assert_eq!((running.ended(), runs.load(SeqCst)), (1, 5));
     open.commit().await.unwrap();
     running.until_ended(9).await;
-    assert_eq!((runs.load(SeqCst), store.count("queuey_once where name like 'un%'").await), (9, 0));
+    assert_eq!((runs.load(SeqCst), store.count(HELD).await), (9, 0));
 }
 
 async fn a_key_is_released_after_the_time_limit_of_a_hook<DB: Db>(store: Store<DB>) {
@@ -179,21 +185,22 @@ async fn a_key_is_released_after_the_time_limit_of_a_hook<DB: Db>(store: Store<D
     let once = Once::new(store.pool.clone());
     timeout(MOMENT, once.before_cancel(&job)).await.unwrap_err();
     open.commit().await.unwrap();
-    eventually("the key is free", async || store.count("queuey_once").await == 0).await;
+    eventually("the key is free", async || store.count(HELD).await == 0).await;
 }
 
 async fn an_open_transaction_holds_up_only_its_own_keys<DB: Db>(store: Store<DB>) {
-    let expired = |order| Unique::key(order).for_(Duration::ZERO);
+    let expired = |order| Unique::key(order).for_(Duration::from_nanos(1));
     let mut tx = store.pool.begin().await.unwrap();
     for order in 0..10 {
         enqueue(&mut tx, order, expired(order)).await;
     }
     tx.commit().await.unwrap();
+    sleep(MOMENT).await;
     let mut open = store.pool.begin().await.unwrap();
     enqueue(&mut open, 0, expired(0)).await;
     assert!(!OUTBOX.release_unique::<Order, _>(&mut open, Unique::key("missing")).await.unwrap());
     let relay = Relay::new(store.pool.clone(), memory().await).spawn();
-    eventually("the other keys are deleted", async || store.count("queuey_once").await == 1).await;
+    eventually("the other keys are deleted", async || store.count(HELD).await == 1).await;
     relay.stop().await;
     let mut tx = store.pool.begin().await.unwrap();
     for order in 10..50 {
@@ -215,6 +222,17 @@ async fn serializable_transactions_with_distinct_keys_do_not_conflict() {
         tx.commit().await.unwrap();
     }
     assert_eq!(store.count("queuey_outbox").await, 4);
+}
+
+#[tokio::test]
+async fn repeatable_transactions_that_meet_one_held_key_do_not_conflict() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let id = store.enqueue_unique(&Order(0), Unique::key(0).until_started()).await.id();
+    let begin = || store.pool.begin_with("begin isolation level repeatable read; select 1");
+    for mut tx in [begin().await.unwrap(), begin().await.unwrap()] {
+        assert_eq!(enqueue(&mut tx, 0, Unique::key(0).until_started()).await, UniqueJob::Exists(id));
+        tx.commit().await.unwrap();
+    }
 }
 
 #[tokio::test]

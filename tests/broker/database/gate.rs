@@ -37,23 +37,29 @@ impl Gate {
         self.opened.cancel();
     }
 
-    /// Wraps a backend, so that a batch passes the steps `taken`, `half-published` and `confirmed`.
+    /// Wraps a backend, so that a batch passes the steps `taken`, `half-published` and `confirmed`. The
+    /// batch after a failure also passes `retried`.
     pub(crate) fn around(&'static self, backend: Arc<dyn Backend>) -> Arc<dyn Backend> {
-        Arc::new(Gated(backend, self))
+        Arc::new(Gated(backend, self, AtomicBool::new(false)))
     }
 }
 
-struct Gated(Arc<dyn Backend>, &'static Gate);
+/// A backend, its gate, and `true` if its last batch has failed.
+struct Gated(Arc<dyn Backend>, &'static Gate, AtomicBool);
 
 impl Backend for Gated {
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
             let (first, second) = envelopes.split_at(envelopes.len() / 2);
+            if self.2.load(SeqCst) {
+                self.1.pass("retried").await;
+            }
             self.1.pass("taken").await;
             let mut results = self.0.publish_many(first).await;
             self.1.pass("half-published").await;
             results.extend(self.0.publish_many(second).await);
             self.1.pass("confirmed").await;
+            self.2.store(results.iter().any(Result::is_err), SeqCst);
             results
         })
     }

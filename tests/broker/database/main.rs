@@ -21,6 +21,46 @@ macro_rules! on_each_database {
     };
 }
 
+/// Declares a queue set with one queue, and its job `reindex`. The closure changes the queue's configuration.
+macro_rules! reindex_on {
+    ($set:ident $job:ident $name:literal $(, $configure:expr)?) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        struct $set;
+
+        impl QueueSet for $set {
+            fn all() -> &'static [Self] {
+                &[$set]
+            }
+
+            fn name(&self) -> &'static str {
+                $name
+            }
+
+            fn config(&self) -> QueueConfig {
+                Some(QueueConfig::new($name))$(.map($configure))?.unwrap()
+            }
+
+            fn from_name(name: &str) -> Option<Self> {
+                (name == $name).then_some($set)
+            }
+        }
+
+        /// A job with a key and a number.
+        #[derive(Serialize, Deserialize)]
+        struct $job(usize, usize);
+
+        impl Job for $job {
+            type Queue = $set;
+            const NAME: &'static str = "reindex";
+            const QUEUE: $set = $set;
+
+            fn order_key(job: &Self) -> Option<String> {
+                $set.config().shards.map(|_| job.0.to_string())
+            }
+        }
+    };
+}
+
 mod store;
 mod jobs;
 mod gate;
@@ -29,5 +69,9 @@ mod process;
 mod outbox;
 mod once;
 mod unique;
+mod owners;
+mod relays;
+mod waits;
+mod tables;
 mod busy;
 mod crashes;

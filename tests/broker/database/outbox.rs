@@ -198,7 +198,11 @@ async fn a_batch_neither_deletes_nor_blocks_other_rows<DB: Db>(store: Store<DB>)
 async fn the_relay_deletes_only_expired_keys<DB: Db>(store: Store<DB>) {
     let expired: Vec<_> = (0..2_500).map(|key| format!("('{key}', '', '', 1)")).collect();
     store
-        .sql(&format!("insert into queuey_once values ('live', '', '', {}), {}", i64::MAX, expired.join(",")))
+        .sql(&format!(
+            "insert into queuey_once (name, token, job_id, expires_at) values ('live', '', '', {}), {}",
+            i64::MAX,
+            expired.join(",")
+        ))
         .await;
     let relay = Relay::new(store.pool.clone(), memory().await).spawn();
     eventually("one key is left", || async { store.count("queuey_once").await <= 1 }).await;

@@ -9,7 +9,7 @@ use std::{
 
 use queuey::{BoxFuture, prelude::*};
 use queuey_broker_tests::DatabaseServer;
-use queuey_sqlx::{Database, Outbox, migrate};
+use queuey_sqlx::{Database, Outbox, Unique, UniqueJob, migrate};
 use sqlx::{AssertSqlSafe, Executor, Pool, Row, pool::PoolOptions};
 use uuid::Uuid;
 
@@ -99,6 +99,14 @@ impl<DB: Db> Store<DB> {
         let id = Outbox::<J::Queue>::new().enqueue_with(&mut tx, job, options).await.unwrap();
         tx.commit().await.unwrap();
         id
+    }
+
+    /// Enqueues a unique job in a transaction of its own.
+    pub(crate) async fn enqueue_unique<J: Job>(&self, job: &J, unique: Unique) -> UniqueJob {
+        let mut tx = self.pool.begin().await.unwrap();
+        let job = Outbox::<J::Queue>::new().enqueue_unique(&mut tx, job, unique).await.unwrap();
+        tx.commit().await.unwrap();
+        job
     }
 
     /// Makes all statements on the key table fail, or work again.

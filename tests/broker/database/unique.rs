@@ -68,7 +68,7 @@ async fn competing_tasks_get_one_job_per_key_at_a_time<DB: Db>(store: Store<DB>)
         }
     }))
     .await;
-    let held = "queuey_once where name like 'unique:%'";
+    let held = "queuey_once where name like 'unique:%' and expires_at > 0";
     eventually("all keys are released", || async { store.count(held).await == 0 }).await;
     relay.stop().await;
     assert_eq!(

@@ -1,0 +1,127 @@
+//! Creating and updating the tables, and finding out their version.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use sqlx::Pool;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use crate::{
+    database::{Database, Step, Table},
+    error::{Error, Result},
+};
+
+/// Time after which a migration stops waiting for open transactions.
+const MAX_LOCK_WAIT: Duration = Duration::from_secs(600);
+
+/// Pause in which writers catch up after they have waited behind a migration.
+const LOCK_PAUSE: Duration = Duration::from_secs(1);
+
+/// Creates or updates the tables. Several processes may call this at once, and earlier versions of queuey keep
+/// working on the result.
+///
+/// An update waits until no open transaction uses the tables, for up to ten minutes. Writers continue meanwhile.
+///
+/// # Errors
+///
+/// Fails if the database is unreachable, or its user may not create or change the tables.
+pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
+    run_script(pool, DB::SCHEMA).await?;
+    let deadline = Instant::now() + MAX_LOCK_WAIT;
+    for (table, script) in DB::UPDATES {
+        while !is_updated(pool, *table).await? {
+            let Err(error) = run_update(pool, script).await else { break };
+            // Another process may have been faster.
+            if !is_updated(pool, *table).await? {
+                if !is_lock_timeout(&error) || Instant::now() > deadline {
+                    return Err(error);
+                }
+                warn!("the migration waits for open transactions on the tables of queuey");
+                sleep(LOCK_PAUSE).await;
+            }
+        }
+    }
+    // A restored schema has its tables, but no version.
+    run_script(pool, DB::RECORD_VERSION).await
+}
+
+/// The version of a table in one database. Its clones stop asking once the table is migrated.
+#[derive(Clone)]
+pub(crate) struct Version(Table, Arc<AtomicBool>);
+
+impl Version {
+    pub(crate) fn new(table: Table) -> Self {
+        Version(table, Arc::default())
+    }
+
+    pub(crate) async fn is_migrated<DB: Database>(&self, connection: &mut DB::Connection) -> Result<bool> {
+        if !self.1.load(Relaxed) && is_migrated::<DB>(connection, self.0).await? {
+            self.1.store(true, Relaxed);
+        }
+        Ok(self.1.load(Relaxed))
+    }
+}
+
+/// Returns `true` if a table has the columns of version 2. A failure of the check itself could abort the caller's
+/// transaction on PostgreSQL, so the catalog is read there.
+pub(crate) async fn is_migrated<DB: Database>(connection: &mut DB::Connection, table: Table) -> Result<bool> {
+    let (table, column) = match table {
+        Table::Outbox => ("queuey_outbox", "scope"),
+        Table::Once => ("queuey_once", "key_mode"),
+    };
+    if DB::ABORTS_ON_ERROR {
+        let sql = format!(
+            "select 1 from pg_attribute where attrelid = to_regclass('{table}') and attname = '{column}'"
+        );
+        return Ok(!DB::fetch(connection, &sql, &[]).await?.is_empty());
+    }
+    match DB::fetch(connection, &format!("select {column} from {table} where 1 = 0"), &[]).await {
+        Ok(_) => Ok(true),
+        Err(error) if lacks_column(&error, column) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(crate) fn lacks_column(error: &sqlx::Error, column: &str) -> bool {
+    error.as_database_error().is_some_and(|error| {
+        error.code().is_some_and(|code| ["42703", "42S22", "1"].contains(&&*code))
+            && error.message().contains(column)
+    })
+}
+
+async fn is_updated<DB: Database>(pool: &Pool<DB>, table: Table) -> Result<bool> {
+    let mut step = Step::begin(pool).await?;
+    let is_updated = is_migrated::<DB>(step.connection(), table).await?;
+    step.commit().await?;
+    Ok(is_updated)
+}
+
+async fn run_script<DB: Database>(pool: &Pool<DB>, script: &str) -> Result<()> {
+    let Some(statement) = DB::BEGIN_MIGRATION else {
+        return Ok(DB::script(&mut *pool.acquire().await?, script).await?);
+    };
+    let mut tx = pool.begin_with(statement).await?;
+    DB::script(&mut *tx, script).await?;
+    Ok(tx.commit().await?)
+}
+
+async fn run_update<DB: Database>(pool: &Pool<DB>, script: &str) -> Result<()> {
+    let Some(limit) = DB::LIMIT_TABLE_WAITS else { return run_script(pool, script).await };
+    let mut connection = pool.acquire().await?;
+    // The limit would otherwise stay in the pool.
+    connection.close_on_drop();
+    DB::script(&mut *connection, limit).await?;
+    Ok(DB::script(&mut *connection, script).await?)
+}
+
+/// Returns `true` for the lock timeouts and deadlocks of MySQL and SQLite. PostgreSQL's script retries by itself.
+fn is_lock_timeout(error: &Error) -> bool {
+    let Error::Database(sqlx::Error::Database(error)) = error else { return false };
+    ["try restarting transaction", "database is locked"].iter().any(|text| error.message().contains(text))
+}

@@ -1,0 +1,101 @@
+//! Keys that the application chooses. Two queue sets may use the same key for job types of the same name.
+//!
+//! The name of a key's first row is independent of the queue set, because earlier versions use that row too. The row
+//! records its queue. A set that finds the row held by another set uses its own *spare* row.
+
+use std::time::Duration;
+
+use queuey_core::outbox::KeyMode;
+use uuid::Uuid;
+
+use crate::{
+    database::{Database, Table, storable},
+    error::{Error, Result},
+    keys::{Debounce, Details, Key},
+    migration::is_migrated,
+    names::{Owner, Purpose, Subject},
+};
+
+/// Length to which the text of a key is cut in its row.
+pub(crate) const MAX_KEY_CHARACTERS: usize = 255;
+
+/// One job's request for a key of its queue set.
+#[derive(Clone, Copy)]
+pub(crate) struct OwnedKey<'a> {
+    pub(crate) purpose: Purpose,
+    pub(crate) subject: Subject<'a>,
+    pub(crate) owner: Owner,
+    pub(crate) job_id: Uuid,
+    pub(crate) lifetime: Duration,
+    /// `None` unless the key is a unique key.
+    pub(crate) mode: Option<KeyMode>,
+    pub(crate) debounce: Option<Debounce>,
+}
+
+impl OwnedKey<'_> {
+    /// Takes and locks the key inside a transaction. Returns the name of its row, and the id of the other job if one
+    /// holds the key.
+    pub(crate) async fn acquire<DB: Database>(
+        self,
+        connection: &mut DB::Connection,
+    ) -> Result<(String, Option<Uuid>)> {
+        if !DB::LOCKS_ROWS {
+            // A transaction of SQLite that has only read so far can't wait for the right to write.
+            DB::execute(connection, "delete from queuey_once where name = ''", &[]).await?;
+        }
+        let is_migrated = is_migrated::<DB>(connection, Table::Once).await?;
+        if self.debounce.is_some() && !is_migrated {
+            return Err(Error::NotMigrated { feature: "a debounce" });
+        }
+        let first = self.key(self.subject.name(self.purpose), is_migrated);
+        let spare = match first.acquire::<DB>(connection).await? {
+            Some(holder) if self.owner.owns(&holder.queues) => return Ok((first.name, Some(holder.job_id))),
+            Some(_) => self.key(self.spare_name(), is_migrated),
+            None if !is_migrated => return Ok((first.name, None)),
+            None => {
+                // The spare row may have outlasted the other set's key. A read in place of this write would make
+                // unrelated keys conflict under `serializable`, and lock a gap on MySQL.
+                let probe = Key::new(self.spare_name(), self.job_id, Duration::ZERO);
+                let Some(holder) = probe.acquire::<DB>(connection).await? else {
+                    return Ok((first.name, None));
+                };
+                first.release::<DB>(connection).await?;
+                return Ok((probe.name, Some(holder.job_id)));
+            }
+        };
+        let holder = spare.acquire::<DB>(connection).await?;
+        Ok((spare.name, holder.map(|holder| holder.job_id)))
+    }
+
+    /// Returns the row that the job would take, and the id of the job that holds the key, if any.
+    pub(crate) async fn find<DB: Database>(
+        self,
+        connection: &mut DB::Connection,
+        is_migrated: bool,
+    ) -> Result<(Key, Option<Uuid>)> {
+        let first = self.key(self.subject.name(self.purpose), is_migrated);
+        let is_foreign = match first.holder::<DB>(connection).await? {
+            Some(holder) if self.owner.owns(&holder.queues) => return Ok((first, Some(holder.job_id))),
+            holder => holder.is_some(),
+        };
+        let spare = self.key(self.spare_name(), is_migrated);
+        let holder = spare.holder::<DB>(connection).await?.map(|holder| holder.job_id);
+        Ok((if is_foreign { spare } else { first }, holder))
+    }
+
+    fn spare_name(self) -> String {
+        self.subject.spare_name(self.purpose, self.owner)
+    }
+
+    fn key(self, name: String, is_migrated: bool) -> Key {
+        let mut key = Key::new(name, self.job_id, self.lifetime);
+        key.details = is_migrated.then(|| Details {
+            scope: self.subject.scope.to_owned(),
+            job_type: storable(self.subject.job_type, MAX_KEY_CHARACTERS),
+            queues: self.owner.queues(),
+            unique: self.mode.map(|mode| (mode, storable(self.subject.key, MAX_KEY_CHARACTERS))),
+            debounce: self.debounce,
+        });
+        key
+    }
+}

@@ -1,0 +1,75 @@
+//! Decides what a failed publish means for its row. No I/O.
+
+use std::time::Duration;
+
+use queuey_core::Error;
+
+use crate::rows::{DueRow, Penalty};
+
+/// Number of permanent failures after which a row is set aside.
+const MAX_TRIES: i64 = 10;
+
+/// The same number for a row that keeps its place. Its pauses don't grow, so it needs more tries for the same time.
+const MAX_TRIES_IN_PLACE: i64 = 1 << (MAX_TRIES - 1);
+
+/// Inputs of [`judge`] besides the error.
+#[derive(Clone, Copy)]
+pub(super) struct Case<'a> {
+    pub(super) row: &'a DueRow,
+    pub(super) has_key: bool,
+    /// True if the relay of another virtual host may have the row's queue.
+    pub(super) is_contested: bool,
+    pub(super) retry_pause: Duration,
+}
+
+/// Returns the penalty for an error, or for a malformed row with `None`.
+pub(super) fn judge(
+    error: Option<&Error>,
+    Case { row, has_key, is_contested, retry_pause }: Case<'_>,
+) -> Penalty {
+    let failures = row.tries.saturating_add(1).max(1);
+    let keeps_place = match error {
+        Some(
+            Error::NotConnected
+            | Error::Blocked { .. }
+            | Error::Unconfirmed { .. }
+            | Error::Refused { .. }
+            | Error::Unavailable { .. },
+        ) => return Penalty::None,
+        Some(Error::Unroutable { .. }) if is_contested => return Penalty::None,
+        // Such a job is like a dead letter: the later jobs of its key continue.
+        None | Some(Error::TooLarge { .. } | Error::InvalidOption { .. }) => false,
+        Some(_) => has_key,
+    };
+    match failures {
+        ..MAX_TRIES_IN_PLACE if keeps_place => Penalty::Try,
+        MAX_TRIES.. => Penalty::SetAside,
+        _ => Penalty::Pause(retry_pause.saturating_mul(1 << (failures - 1))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn penalty(error: &Error, tries: i64, has_key: bool) -> Penalty {
+        let row = &DueRow { id: 1, tries, due_at: 0, label: String::new() };
+        judge(Some(error), Case { row, has_key, is_contested: false, retry_pause: Duration::from_secs(1) })
+    }
+
+    #[test]
+    fn the_pause_doubles_until_the_tenth_failure() {
+        let pauses =
+            [1, 2, 4, 8, 16, 32, 64, 128, 256].map(|pause| Penalty::Pause(Duration::from_secs(pause)));
+        let penalties = (0..10).map(|tries| penalty(&Error::TooLarge { size: 2, limit: 1 }, tries, true));
+        assert!(penalties.eq(pauses.into_iter().chain([Penalty::SetAside])));
+    }
+
+    #[test]
+    fn a_job_with_a_key_keeps_its_place_for_the_time_of_those_pauses() {
+        let missing = Error::Unroutable { job_id: uuid::Uuid::nil(), queue: String::new() };
+        assert_eq!([510, 511].map(|tries| penalty(&missing, tries, true)), [Penalty::Try, Penalty::SetAside]);
+        assert_eq!(penalty(&missing, 9, false), Penalty::SetAside);
+        assert_eq!(penalty(&Error::NotConnected, 999, false), Penalty::None);
+    }
+}

@@ -1,0 +1,39 @@
+-- Adds columns without rewriting a table. Safe to repeat, and beside running programs.
+do $migration$
+declare
+    former_timeout text := current_setting('lock_timeout');
+    tries integer := 0;
+begin
+    if not exists (select from pg_attribute where attrelid = 'queuey_once'::regclass and attname = 'key_mode') then
+        -- Writers queue up behind a waiting lock, so each try is short.
+        perform set_config('lock_timeout', '200ms', true);
+        loop
+            begin
+                lock table queuey_once, queuey_outbox;
+                exit;
+            exception when lock_not_available or deadlock_detected then
+                tries := tries + 1;
+                if tries = 500 then
+                    raise 'open transactions have kept queuey_once or queuey_outbox in use for ten minutes';
+                elsif tries % 10 = 0 then
+                    raise warning 'the migration waits for open transactions on queuey_once or queuey_outbox';
+                end if;
+                perform pg_sleep(1);
+            end;
+        end loop;
+        perform set_config('lock_timeout', former_timeout, true);
+
+        alter table queuey_outbox add if not exists scope text not null default '';
+        alter table queuey_once
+            add if not exists scope text not null default '',
+            add if not exists job_type text,
+            add if not exists queues text,
+            add if not exists key_text text,
+            add if not exists due_at bigint,
+            add if not exists latest_at bigint,
+            add if not exists key_mode text;
+        create index if not exists queuey_once_holder on queuey_once (job_id) where key_mode is not null;
+    end if;
+    insert into queuey_schema values (2) on conflict do nothing;
+end
+$migration$;
