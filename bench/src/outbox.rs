@@ -26,28 +26,31 @@ pub(crate) fn relay(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     // A multiple of the batch size keeps the backlog constant.
     let (few, many) = (effort.jobs(1_000), effort.jobs(1_000_000));
     let (small, large) = (Server::with_rows(0)?, Server::with_rows(many - few)?);
-    let measure = |server: &Server| rate(server.url.clone(), broker.url().to_owned(), few);
-    let (of_many, of_few) = in_turn(effort.rounds, || measure(&large), || measure(&small))?;
+    let measure = |server: &Server, is_bare| rate(server.url.clone(), broker.url().to_owned(), few, is_bare);
+    let (of_many, of_few) = in_turn(effort.rounds, || measure(&large, false), || measure(&small, false))?;
+    let (of_relay, of_bare) = in_turn(effort.rounds, || measure(&small, false), || measure(&small, true))?;
     let row = |rows, rates| {
         Row::new(format!("relay, {rows} rows waiting"), Unit::JobsPerSecond, rates).bar(Bar::AtLeast(5_000.0))
     };
     Ok(vec![
-        row(few, of_few.clone()),
+        row(few, of_relay).beside("bare statements", of_bare).bar(Bar::RatioAtLeast(0.9)),
         row(many, of_many).beside("the small backlog", of_few).bar(Bar::RatioAtLeast(0.8)),
     ])
 }
 
 /// Alternately adds `rows` rows and relays as many. Returns the rows per second of the relay's time.
-async fn rate(database: String, url: String, rows: u64) -> Result<f64> {
+async fn rate(database: String, url: String, rows: u64, is_bare: bool) -> Result<f64> {
     let (pool, backend) = (PgPool::connect(&database).await?, ours::connect(&url).await?);
     backend.declare(&[BenchQueue::Plain.config()]).await?;
-    let relay = Relay::new(pool.clone(), backend.clone()).batch_size(rows.min(500) as usize);
+    let batch = rows.min(500) as usize;
+    let relay = Relay::new(pool.clone(), backend.clone()).batch_size(batch).queues::<BenchQueue>();
     let (mut moved, mut took) = (0, Duration::ZERO);
     for refill in 1..=REFILLS {
         fill(&pool, rows).await?;
         let start = Instant::now();
         while moved < refill * rows {
-            let confirmed = relay.run_once().await?;
+            let confirmed =
+                if is_bare { move_bare(&pool, &*backend, batch).await? } else { relay.run_once().await? };
             ensure!(confirmed > 0, "the broker confirmed no row");
             moved += confirmed as u64;
         }
@@ -56,6 +59,21 @@ async fn rate(database: String, url: String, rows: u64) -> Result<f64> {
     backend.close().await?;
     ours::leave_with(&url, BenchQueue::Plain, moved).await?;
     Ok(moved as f64 / took.as_secs_f64())
+}
+
+/// Locks, publishes and deletes a batch, without scopes, routes, order or failures.
+async fn move_bare(pool: &PgPool, backend: &dyn Backend, rows: usize) -> Result<usize> {
+    let begin = "begin; set local enable_seqscan = off; set local enable_bitmapscan = off; set local enable_sort = off";
+    let mut tx = pool.begin_with(begin).await?;
+    let sql = "select id, envelope from queuey_outbox where due_at <= 0 order by due_at, id limit $1 for update skip locked";
+    let rows: Vec<(i64, String)> = sqlx::query_as(sql).bind(rows as i64).fetch_all(&mut *tx).await?;
+    let jobs =
+        rows.iter().map(|(_, job)| Envelope::from_bytes(job.as_bytes())).collect::<Result<Vec<_>, _>>()?;
+    backend.publish_many(&jobs).await.into_iter().collect::<Result<(), _>>()?;
+    let ids = Vec::from_iter(rows.iter().map(|(id, _)| *id));
+    sqlx::query("delete from queuey_outbox where id = any($1)").bind(ids).execute(&mut *tx).await?;
+    tx.commit().await?;
+    Ok(rows.len())
 }
 
 async fn fill(pool: &PgPool, rows: u64) -> Result<()> {
