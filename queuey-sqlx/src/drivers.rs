@@ -9,8 +9,12 @@ use crate::{
 
 #[cfg(feature = "postgres")]
 impl Dialect for sqlx::Postgres {
-    const SCHEMA: &str = Schema::postgres();
-    const UPDATES: &[(Table, &str)] = &[(Table::Once, Schema::postgres_v2())];
+    const SCHEMA: &str =
+        concat!(include_str!("schema/postgres_restored.sql"), include_str!("schema/postgres.sql"));
+    const UPDATES: &[(Table, &str)] = &[
+        (Table::Outbox, include_str!("schema/postgres_2_outbox.sql")),
+        (Table::Once, Schema::postgres_v2()),
+    ];
     const LABEL: &str = r#"split_part(split_part(substr(envelope, 1, 2000), '"queue":"', 2), '"', 1)"#;
     const NOW_MS: &str = "(extract(epoch from statement_timestamp()) * 1000)::bigint";
     // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.

@@ -31,6 +31,9 @@ pub enum Error {
         /// The feature, such as "a scope".
         feature: &'static str,
     },
+    /// The tables have version 1, and the user that calls [`migrate`](crate::migrate) may not change them.
+    #[error("this database user may not update queuey's tables: run `queuey outbox migrate` as their owner")]
+    MigrationDenied(#[source] sqlx::Error),
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

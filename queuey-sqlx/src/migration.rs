@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use sqlx::Pool;
+use sqlx::{Pool, error::DatabaseError};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -30,7 +30,8 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 ///
-/// Fails if the database is unreachable, or its user may not create or change the tables.
+/// [`Error::MigrationDenied`] if the database user may not change the tables. [`Error::Database`] if the database is
+/// unreachable, the user may not create the tables, or the wait ends.
 pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
     run_script(pool, DB::SCHEMA).await?;
     let deadline = Instant::now() + MAX_LOCK_WAIT;
@@ -40,7 +41,7 @@ pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
             // Another process may have been faster.
             if !is_updated(pool, *table).await? {
                 if !is_lock_timeout(&error) || Instant::now() > deadline {
-                    return Err(error);
+                    return Err(explain(error));
                 }
                 warn!("the migration waits for open transactions on the tables of queuey");
                 sleep(LOCK_PAUSE).await;
@@ -120,8 +121,24 @@ async fn run_update<DB: Database>(pool: &Pool<DB>, script: &str) -> Result<()> {
     Ok(DB::script(&mut *connection, script).await?)
 }
 
-/// Returns `true` for the lock timeouts and deadlocks of MySQL and SQLite. PostgreSQL's script retries by itself.
+/// Converts a missing privilege on PostgreSQL or MySQL into the error that says what to run.
+fn explain(error: Error) -> Error {
+    let is_denied = |error: &dyn DatabaseError| {
+        error.code().is_some_and(|code| code == "42501") || error.message().contains("command denied")
+    };
+    match error {
+        Error::Database(error) if error.as_database_error().is_some_and(is_denied) => {
+            Error::MigrationDenied(error)
+        }
+        other => other,
+    }
+}
+
+/// Returns `true` for a lock timeout or a deadlock.
 fn is_lock_timeout(error: &Error) -> bool {
     let Error::Database(sqlx::Error::Database(error)) = error else { return false };
-    ["try restarting transaction", "database is locked"].iter().any(|text| error.message().contains(text))
+    error.code().is_some_and(|code| ["55P03", "40P01"].contains(&&*code))
+        || ["try restarting transaction", "database is locked"]
+            .iter()
+            .any(|text| error.message().contains(text))
 }

@@ -3,7 +3,7 @@
 /// The SQL that [`migrate`](crate::migrate) runs, for your own migration tool.
 ///
 /// Run the script of version 1, and then the script of version 2. A script never changes, and records its version
-/// in the table `queuey_schema`. The scripts of version 1 are safe to repeat.
+/// in the table `queuey_schema`. The scripts of version 1 are safe to repeat while that table has its rows.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Schema;

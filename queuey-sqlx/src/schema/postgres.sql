@@ -5,8 +5,7 @@ begin
     perform pg_advisory_xact_lock(x'717565756579'::bigint);
     create table if not exists queuey_schema (version bigint primary key);
     insert into queuey_schema values (1) on conflict do nothing;
-    -- A restored schema has its tables, but no version.
-    if found and to_regclass(format('%I.queuey_outbox', current_schema())) is null then
+    if found then
         create table queuey_outbox (
             id bigint generated always as identity primary key,
             due_at bigint,

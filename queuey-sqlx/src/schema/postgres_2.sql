@@ -3,13 +3,22 @@ do $migration$
 declare
     former_timeout text := current_setting('lock_timeout');
     tries integer := 0;
+    has_scope boolean :=
+        exists (select from pg_attribute where attrelid = 'queuey_outbox'::regclass and attname = 'scope');
 begin
     if not exists (select from pg_attribute where attrelid = 'queuey_once'::regclass and attname = 'key_mode') then
         -- Writers queue up behind a waiting lock, so each try is short.
         perform set_config('lock_timeout', '200ms', true);
         loop
             begin
-                lock table queuey_once, queuey_outbox;
+                -- Under load, only the order in which the application uses the tables succeeds.
+                if has_scope then
+                    lock table queuey_once;
+                elsif tries % 2 = 0 then
+                    lock table queuey_once, queuey_outbox;
+                else
+                    lock table queuey_outbox, queuey_once;
+                end if;
                 exit;
             exception when lock_not_available or deadlock_detected then
                 tries := tries + 1;
@@ -23,7 +32,9 @@ begin
         end loop;
         perform set_config('lock_timeout', former_timeout, true);
 
-        alter table queuey_outbox add if not exists scope text not null default '';
+        if not has_scope then
+            alter table queuey_outbox add if not exists scope text not null default '';
+        end if;
         alter table queuey_once
             add if not exists scope text not null default '',
             add if not exists job_type text,

@@ -75,3 +75,4 @@ mod waits;
 mod tables;
 mod busy;
 mod crashes;
+mod migration;

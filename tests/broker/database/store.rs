@@ -50,13 +50,23 @@ pub(crate) struct Store<DB: Db> {
 impl<DB: Db> Store<DB> {
     /// Creates a database on a shared server. Returns `None` if the test is skipped.
     pub(crate) async fn shared() -> Option<Self> {
+        Some(Self::without_tables().await?.migrated().await)
+    }
+
+    /// Creates a database like [`shared`](Self::shared), but without the tables of queuey.
+    pub(crate) async fn without_tables() -> Option<Self> {
         static SERVERS: [OnceLock<Arc<DatabaseServer>>; 2] = [const { OnceLock::new() }; 2];
         Self::on(&SERVERS[usize::from(DB::KIND == "mysql")]).await
     }
 
     /// Creates a database on a server that the test may kill. Returns `None` if the test is skipped.
     pub(crate) async fn dedicated() -> Option<Self> {
-        Self::on(&OnceLock::new()).await
+        Some(Self::on(&OnceLock::new()).await?.migrated().await)
+    }
+
+    async fn migrated(self) -> Self {
+        tokio::try_join!(migrate(&self.pool), migrate(&self.pool)).unwrap();
+        self
     }
 
     async fn on(server: &OnceLock<Arc<DatabaseServer>>) -> Option<Self> {
@@ -74,7 +84,6 @@ impl<DB: Db> Store<DB> {
         };
         let store = Store { pool: connect(&url), url, server, folder };
         store.sql("create table facts (kind text, fact text)").await;
-        tokio::try_join!(migrate(&store.pool), migrate(&store.pool)).unwrap();
         Some(store)
     }
 
