@@ -76,3 +76,4 @@ mod tables;
 mod busy;
 mod crashes;
 mod migration;
+mod drivers;
