@@ -1,10 +1,11 @@
-//! Builds `program.rs` against an earlier commit.
+//! Builds a program against an earlier commit.
 
 use std::{
     env, fs,
     io::{Write, stderr},
     path::{Path, PathBuf},
     process::Command,
+    sync::{Mutex, PoisonError},
 };
 
 const MANIFEST: &str = r#"
@@ -15,7 +16,9 @@ edition.workspace = true
 
 [dependencies]
 queuey.workspace = true
+queuey-sqlx = { workspace = true, features = ["mysql", "postgres", "sqlite"] }
 serde.workspace = true
+sqlx.workspace = true
 tokio.workspace = true
 tracing-subscriber.workspace = true
 "#;
@@ -23,7 +26,10 @@ tracing-subscriber.workspace = true
 /// Returns the path of the program. If the clone lacks the commit, reports the test as skipped and returns `None`.
 ///
 /// The build shares this checkout's target folder, so it reuses the third-party dependencies.
-pub(crate) fn build_against(commit: &str) -> Option<PathBuf> {
+pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> Option<PathBuf> {
+    // All programs share the unpacked commit.
+    static BUILD: Mutex<()> = Mutex::new(());
+    let _guard = BUILD.lock().unwrap_or_else(PoisonError::into_inner);
     let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let (sources, target) = (scratch.join(format!("release-{commit}")), scratch.parent().unwrap());
     if !sources.exists() {
@@ -34,9 +40,13 @@ pub(crate) fn build_against(commit: &str) -> Option<PathBuf> {
         }
         unpack(commit, &sources);
     }
-    let name = format!("program_{commit}");
+    // With equal versions, the crates of both checkouts would overwrite each other in the target folder.
+    for manifest in ["Cargo.toml", "queuey-sqlx/Cargo.toml"] {
+        add_to_version(&sources.join(manifest), commit);
+    }
+    let name = format!("{name}_{commit}");
     write_if_changed(&sources.join("program/Cargo.toml"), MANIFEST);
-    write_if_changed(&sources.join(format!("program/examples/{name}.rs")), include_str!("program.rs"));
+    write_if_changed(&sources.join(format!("program/examples/{name}.rs")), code);
     // With these options, an example has the same dependencies and features as the tests of `scripts/test`.
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--workspace", "--all-features", "--profile", "test", "--example", &name]);
@@ -57,14 +67,21 @@ fn unpack(commit: &str, sources: &Path) {
     run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&partial));
     fs::remove_file(archive).unwrap();
     let manifest = fs::read_to_string(partial.join("Cargo.toml")).unwrap();
-    // With equal versions, the crates of both checkouts would overwrite each other in the target folder.
-    let version = manifest.split("\nversion = \"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
-    let manifest = manifest
-        .replace(&format!("\nversion = \"{version}\""), &format!("\nversion = \"{version}-{commit}\""))
-        .replace(&format!("\"={version}\""), &format!("\"={version}-{commit}\""))
-        .replace("\nmembers = [", "\nmembers = [\"program\", ");
+    let manifest = manifest.replace("\nmembers = [", "\nmembers = [\"program\", ");
     fs::write(partial.join("Cargo.toml"), manifest).unwrap();
     fs::rename(partial, sources).unwrap();
+}
+
+/// Appends the commit to the version of a manifest and to its exact requirements, unless the version has it.
+fn add_to_version(path: &Path, commit: &str) {
+    let manifest = fs::read_to_string(path).unwrap();
+    let version = manifest.split("\nversion = \"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
+    if !version.ends_with(commit) {
+        let manifest = manifest
+            .replace(&format!("\nversion = \"{version}\""), &format!("\nversion = \"{version}-{commit}\""))
+            .replace(&format!("\"={version}\""), &format!("\"={version}-{commit}\""));
+        fs::write(path, manifest).unwrap();
+    }
 }
 
 /// Keeps the time of an unchanged file, so that cargo doesn't compile it again.

@@ -1,10 +1,12 @@
-//! Processes of an earlier release and of this checkout share a queue. These tests run only if `is_long()`.
+//! Processes of an earlier release and of this checkout share a queue or a database. These tests run only if `is_long()`.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod program;
 mod earlier;
 mod ledger;
+mod sql_program;
+mod sql;
 
 use std::{
     cell::{Cell, RefCell},
@@ -24,8 +26,11 @@ use queuey_broker_tests::{Admin, Direction, Proxy, is_long, shared_broker, uniqu
 
 use crate::ledger::Ledger;
 
+const OLD_COMMIT: &str = "c9ca557";
+
 /// The program of the earlier release. `None` if the clone lacks its commit.
-static OLD_PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(|| earlier::build_against("c9ca557"));
+static OLD_PROGRAM: LazyLock<Option<PathBuf>> =
+    LazyLock::new(|| earlier::build_against(OLD_COMMIT, "program", include_str!("program.rs")));
 
 const WORKERS: usize = 3;
 

@@ -1,0 +1,244 @@
+//! Processes of both releases share the tables of `queuey-sqlx` through a deploy, a migration and a rollback.
+
+use std::{
+    collections::HashMap,
+    env,
+    fs::{self, File},
+    io::Write,
+    panic::{AssertUnwindSafe, resume_unwind},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::LazyLock,
+};
+
+use futures_util::FutureExt;
+use queuey_broker_tests::{Admin, DatabaseServer, eventually, is_long, shared_broker, unique, until};
+use sqlx::Pool;
+
+use crate::{
+    OLD_COMMIT, Process,
+    Release::{self, New, Old},
+    earlier::build_against,
+    sql_program::{self, Db},
+};
+
+static OLD_PROGRAM: LazyLock<Option<PathBuf>> =
+    LazyLock::new(|| build_against(OLD_COMMIT, "sql_program", include_str!("sql_program.rs")));
+
+/// Each step replaces one of three processes. It has the release, and `true` if the process migrates at its start.
+const STEPS: [(usize, Release, bool); 7] = [
+    (1, New, false),
+    (2, New, true),
+    (0, Old, true),
+    (0, New, true),
+    (1, Old, true),
+    (2, Old, true),
+    (0, Old, true),
+];
+
+/// Number of jobs that each process enqueues, and of effects that it applies, between two steps.
+const EVENTS_PER_STEP: usize = 15;
+
+/// Runs the program of this checkout. Does nothing unless [`Application::spawn`] started the process.
+#[test]
+fn new_program() {
+    if env::var_os(sql_program::DATABASE).is_some() {
+        sql_program::main();
+    }
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_on_postgres_apply_each_committed_job_once() {
+    run_on::<sqlx::Postgres>("postgres").await;
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_on_sqlite_apply_each_committed_job_once() {
+    run_on::<sqlx::Sqlite>("sqlite").await;
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_on_mysql_apply_each_committed_job_once() {
+    run_on::<sqlx::MySql>("mysql").await;
+}
+
+/// Runs the test on a new database and a new queue. The logs of a failed test are kept.
+async fn run_on<DB: Db>(kind: &str) {
+    let Some(broker) = is_long().then(shared_broker).flatten() else { return };
+    let is_installed = kind == "sqlite" || DatabaseServer::is_installed(kind);
+    let Some(old_program) = is_installed.then(|| OLD_PROGRAM.as_deref()).flatten() else { return };
+    let (queue, server) = (unique("releases", kind), (kind != "sqlite").then(|| DatabaseServer::start(kind)));
+    let folder = env::temp_dir().join(&queue);
+    fs::create_dir(&folder).unwrap();
+    println!("logs: {}", folder.display());
+    let (url, setup) = match &server {
+        Some(server) => {
+            sql(&Pool::<DB>::connect(&server.url("")).await.unwrap(), "create database shop").await;
+            (server.url("shop"), "")
+        }
+        None => (format!("sqlite://{}/data?mode=rwc", folder.display()), "pragma journal_mode = wal;"),
+    };
+    let pool = Pool::<DB>::connect(&url).await.unwrap();
+    sql(&pool, &format!("{setup} create table ledger (line text)")).await;
+    let application = Application { broker, queue, url, pool, folder, old_program };
+    let result = AssertUnwindSafe(deploy_and_roll_back(&application)).catch_unwind().await;
+    Admin::new(&application.broker).delete_all(&application.queue, &[]).await;
+    result.unwrap_or_else(|panic| resume_unwind(panic));
+    fs::remove_dir_all(&application.folder).unwrap();
+}
+
+async fn deploy_and_roll_back<DB: Db>(application: &Application<'_, DB>) {
+    let mut processes = Vec::new();
+    for place in 0..3 {
+        processes.push(application.spawn(place, place, Old, true));
+        application.wait_for_progress(&processes).await;
+    }
+    for (step, (place, release, migrates)) in STEPS.into_iter().enumerate() {
+        stop(processes.remove(place)).await;
+        processes.insert(place, application.spawn(step + 3, place, release, migrates));
+        application.wait_for_progress(&processes).await;
+        assert_eq!(application.count("queuey_schema where version = 2").await, usize::from(step > 0));
+    }
+    for process in &processes {
+        writeln!(process.child.borrow_mut().stdin.as_mut().unwrap()).unwrap();
+    }
+    eventually("all jobs end, and release their keys", || async {
+        let lines = application.ledger().await;
+        let keys = application.count("queuey_once where name like 'unique:%' and expires_at > 0").await;
+        subjects(&lines, &["finished"]).len() == STEPS.len() + processes.len()
+            && subjects(&lines, &["applied"]).len() >= committed(&lines).len()
+            && keys == subjects(&lines, &["took"]).len()
+            && application.count("queuey_outbox").await == 0
+            && Admin::new(&application.broker).ready(&application.queue).await == 0
+    })
+    .await;
+    for process in processes {
+        stop(process).await;
+    }
+    check(&application.ledger().await);
+}
+
+/// An event of the ledger.
+struct Line {
+    process: String,
+    event: String,
+    /// The id of a job, or the key of a job that is identified by its fields.
+    subject: String,
+    /// The key of the events `took` and `met`, and otherwise empty.
+    key: String,
+}
+
+fn check(lines: &[Line]) {
+    assert_eq!(subjects(lines, &["applied"]), committed(lines));
+    let mut holders = HashMap::new();
+    for line in lines.iter().filter(|line| !line.key.is_empty()) {
+        assert_eq!(*holders.entry(&line.key).or_insert(&line.subject), &line.subject, "two jobs have a key");
+    }
+    println!("{} jobs, {} unique keys", committed(lines).len(), holders.len());
+}
+
+fn committed(lines: &[Line]) -> Vec<&str> {
+    let mut jobs = subjects(lines, &["enqueued", "took", "met", "joined"]);
+    jobs.dedup();
+    jobs
+}
+
+fn subjects<'a>(lines: &'a [Line], events: &[&str]) -> Vec<&'a str> {
+    let chosen = lines.iter().filter(|line| events.contains(&&*line.event));
+    let mut subjects = Vec::from_iter(chosen.map(|line| &*line.subject));
+    subjects.sort_unstable();
+    subjects
+}
+
+/// Counts the times that a process has met a key which a process of the other release took.
+fn shared_keys(lines: &[Line], process: &str) -> usize {
+    let is_other = |line: &&Line| line.event == "took" && line.process[..3] != process[..3];
+    let taken = Vec::from_iter(lines.iter().filter(is_other).map(|line| &line.subject));
+    lines
+        .iter()
+        .filter(|line| line.process == process && line.event == "met" && taken.contains(&&line.subject))
+        .count()
+}
+
+async fn stop(process: Process) {
+    process.child.borrow_mut().stdin.take();
+    let status = || process.child.borrow_mut().try_wait().unwrap();
+    until("a process exits", || status().is_some()).await;
+    assert!(status().unwrap().success(), "{} fails", process.name);
+}
+
+async fn sql<DB: Db>(pool: &Pool<DB>, sql: &str) -> Vec<String> {
+    DB::run(&mut pool.acquire().await.unwrap(), sql).await.unwrap()
+}
+
+struct Application<'a, DB: Db> {
+    broker: String,
+    queue: String,
+    url: String,
+    pool: Pool<DB>,
+    folder: PathBuf,
+    old_program: &'a Path,
+}
+
+impl<DB: Db> Application<'_, DB> {
+    /// Starts a process. On SQLite, only the process in the first place runs a relay.
+    fn spawn(&self, number: usize, place: usize, release: Release, migrates: bool) -> Process {
+        let name = format!("{release:?}-{number}");
+        let mut command = Command::new(match release {
+            Old => self.old_program.to_owned(),
+            New => env::current_exe().unwrap(),
+        });
+        command.args(["--exact", "sql::new_program", "--nocapture"]).envs([
+            ("AMQP_URL", &self.broker),
+            (sql_program::DATABASE, &self.url),
+            (sql_program::QUEUE, &self.queue),
+            (sql_program::PROCESS, &name),
+        ]);
+        command.envs(migrates.then_some((sql_program::MIGRATES, "1")));
+        command.envs((place == 0 || !self.url.starts_with("sqlite")).then_some((sql_program::RELAYS, "1")));
+        command.stderr(File::create(self.folder.join(format!("{name}.log"))).unwrap());
+        Process { name, child: command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap().into() }
+    }
+
+    /// Waits until each process has enqueued and applied jobs, and each release has met a key of the other.
+    async fn wait_for_progress(&self, processes: &[Process]) {
+        let before = self.ledger().await;
+        let of =
+            |release: &'static str| processes.iter().filter(move |process| process.name.starts_with(release));
+        let is_mixed = of("Old").count().min(of("New").count()) > 0;
+        eventually("all processes work", || async {
+            let now = self.ledger().await;
+            for process in processes {
+                assert!(
+                    process.child.borrow_mut().try_wait().unwrap().is_none(),
+                    "{} has ended",
+                    process.name
+                );
+            }
+            let works = |process: &Process| {
+                ["enqueued", "applied"].into_iter().all(|event| {
+                    let is_wanted = |line: &&Line| line.process == process.name && line.event == event;
+                    now.iter().filter(is_wanted).count()
+                        >= before.iter().filter(is_wanted).count() + EVENTS_PER_STEP
+                })
+            };
+            let shares =
+                |process: &Process| shared_keys(&now, &process.name) > shared_keys(&before, &process.name);
+            processes.iter().all(works) && (!is_mixed || (of("Old").any(shares) && of("New").any(shares)))
+        })
+        .await;
+    }
+
+    async fn ledger(&self) -> Vec<Line> {
+        let parse = |line: &String| {
+            let mut words = line.split(' ');
+            let [process, event, subject, key] = [(); 4].map(|()| words.next().unwrap_or("").to_owned());
+            Line { process, event, subject, key }
+        };
+        sql(&self.pool, "select line from ledger").await.iter().map(parse).collect()
+    }
+
+    async fn count(&self, rows: &str) -> usize {
+        sql(&self.pool, &format!("select concat(count(*), '') from {rows}")).await[0].parse().unwrap()
+    }
+}

@@ -1,0 +1,189 @@
+//! An application with an outbox, a relay and a worker with `Once`. It runs until its standard input closes, and adds
+//! one line per event to the table `ledger`, inside the transaction of the event. It logs to its standard error.
+//!
+//! This file is also compiled against an earlier release, so it uses only the items of that release.
+
+use std::{
+    env, io,
+    sync::LazyLock,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use queuey::{BoxFuture, prelude::*};
+use queuey_sqlx::{Begun, Database, Once, Outbox, Relay, Unique, UniqueJob, migrate};
+use sqlx::{AssertSqlSafe, Executor, Pool, Row, Transaction};
+use tokio::{runtime::Builder, task::spawn_blocking, time::sleep};
+
+/// Environment variables: the URL of the database, the queue, and the name of this process.
+pub(crate) const DATABASE: &str = "QUEUEY_TEST_DATABASE";
+pub(crate) const QUEUE: &str = "QUEUEY_TEST_QUEUE";
+pub(crate) const PROCESS: &str = "QUEUEY_TEST_PROCESS";
+
+/// Environment variables that make the process migrate at its start, and run a relay.
+pub(crate) const MIGRATES: &str = "QUEUEY_TEST_MIGRATES";
+pub(crate) const RELAYS: &str = "QUEUEY_TEST_RELAYS";
+
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// Time in which all processes use the same key.
+const PERIOD: Duration = Duration::from_millis(200);
+
+/// A database on which the program and its test run their own SQL.
+pub(crate) trait Db: Database {
+    /// Runs SQL, and returns the first column, which must be text.
+    fn run<'a>(connection: &'a mut Self::Connection, sql: &str) -> BoxFuture<'a, sqlx::Result<Vec<String>>>;
+}
+
+macro_rules! impl_db {
+    ($($database:ident),+) => {$(
+        impl Db for sqlx::$database {
+            fn run<'a>(
+                connection: &'a mut Self::Connection,
+                sql: &str,
+            ) -> BoxFuture<'a, sqlx::Result<Vec<String>>> {
+                let rows = connection.fetch_all(sqlx::raw_sql(AssertSqlSafe(sql)));
+                Box::pin(async { rows.await?.iter().map(|row| row.try_get(0)).collect() })
+            }
+        }
+    )+};
+}
+
+impl_db!(Postgres, Sqlite, MySql);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Shop {
+    Work,
+}
+
+impl QueueSet for Shop {
+    fn all() -> &'static [Self] {
+        &[Shop::Work]
+    }
+
+    fn name(&self) -> &'static str {
+        static NAME: LazyLock<String> = LazyLock::new(|| variable(QUEUE));
+        &NAME
+    }
+
+    fn config(&self) -> QueueConfig {
+        QueueConfig::new(self.name()).prefetch(4)
+    }
+
+    fn from_name(name: &str) -> Option<Self> {
+        (name == Shop::Work.name()).then_some(Shop::Work)
+    }
+}
+
+/// A job that is identified by its id.
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "ship")]
+struct Ship;
+
+/// A job that is identified by its period.
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "charge")]
+struct Charge(u64);
+
+fn variable(name: &str) -> String {
+    env::var(name).expect(name)
+}
+
+async fn record<DB: Db>(tx: &mut Transaction<'_, DB>, event: &str) -> sqlx::Result<()> {
+    DB::run(tx, &format!("insert into ledger values ('{} {event}')", variable(PROCESS))).await.map(drop)
+}
+
+/// Runs one transaction of the application. The kinds of transactions take turns.
+async fn write<DB: Db>(pool: &Pool<DB>, turn: u64) -> queuey_sqlx::Result<()> {
+    let period = (UNIX_EPOCH.elapsed().expect("the clock is set").as_millis() / PERIOD.as_millis()) as u64;
+    let (mut tx, outbox) = (pool.begin().await?, Outbox::<Shop>::new());
+    let event = match turn % 5 {
+        0 => {
+            outbox.enqueue(&mut tx, &Ship).await?;
+            return Ok(tx.rollback().await?);
+        }
+        1 => {
+            let id = outbox.enqueue(&mut tx, &Ship).await?;
+            outbox.enqueue_with(&mut tx, &Ship, EnqueueOptions::after(PERIOD).job_id(id)).await?;
+            format!("enqueued {id}")
+        }
+        2 => outbox.enqueue(&mut tx, &Charge(period)).await.map(|_| format!("enqueued {period}"))?,
+        3 => match outbox.enqueue_unique(&mut tx, &Ship, Unique::key(period).for_(PERIOD * 10_000)).await? {
+            UniqueJob::Enqueued(id) => format!("took {id} {period}"),
+            UniqueJob::Exists(id) => format!("met {id} {period}"),
+        },
+        _ => match outbox.enqueue_unique(&mut tx, &Ship, Unique::key("until the end")).await? {
+            UniqueJob::Enqueued(id) => format!("enqueued {id}"),
+            UniqueJob::Exists(id) => format!("joined {id}"),
+        },
+    };
+    record(&mut tx, &event).await?;
+    Ok(tx.commit().await?)
+}
+
+async fn apply<DB: Db>((pool, once): (Pool<DB>, Once<DB>), subject: String, ctx: JobContext) -> JobResult {
+    let applying = async {
+        let mut tx = pool.begin().await?;
+        if once.begin(&mut tx, &ctx).await? == Begun::First {
+            record(&mut tx, &format!("applied {subject}")).await?;
+        }
+        Ok(tx.commit().await?)
+    };
+    tolerate_conflict(applying.await).then_some(()).ok_or_else(JobError::requeue)
+}
+
+/// Returns `false` after a conflict with another transaction. Any other error ends the process.
+fn tolerate_conflict(result: queuey_sqlx::Result<()>) -> bool {
+    let Err(error) = result else { return true };
+    eprintln!("a transaction failed: {error}");
+    if !["Deadlock found", "database is locked"].iter().any(|text| error.to_string().contains(text)) {
+        std::process::exit(1);
+    }
+    false
+}
+
+async fn run<DB: Db>(url: &str) -> queuey_sqlx::Result<()> {
+    let (pool, backend) = (Pool::<DB>::connect(url).await?, queuey::connect(&variable("AMQP_URL")).await?);
+    if env::var_os(MIGRATES).is_some() {
+        migrate(&pool).await?;
+    }
+    let once = Once::new(pool.clone()).lease(PERIOD * 10).key(|job: &Charge| job.0);
+    let (ships, charges) = ((pool.clone(), once.clone()), (pool.clone(), once.clone()));
+    let ship = move |_, ctx: JobContext| apply(ships.clone(), ctx.job_id.to_string(), ctx);
+    let charge = move |Charge(period), ctx| apply(charges.clone(), period.to_string(), ctx);
+    let builder = Worker::<Shop>::builder(backend.clone()).handler(FnHandler::<Ship, _>::new(ship));
+    let worker = builder.handler(FnHandler::<Charge, _>::new(charge)).layer(once).build().await?;
+    let relay = env::var_os(RELAYS).map(|_| Relay::new(pool.clone(), backend).poll_interval(PAUSE).spawn());
+    let input = spawn_blocking(|| io::stdin().lines().next());
+    let application = async {
+        for turn in (0..).take_while(|_| !input.is_finished()) {
+            tolerate_conflict(write(&pool, turn).await);
+            sleep(PAUSE).await;
+        }
+        let finish = async || {
+            let mut tx = pool.begin().await?;
+            record(&mut tx, "finished").await?;
+            Ok(tx.commit().await?)
+        };
+        while !tolerate_conflict(finish().await) {}
+        // A line on the standard input ends only the writes.
+        let _ = spawn_blocking(|| io::read_to_string(io::stdin())).await;
+        if let Some(relay) = relay {
+            relay.stop().await;
+        }
+    };
+    Ok(worker.run_until(application).await.map(drop)?)
+}
+
+pub(crate) fn main() {
+    tracing_subscriber::fmt().with_ansi(false).with_writer(io::stderr).init();
+    let (runtime, url) =
+        (Builder::new_current_thread().enable_all().build().expect("a runtime"), variable(DATABASE));
+    let result = match url.split(':').next() {
+        Some("postgres") => runtime.block_on(run::<sqlx::Postgres>(&url)),
+        Some("sqlite") => runtime.block_on(run::<sqlx::Sqlite>(&url)),
+        _ => runtime.block_on(run::<sqlx::MySql>(&url)),
+    };
+    // After an error, a thread still waits for the standard input.
+    runtime.shutdown_background();
+    result.expect("the program runs to its end");
+}
