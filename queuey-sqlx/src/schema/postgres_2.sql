@@ -43,7 +43,13 @@ begin
             add if not exists due_at bigint,
             add if not exists latest_at bigint,
             add if not exists key_mode text;
-        create index if not exists queuey_once_holder on queuey_once (job_id) where key_mode is not null;
+        -- The index only speeds up cancellations. Writers wait while it is built, which reads the whole table.
+        if pg_relation_size('queuey_once') < 256 * 1024 * 1024 then
+            create index if not exists queuey_once_holder on queuey_once (job_id) where key_mode is not null;
+        else
+            raise warning 'queuey_once is large, so run this separately: %',
+                'create index concurrently queuey_once_holder on queuey_once (job_id) where key_mode is not null';
+        end if;
     end if;
     insert into queuey_schema values (2) on conflict do nothing;
 end
