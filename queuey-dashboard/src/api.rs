@@ -51,6 +51,10 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/pause", post(pause))
         .route("/resume", post(resume))
         .route("/drain", post(drain))
+        .route("/outbox", get(outbox))
+        .route("/outbox/put-back", post(put_row_back))
+        .route("/outbox/delete", post(delete_row))
+        .route("/outbox/release", post(release_key))
 }
 
 async fn dead_letters(app: App, uri: Uri) -> Result<Response> {
@@ -133,6 +137,26 @@ async fn drain(app: App, form: String) -> Result<StatusCode> {
     join(&app, &worker.log).await?.drain(&id).await?;
     app.forget_overview().await;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn outbox(app: App, uri: Uri) -> Result<Response> {
+    Ok(to_json(&app.outbox()?.view(&Params::of_query(&uri)).await?))
+}
+
+async fn put_row_back(app: App, form: String) -> Result<StatusCode> {
+    app.outbox()?.put_back(Params::parse(&form).require("row")?).await?;
+    app.forget_health().await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn delete_row(app: App, form: String) -> Result<StatusCode> {
+    app.outbox()?.delete(Params::parse(&form).require("row")?).await?;
+    app.forget_health().await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn release_key(app: App, form: String) -> Result<StatusCode> {
+    app.outbox()?.release(Params::parse(&form)).await.map(|()| StatusCode::NO_CONTENT)
 }
 
 async fn join_for_queue(app: &App, name: &str) -> Result<Fleet> {

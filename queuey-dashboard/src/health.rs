@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
-use queuey_ops::{Finding, Severity, examine_with};
+use queuey_ops::{Finding, Severity, examine_outbox, examine_with};
 use serde::Serialize;
 
-use crate::{broker::Broker, queues::Queue};
+use crate::{broker::Broker, outbox::Outbox, queues::Queue};
 
 /// First words of the advice with which the text of a finding ends.
 const ADVICE_OPENERS: [&str; 9] =
@@ -26,8 +26,13 @@ pub(crate) struct Check {
     pub(crate) remedy: Option<String>,
 }
 
-pub(crate) async fn load(broker: &Broker, queues: &[Queue]) -> Health {
+pub(crate) async fn load(broker: &Broker, outbox: Option<&Outbox>, queues: &[Queue]) -> Health {
     let mut findings = examine_with(&*broker.backend, broker.management.as_ref(), &broker.known).await;
+    if let Some(outbox) = outbox {
+        let survey = outbox.survey().await;
+        let survey = survey.as_deref().map_err(|failure| &*failure.message);
+        findings.extend(examine_outbox(&*broker.backend, survey, &broker.known).await);
+    }
     findings.sort_by_key(|finding| Reverse(finding.severity));
     let unconsumed = queues.iter().filter(|queue| queue.lacks_worker()).map(|queue| Check {
         state: Severity::Problem.as_str(),

@@ -19,6 +19,7 @@ mod broker;
 mod fleets;
 mod queues;
 mod schedules;
+mod outbox;
 mod health;
 mod dead;
 mod state;

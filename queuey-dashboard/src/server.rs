@@ -12,6 +12,7 @@ use axum::{
 use queuey_core::{
     QueueConfig,
     operate::{Operable, Operate},
+    outbox::OutboxTables,
 };
 use queuey_ops::Management;
 use tokio::{net::TcpListener, time::timeout};
@@ -20,6 +21,7 @@ use crate::{
     access::{Access, check_loopback_host, check_token},
     broker::Broker,
     failure::Failure,
+    outbox::Outbox,
     routes,
     state::Shared,
 };
@@ -42,6 +44,7 @@ pub fn dashboard<B: Operable + ?Sized, S: Clone + Send + Sync + 'static>(backend
 pub struct Dashboard {
     backend: Result<Arc<dyn Operate>, Failure>,
     management: Option<Management>,
+    outbox: Option<Arc<dyn OutboxTables>>,
     queues: Vec<QueueConfig>,
     origin: Option<Arc<str>>,
 }
@@ -62,6 +65,7 @@ impl Dashboard {
         Dashboard {
             backend: backend.operate().map_err(Failure::from),
             management: None,
+            outbox: None,
             queues,
             origin: None,
         }
@@ -71,6 +75,12 @@ impl Dashboard {
     /// health checks. Default: none.
     pub fn management(self, management: Management) -> Self {
         Dashboard { management: Some(management), ..self }
+    }
+
+    /// Adds the page Outbox, and the checks of the outbox: `.outbox(Arc::new(queuey_sqlx::Tables::new(pool)))`.
+    /// Default: none.
+    pub fn outbox(self, tables: Arc<dyn OutboxTables>) -> Self {
+        Dashboard { outbox: Some(tables), ..self }
     }
 
     /// Also shows these queues, even without the management API.
@@ -111,7 +121,10 @@ impl Dashboard {
     }
 
     fn into_shared(self) -> Result<Arc<Shared>, Failure> {
-        Ok(Shared::new(Broker::new(self.backend?, self.management, self.queues)))
+        Ok(Shared::new(
+            Broker::new(self.backend?, self.management, self.queues),
+            self.outbox.map(Outbox::new),
+        ))
     }
 }
 

@@ -9,9 +9,10 @@ use crate::{
         operations::Operations,
         scans::{Listing, PageRequest},
     },
-    failure::Result,
+    failure::{Failure, Result},
     fleets::Fleets,
     health::{self, Health},
+    outbox::Outbox,
     queues::{self, Overview},
     schedules::{self, Schedules},
 };
@@ -27,15 +28,17 @@ pub(crate) struct Shared {
     pub(crate) broker: Broker,
     pub(crate) dead: Arc<Operations>,
     fleets: Fleets,
+    outbox: Option<Outbox>,
     overview: Arc<Cache<Overview>>,
     schedules: Arc<Cache<Schedules>>,
     health: Arc<Cache<Health>>,
 }
 
 impl Shared {
-    pub(crate) fn new(broker: Broker) -> Arc<Self> {
+    pub(crate) fn new(broker: Broker, outbox: Option<Outbox>) -> Arc<Self> {
         Arc::new(Shared {
             broker,
+            outbox,
             dead: Arc::default(),
             fleets: Fleets::default(),
             overview: Cache::new(OVERVIEW_MAX_AGE),
@@ -62,7 +65,17 @@ impl Shared {
 
     pub(crate) async fn health(self: &Arc<Self>) -> Result<Arc<Health>> {
         let (shared, overview) = (self.clone(), self.overview().await?);
-        self.health.get(async move { Ok(health::load(&shared.broker, &overview.queues).await) }).await
+        self.health.get(async move { Ok(health::load(&shared.broker, shared.outbox.as_ref(), &overview.queues).await) }).await
+    }
+
+    pub(crate) fn outbox(&self) -> Result<&Outbox> {
+        let why = "the dashboard has no database: set `--database` or `Dashboard::outbox`";
+        self.outbox.as_ref().ok_or_else(|| Failure::not_found(why))
+    }
+
+    /// Discards the findings after a change of the outbox.
+    pub(crate) async fn forget_health(&self) {
+        self.health.clear().await;
     }
 
     pub(crate) async fn dead_letters(&self, request: &PageRequest) -> Result<Listing> {

@@ -9,10 +9,12 @@ use crate::{
 
 pub(super) fn render(view: &Health) -> Html {
     let number = |state| view.checks.iter().filter(|check| check.state == state).count() as u64;
+    let is_about_cluster = |check: &Check| check.state == "warning" && check.about != "outbox";
+    let subject = if view.checks.iter().any(is_about_cluster) { "cluster" } else { "outbox" };
     let verdict = match (number("problem"), number("warning"), number("unseen")) {
         (0, 0, 0) => notice("good", "All checks passed."),
         (0, 0, unseen) => notice("warn", &format!("{} could not run.", counted(unseen, "check"))),
-        (0, warnings, _) => notice("warn", &format!("The cluster has {}.", counted(warnings, "warning"))),
+        (0, warnings, _) => notice("warn", &format!("The {subject} has {}.", counted(warnings, "warning"))),
         (problems, ..) => notice("bad", &format!("{} can lose or delay jobs.", counted(problems, "problem"))),
     };
     let rows = view.checks.iter().map(|check| (check.about.to_owned(), row(check)));

@@ -10,25 +10,28 @@ use crate::{
     access::Access,
     failure::Result,
     html::{Html, each},
+    state::Shared,
 };
 
 /// Paths and titles of the pages.
-const PAGES: [(&str, &str); 5] = [
+const PAGES: [(&str, &str); 6] = [
     ("queues", "Queues"),
     ("dead", "Dead letters"),
     ("workers", "Workers"),
     ("schedules", "Schedules"),
+    ("outbox", "Outbox"),
     ("health", "Health"),
 ];
 
 /// Renders the page at `path` with its content, or with the failure in the banner.
-pub(super) fn respond(path: &str, access: Access, content: Result<Html>) -> Response {
+pub(super) fn respond(shared: &Shared, path: &str, access: Access, content: Result<Html>) -> Response {
     let (status, banner, content) = match content {
         Ok(content) => (StatusCode::OK, None, Some(content)),
         Err(failure) => (failure.status, Some(notice("bad", &failure.message)), None),
     };
     let title = PAGES.iter().find(|(own, _)| *own == path).map(|(_, title)| title);
-    let links = each(PAGES, |(own, title)| {
+    let pages = PAGES.into_iter().filter(|(own, _)| *own != "outbox" || shared.outbox().is_ok());
+    let links = each(pages, |(own, title)| {
         html!("<a href='{}' aria-current='{}'>{}</a>", own, if own == path { "page" } else { "false" }, title)
     });
     let mode = (access != Access::Write)

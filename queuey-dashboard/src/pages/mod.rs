@@ -9,6 +9,7 @@ mod layout;
 mod queue_table;
 mod worker_table;
 mod schedule_table;
+mod outbox_tables;
 mod check_table;
 mod dead_filter;
 mod dead_entry;
@@ -28,11 +29,12 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/dead", get(dead_letters))
         .route("/workers", get(workers))
         .route("/schedules", get(schedules))
+        .route("/outbox", get(outbox))
         .route("/health", get(health))
 }
 
 async fn queues(app: App, Extension(access): Extension<Access>) -> Response {
-    respond("queues", access, app.overview().await.map(|view| queue_table::render(&view, access)))
+    respond(&app, "queues", access, app.overview().await.map(|view| queue_table::render(&view, access)))
 }
 
 async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
@@ -51,17 +53,28 @@ async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) 
             Err(failure) => Err(failure),
         }
     };
-    respond("dead", access, content.await)
+    respond(&app, "dead", access, content.await)
 }
 
 async fn workers(app: App, Extension(access): Extension<Access>) -> Response {
-    respond("workers", access, app.overview().await.map(|view| worker_table::render(&view.workers, access)))
+    respond(
+        &app,
+        "workers",
+        access,
+        app.overview().await.map(|view| worker_table::render(&view.workers, access)),
+    )
 }
 
 async fn schedules(app: App, Extension(access): Extension<Access>) -> Response {
-    respond("schedules", access, app.schedules().await.map(|view| schedule_table::render(&view)))
+    respond(&app, "schedules", access, app.schedules().await.map(|view| schedule_table::render(&view)))
+}
+
+async fn outbox(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
+    let params = Params::of_query(&uri);
+    let view = async { app.outbox()?.view(&params).await }.await;
+    respond(&app, "outbox", access, view.map(|view| outbox_tables::render(&view, params.get("key"), access)))
 }
 
 async fn health(app: App, Extension(access): Extension<Access>) -> Response {
-    respond("health", access, app.health().await.map(|view| check_table::render(&view)))
+    respond(&app, "health", access, app.health().await.map(|view| check_table::render(&view)))
 }

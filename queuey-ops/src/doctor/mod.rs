@@ -9,11 +9,13 @@ use uuid::Uuid;
 mod finding;
 mod cluster;
 mod in_place;
+mod outbox;
 mod permissions;
 mod shards;
 
 pub use finding::{Finding, Severity};
 use finding::{finding, quoted};
+pub use outbox::examine_outbox;
 
 use crate::{
     failover::Host,

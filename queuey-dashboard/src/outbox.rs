@@ -1,0 +1,173 @@
+//! The view of the outbox and the unique keys, and their changes.
+
+use std::{sync::Arc, time::Duration};
+
+use queuey_core::outbox::{
+    HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
+    TablesReply,
+};
+use queuey_ops::describe_database_error;
+use serde::Serialize;
+use tokio::time::timeout;
+
+use crate::{
+    cache::Cache,
+    failure::{Failure, Result},
+    format::truncate,
+    params::Params,
+};
+
+/// Maximum number of rows, and of keys, in a view.
+pub(crate) const MAX_LISTED: u32 = 100;
+
+/// Time for which a survey is reused. A survey reads all rows.
+const SURVEY_MAX_AGE: Duration = Duration::from_secs(5);
+
+/// Time limit of a request to the database. The page's script waits for 30 s.
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Maximum length of a row's error, job type and queue.
+const MAX_TEXT_CHARS: usize = 500;
+
+pub(crate) struct Outbox {
+    tables: Arc<dyn OutboxTables>,
+    survey: Arc<Cache<OutboxSurvey>>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct OutboxView {
+    pub(crate) queues: Vec<Counts>,
+    /// The oldest rows that are set aside.
+    pub(crate) set_aside: Vec<Row>,
+    pub(crate) keys: Vec<Key>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Counts {
+    pub(crate) queue: String,
+    pub(crate) scope: String,
+    pub(crate) waiting: u64,
+    pub(crate) late: u64,
+    pub(crate) delayed: u64,
+    pub(crate) set_aside: u64,
+    pub(crate) lag_ms: u64,
+    pub(crate) error: Option<String>,
+}
+
+/// A row. The fields of its job are `None` if the row is malformed.
+#[derive(Debug, Serialize)]
+pub(crate) struct Row {
+    pub(crate) row: i64,
+    pub(crate) scope: String,
+    pub(crate) queue: Option<String>,
+    pub(crate) job_type: Option<String>,
+    pub(crate) id: Option<String>,
+    pub(crate) error: Option<String>,
+}
+
+/// A held key. The optional fields are `None` if an earlier version has stored the key.
+#[derive(Debug, Serialize)]
+pub(crate) struct Key {
+    pub(crate) name: String,
+    pub(crate) scope: String,
+    pub(crate) key: Option<String>,
+    pub(crate) job_type: Option<String>,
+    pub(crate) id: String,
+    pub(crate) mode: Option<&'static str>,
+    pub(crate) expires_in_ms: u64,
+}
+
+impl Outbox {
+    pub(crate) fn new(tables: Arc<dyn OutboxTables>) -> Self {
+        Outbox { tables, survey: Cache::new(SURVEY_MAX_AGE) }
+    }
+
+    pub(crate) async fn survey(&self) -> Result<Arc<OutboxSurvey>> {
+        let tables = self.tables.clone();
+        self.survey.get(async move { in_time(tables.survey()).await }).await
+    }
+
+    /// Loads the view. The parameter `key` selects the keys with that text.
+    pub(crate) async fn view(&self, params: &Params) -> Result<OutboxView> {
+        let (survey, rows, mut keys) = (self.survey().await?, set_aside(Vec::new()), KeyFilter::default());
+        keys.key = Some(params.get("key").to_owned()).filter(|key| !key.is_empty());
+        keys.limit = Some(MAX_LISTED);
+        let (rows, keys) =
+            tokio::try_join!(in_time(self.tables.rows(&rows)), in_time(self.tables.keys(&keys)))?;
+        Ok(OutboxView {
+            queues: survey.queues.iter().map(to_counts).collect(),
+            set_aside: rows.into_iter().map(to_row).collect(),
+            keys: keys.into_iter().map(to_key).collect(),
+        })
+    }
+
+    pub(crate) async fn put_back(&self, row: i64) -> Result<()> {
+        let is_changed = in_time(self.tables.put_back(row, None)).await?;
+        self.finish_change(row, is_changed).await
+    }
+
+    /// Deletes a row only if it is still set aside, as the page has shown it.
+    pub(crate) async fn delete(&self, row: i64) -> Result<()> {
+        let is_set_aside = !in_time(self.tables.rows(&set_aside(vec![row]))).await?.is_empty();
+        self.finish_change(row, is_set_aside && in_time(self.tables.delete(row)).await?).await
+    }
+
+    /// Frees the key with the parameter `name`, if the job with the parameter `id` still holds it.
+    pub(crate) async fn release(&self, mut params: Params) -> Result<()> {
+        let (name, mut filter): (String, _) = (params.require("name")?, KeyFilter::default());
+        filter.job_ids = vec![params.require("id")?];
+        match in_time(self.tables.keys(&filter)).await?.iter().find(|key| key.name == name) {
+            Some(key) if in_time(self.tables.release(key)).await? => Ok(()),
+            _ => Err(Failure::not_found("this job no longer holds the key")),
+        }
+    }
+
+    async fn finish_change(&self, row: i64, is_changed: bool) -> Result<()> {
+        self.survey.clear().await;
+        is_changed
+            .then_some(())
+            .ok_or_else(|| Failure::not_found(format!("row {row} is missing, or is not set aside")))
+    }
+}
+
+/// Selects the rows with these ids that are set aside. Without ids, selects any such rows.
+fn set_aside(rows: Vec<i64>) -> RowFilter {
+    let mut filter = RowFilter::default();
+    (filter.rows, filter.state, filter.limit) = (rows, Some(RowState::SetAside), Some(MAX_LISTED));
+    filter
+}
+
+async fn in_time<T>(request: TablesReply<'_, T>) -> Result<T> {
+    let result = timeout(DATABASE_TIMEOUT, request).await;
+    let result = result.map_err(|_| Failure::unavailable("the database did not respond in time"))?;
+    result.map_err(|error| Failure::unavailable(describe_database_error(&error)))
+}
+
+fn to_counts(rows: &QueueRows) -> Counts {
+    let QueueRows { queue, scope, waiting, late, delayed, set_aside, lag, error, .. } = rows.clone();
+    Counts { queue, scope, waiting, late, delayed, set_aside, lag_ms: lag.as_millis() as u64, error }
+}
+
+fn to_row(row: StoredRow) -> Row {
+    let job = row.envelope.as_ref();
+    Row {
+        row: row.row,
+        scope: row.scope,
+        queue: job.map(|job| truncate(&job.queue, MAX_TEXT_CHARS)),
+        job_type: job.map(|job| truncate(&job.job_type, MAX_TEXT_CHARS)),
+        id: job.map(|job| job.job_id.to_string()),
+        error: row.error.map(|error| truncate(&error, MAX_TEXT_CHARS)),
+    }
+}
+
+fn to_key(key: HeldKey) -> Key {
+    Key {
+        name: key.name,
+        scope: key.scope,
+        key: key.key,
+        job_type: key.job_type,
+        id: key.job_id.to_string(),
+        mode: key.mode.map(KeyMode::as_str),
+        expires_in_ms: key.expires_in.as_millis() as u64,
+    }
+}

@@ -1,0 +1,149 @@
+//! Checks the rows of an outbox.
+
+use std::collections::BTreeSet;
+
+use queuey_core::{
+    Error, QueueConfig,
+    operate::Operate,
+    outbox::{OutboxSurvey, QueueRows},
+};
+
+use super::finding::{Finding, Severity, finding};
+
+const ABOUT: &str = "outbox";
+
+/// Maximum number of queues whose existence is checked.
+const MAX_CHECKED_QUEUES: usize = 200;
+
+/// Maximum number of findings about single queues.
+const MAX_QUEUE_FINDINGS: usize = 20;
+
+/// Maximum length of a queue name in AMQP.
+const MAX_NAME_BYTES: usize = 255;
+
+/// Checks an outbox for rows that don't reach the broker. `survey` is the result of
+/// [`OutboxTables::survey`](queuey_core::outbox::OutboxTables::survey), with the error as a sentence.
+///
+/// Rows of a missing queue pass if one of the `known` queues drains that queue, because a relay then moves them.
+pub async fn examine_outbox(
+    backend: &dyn Operate,
+    survey: Result<&OutboxSurvey, &str>,
+    known: &[QueueConfig],
+) -> Vec<Finding> {
+    let survey = match survey {
+        Ok(survey) => survey,
+        Err(why) => return vec![finding(Severity::Problem, ABOUT, why)],
+    };
+    let mut missing = BTreeSet::new();
+    for queue in queues_to_check(survey, known).into_iter().take(MAX_CHECKED_QUEUES) {
+        if matches!(backend.level(queue).await, Err(Error::NoQueue(_))) {
+            missing.insert(queue);
+        }
+    }
+    check(survey, &missing)
+}
+
+/// Returns the queues that have to exist on the broker. A name with a backslash is escaped, and is left out.
+fn queues_to_check<'a>(survey: &'a OutboxSurvey, known: &[QueueConfig]) -> BTreeSet<&'a str> {
+    let is_drained = |name: &str| known.iter().any(|queue| queue.drains.as_deref() == Some(name));
+    let names = survey.queues.iter().map(|rows| &*rows.queue);
+    names
+        .filter(|name| {
+            (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains('\\') && !is_drained(name)
+        })
+        .collect()
+}
+
+fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>) -> Vec<Finding> {
+    let mut problems =
+        Vec::from_iter(survey.queues.iter().flat_map(|rows| describe(rows, missing.contains(&*rows.queue))));
+    let more = problems.len().saturating_sub(MAX_QUEUE_FINDINGS);
+    problems.truncate(MAX_QUEUE_FINDINGS);
+    problems.extend((more > 0).then(|| format!("{more} more findings are left out; run `queuey outbox`")));
+    problems.extend(survey.is_contested.then(|| {
+        "relays of several virtual hosts take the same rows, so jobs may run in the wrong application: set a `scope` \
+         for each application"
+            .to_owned()
+    }));
+    let mut findings =
+        Vec::from_iter(problems.into_iter().map(|detail| finding(Severity::Problem, ABOUT, detail)));
+    if findings.is_empty() {
+        findings.push(finding(Severity::Fine, ABOUT, "no row is late, failing or set aside"));
+    }
+    let outdated = "the tables have an earlier version: run `queuey outbox migrate`";
+    findings.extend(survey.needs_migration.then(|| finding(Severity::Warning, ABOUT, outdated)));
+    findings
+}
+
+/// Returns a sentence for each problem of a queue's rows.
+fn describe(rows: &QueueRows, is_missing: bool) -> Vec<String> {
+    let queue = if rows.queue.is_empty() { "no queue".to_owned() } else { format!("`{}`", rows.queue) };
+    let scope = if rows.scope.is_empty() { String::new() } else { format!(" in scope `{}`", rows.scope) };
+    let subject = |count| match count {
+        1 => format!("1 row for {queue}{scope} is"),
+        _ => format!("{count} rows for {queue}{scope} are"),
+    };
+    let error = rows.error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+    let mut problems = Vec::from_iter(is_missing.then(|| {
+        format!(
+            "{} in the outbox, but the broker has no such queue: declare the queue, or move the rows with \
+             `queuey outbox put-back --to`",
+            subject(rows.total())
+        )
+    }));
+    if rows.set_aside > 0 {
+        let subject = subject(rows.set_aside);
+        problems.push(format!(
+            "{subject} set aside{error}; run `queuey outbox put-back` after you fix the cause"
+        ));
+    }
+    if rows.late > 0 {
+        let (subject, lag) = (subject(rows.late), rows.lag.as_secs());
+        problems
+            .push(format!("{subject} up to {lag} s late{error}; check that a relay runs, and read its log"));
+    }
+    if rows.error.is_some() && rows.late + rows.set_aside == 0 {
+        problems.push(format!("a relay has failed to publish rows for {queue}{scope}{error}; check its log"));
+    }
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn survey(change: impl FnOnce(&mut QueueRows)) -> OutboxSurvey {
+        let (mut survey, mut rows) = (OutboxSurvey::default(), QueueRows::default());
+        (rows.queue, rows.waiting, rows.delayed) = ("q".to_owned(), 2, 1);
+        change(&mut rows);
+        survey.queues.push(rows);
+        survey
+    }
+
+    #[test]
+    fn each_condition_has_one_finding() {
+        let (mut contested, mut outdated) = (survey(|_| {}), survey(|_| {}));
+        (contested.is_contested, outdated.needs_migration) = (true, true);
+        for (survey, missing, severity, text) in [
+            (survey(|_| {}), "", Severity::Fine, "no row is late"),
+            (survey(|_| {}), "q", Severity::Problem, "3 rows for `q` are in the outbox, but"),
+            (survey(|rows| rows.late = 2), "", Severity::Problem, "2 rows for `q` are up to 0 s late"),
+            (survey(|rows| rows.set_aside = 1), "", Severity::Problem, "1 row for `q` is set aside"),
+            (survey(|rows| rows.error = Some("full".to_owned())), "", Severity::Problem, "`q` (full)"),
+            (contested, "", Severity::Problem, "several virtual hosts"),
+            (outdated, "", Severity::Warning, "outbox migrate"),
+        ] {
+            let findings = check(&survey, &BTreeSet::from([missing]));
+            let worst = findings.iter().max_by_key(|finding| finding.severity).unwrap();
+            assert!(worst.severity == severity && worst.detail.contains(text), "{findings:?}");
+            assert_eq!(findings.len(), 1 + usize::from(survey.needs_migration), "{findings:?}");
+        }
+    }
+
+    #[test]
+    fn a_drained_queue_may_be_missing() {
+        let survey = survey(|_| {});
+        assert_eq!(queues_to_check(&survey, &[]), BTreeSet::from(["q"]));
+        assert!(queues_to_check(&survey, &[QueueConfig::new("new").drains("q")]).is_empty());
+    }
+}

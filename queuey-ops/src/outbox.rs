@@ -1,0 +1,64 @@
+//! Reads the rows of an outbox.
+
+use std::{fmt::Display, ops::ControlFlow};
+
+use queuey_core::{
+    BoxError, Envelope,
+    backend::shard_owner,
+    outbox::{OutboxTables, QueueRows, RowFilter, StoredRow},
+};
+
+/// Counts the rows whose jobs are addressed to `queue`, in all states. `queue` may be a shard.
+///
+/// To see every job, call this before you count on the broker. A relay deletes a row only after the confirm.
+///
+/// # Errors
+///
+/// The error of the database.
+pub async fn count_outbox_rows(tables: &dyn OutboxTables, queue: &str) -> Result<u64, BoxError> {
+    // A survey names a queue by its JSON text up to the first quote.
+    let json = serde_json::Value::from(queue).to_string();
+    let (label, survey) = (json.split('"').nth(1).unwrap_or_default(), tables.survey().await?);
+    let mut count = survey.queues.iter().filter(|rows| rows.queue == label).map(QueueRows::total).sum();
+    if let Some(owner) = shard_owner(queue) {
+        let mut filter = RowFilter::default();
+        filter.queue = Some(owner.to_owned());
+        let visit = |row: StoredRow| {
+            count += u64::from(row.envelope.as_ref().and_then(Envelope::shard).as_deref() == Some(queue));
+            ControlFlow::Continue(())
+        };
+        visit_outbox_rows(tables, filter, visit).await?;
+    }
+    Ok(count)
+}
+
+/// Calls `visit` for each selected row in the order of the ids, until it breaks. `filter.limit` is the size of a page.
+///
+/// # Errors
+///
+/// The error of the database.
+pub async fn visit_outbox_rows(
+    tables: &dyn OutboxTables,
+    mut filter: RowFilter,
+    mut visit: impl FnMut(StoredRow) -> ControlFlow<()>,
+) -> Result<(), BoxError> {
+    loop {
+        let rows = tables.rows(&filter).await?;
+        filter.after = rows.last().map(|row| row.row);
+        if filter.after.is_none() || rows.into_iter().try_for_each(&mut visit).is_break() {
+            return Ok(());
+        }
+    }
+}
+
+/// Describes an error of [`OutboxTables`], with advice if a table is missing.
+pub fn describe_database_error(error: &dyn Display) -> String {
+    let error = error.to_string();
+    let is_missing =
+        ["does not exist", "doesn't exist", "no such table"].iter().any(|text| error.contains(text));
+    let advice = match is_missing && error.contains("queuey_") {
+        true => "; check that this is the application's database, or run `queuey outbox migrate`",
+        false => "",
+    };
+    format!("cannot use the outbox: {error}{advice}")
+}
