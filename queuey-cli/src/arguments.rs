@@ -9,6 +9,7 @@ use crate::{
     dead::arguments::DeadArgs,
     exit::EXIT_CODES_HELP,
     options::GlobalOptions,
+    outbox::OutboxArgs,
     queue::QueueCommand,
     schedules::SchedulesArgs,
     stats::StatsArgs,
@@ -34,6 +35,9 @@ pub(crate) enum Command {
     /// Pauses, resumes, inspects, moves and deletes queues
     #[command(subcommand)]
     Queue(QueueCommand),
+    /// Inspects and repairs the outbox and the unique keys in `--database`. Without a subcommand, counts the rows
+    /// of each queue
+    Outbox(OutboxArgs),
     /// Cancels jobs by id or by tag
     Cancel(CancelArgs),
     /// Lists the workers with their queues and running jobs

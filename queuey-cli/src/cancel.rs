@@ -12,6 +12,7 @@ use uuid::Uuid;
 use crate::{
     Context, Exit, Failure, Result,
     fleet::{ControlLogArg, find_logs, log_for_queue},
+    outbox::release_cancelled,
     output::sanitize_line,
 };
 
@@ -33,12 +34,22 @@ pub(crate) struct CancelArgs {
 
 pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("cancelling jobs")?;
+    let database = context.optional_database()?.filter(|_| !args.ids.is_empty());
     let backend = Arc::new(context.connect().await?);
     let log = choose_log(args, context, &backend).await?;
-    context.confirm(&format!("Cancel these jobs in all queues of `{log}`?")).await?;
+    let keys = if database.is_some() { ", and free their unique keys" } else { "" };
+    context.confirm(&format!("Cancel these jobs in all queues of `{log}`{keys}?")).await?;
     // The search comes second, because it can take minutes. A cancellation leaves dead letters unchanged.
     let tags: Vec<&str> = args.tags.iter().map(String::as_str).collect();
     cancel_jobs(&*backend, &log, &args.ids, &tags).await?;
+    // The keys come after the cancellation, which has to work while the database is down.
+    let mut holders = None;
+    if let Some(database) = database {
+        let warn = |failure: &Failure| {
+            message!("the jobs may still hold their unique keys; repeat the command: {}", failure.why);
+        };
+        holders = release_cancelled(database, &args.ids).await.inspect_err(warn).ok();
+    }
     let mut dead = BTreeMap::new();
     for queue in
         queues_to_search(args, context).await.iter().filter(|queue| control_names(queue).contains(&log))
@@ -49,7 +60,8 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
             Err(error) => message!("cannot search the dead letters of `{queue}` for the ids: {error}"),
         }
     }
-    report(args, &dead, context)
+    let exit = report(args, &dead, holders.as_deref(), context)?;
+    Ok(if exit == Exit::Done && database.is_some() && holders.is_none() { Exit::PartlyDone } else { exit })
 }
 
 /// Returns the only control log that fits, because several applications may use the same tag.
@@ -94,17 +106,30 @@ async fn find_dead_letters(
     Ok(found)
 }
 
-/// Prints a line for each id and tag. `dead` has the queue of each id that is a dead letter.
-fn report(args: &CancelArgs, dead: &BTreeMap<Uuid, String>, context: &Context) -> Result<Exit> {
+/// Prints a line for each id and tag. `dead` has the queue of each id that is a dead letter. `holders` has the
+/// jobs that keep a unique key, and is `None` if they are unknown.
+fn report(
+    args: &CancelArgs,
+    dead: &BTreeMap<Uuid, String>,
+    holders: Option<&[Uuid]>,
+    context: &Context,
+) -> Result<Exit> {
     for id in &args.ids {
         let queue = dead.get(id);
-        let text = match queue {
+        let mut text = match queue {
             Some(queue) => {
                 format!("{id} is a dead letter of `{queue}` and can't be cancelled; see `queuey dead rm`")
             }
             None => format!("{id} is cancelled, unless it has already finished"),
         };
-        let object = json!({ "id": id, "cancelled": queue.is_none(), "dead_letter_of": queue });
+        let mut object = json!({ "id": id, "cancelled": queue.is_none(), "dead_letter_of": queue });
+        if let Some(holds_key) = holders.map(|ids| ids.contains(id)) {
+            object["holds_key"] = holds_key.into();
+            text += match holds_key {
+                true => "; it keeps its unique key, which `queuey outbox release --job` frees",
+                false => "; it holds no unique key now",
+            };
+        }
         context.output.report(&sanitize_line(&text), &object)?;
     }
     for tag in &args.tags {

@@ -1,4 +1,4 @@
-//! Access to the broker and its management API.
+//! Access to the broker, its management API and the database.
 
 use std::{cell::RefCell, sync::Arc};
 
@@ -6,13 +6,14 @@ use queuey_core::{Backend, QueueConfig};
 use queuey_ops::{DeadLetters, Management, QueueSeen};
 use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
-use crate::{Exit, Failure, Result, options::GlobalOptions, output::Output};
+use crate::{Exit, Failure, Result, database::Database, options::GlobalOptions, output::Output};
 
 /// Settings, output and broker connections of one command.
 pub(crate) struct Context {
     pub(crate) output: Output,
     url: Option<String>,
     mgmt_url: Option<String>,
+    database: Database,
     dead_suffix: String,
     /// `true` with `--yes`, which skips confirmation prompts.
     pub(crate) assume_yes: bool,
@@ -29,6 +30,10 @@ impl Context {
             output: Output::new(options),
             url: options.url.clone().or_else(|| env_var("QUEUEY_URL")).or_else(|| env_var("AMQP_URL")),
             mgmt_url: options.mgmt_url.clone().or_else(|| env_var("QUEUEY_MGMT_URL")),
+            database: Database::new(
+                options.database.clone().or_else(|| env_var("QUEUEY_DATABASE_URL")),
+                options.scope.clone(),
+            ),
             dead_suffix: options.dead_suffix.clone(),
             assume_yes: options.yes,
             known_queues,
@@ -43,6 +48,21 @@ impl Context {
             // The command ends even if the broker does not answer.
             let _ = backend.close().await;
         }
+        self.database.close().await;
+    }
+
+    /// Returns the database without connecting, or `None` if none is given.
+    ///
+    /// # Errors
+    ///
+    /// [`Exit::Usage`] if the URL is invalid, its driver is missing, or there is a scope without a URL.
+    pub(crate) fn optional_database(&self) -> Result<Option<&Database>> {
+        self.database.is_given().then(|| self.database()).transpose()
+    }
+
+    /// Returns the database like [`optional_database`](Self::optional_database), but fails if none is given.
+    pub(crate) fn database(&self) -> Result<&Database> {
+        self.database.check().map(|()| &self.database)
     }
 
     fn url(&self) -> Result<&str> {

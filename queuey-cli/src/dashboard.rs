@@ -31,10 +31,14 @@ pub(crate) struct DashboardArgs {
 }
 
 pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit> {
-    let dashboard = Dashboard::new(Arc::new(context.connect_to_publish().await?))
+    let database = context.optional_database()?;
+    let mut dashboard = Dashboard::new(Arc::new(context.connect_to_publish().await?))
         .management(context.management()?)
         .queues(context.known_queues.iter().cloned())
         .queues(args.queues.iter().map(QueueConfig::new));
+    if let Some(database) = database {
+        dashboard = dashboard.outbox(database.tables().await?);
+    }
     let dashboard = args.origin.as_deref().into_iter().fold(dashboard, Dashboard::origin);
     let server =
         dashboard.bind(args.listen, args.token.as_deref().map(str::trim)).await.map_err(|error| {

@@ -14,6 +14,7 @@ mod time;
 mod options;
 #[macro_use]
 mod output;
+mod database;
 mod context;
 mod signal;
 mod shards;
@@ -23,6 +24,7 @@ mod spec;
 mod fleet;
 mod dead;
 mod queue;
+mod outbox;
 mod workers;
 mod cancel;
 mod stats;
@@ -83,6 +85,7 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>) -> Result<Exit> 
     let result = match arguments.command {
         Command::Dead(dead) => dead::run(*dead, &context).await,
         Command::Queue(command) => queue::run(command, &context).await,
+        Command::Outbox(args) => outbox::run(&args, &context).await,
         Command::Cancel(args) => unless_interrupted(cancel::run(&args, &context)).await,
         Command::Workers(args) => workers::list(&args, &context).await,
         Command::Worker(command) => unless_interrupted(workers::run(command, &context)).await,

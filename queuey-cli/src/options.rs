@@ -13,6 +13,12 @@ pub(crate) struct GlobalOptions {
     /// The management API URL. Default: $QUEUEY_MGMT_URL, then port 15672 of the broker (15671 with TLS)
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) mgmt_url: Option<String>,
+    /// The database with the outbox: postgres://…, mysql://… or sqlite:FILE. Default: $QUEUEY_DATABASE_URL
+    #[arg(long, global = true, value_name = "URL")]
+    pub(crate) database: Option<String>,
+    /// Use only the outbox rows and unique keys of this scope; '' selects those without a scope. Default: all
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) scope: Option<String>,
     /// A file with the application's queues, written by `topology print`
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) spec: Option<PathBuf>,

@@ -3,13 +3,19 @@
 use std::{collections::BTreeSet, fmt::Write, io, sync::Arc, time::Duration};
 
 use clap::Args;
-use queuey_core::{Backend, Error, control::WorkerReport, operate::Operate};
+use queuey_core::{
+    Backend, Error,
+    control::WorkerReport,
+    operate::Operate,
+    outbox::{OutboxSurvey, QueueRows},
+};
 use queuey_ops::{Fleet, Management, QueueSeen, Rates, held_for, recorded_shards};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
 
 use crate::{
     Context, Exit, Failure, Result,
+    database::Database,
     fleet::{self, ControlLogArg},
     shards::{count_in_flight, count_ready, find_shards},
     signal::shutdown_signal,
@@ -31,6 +37,9 @@ const COLUMNS: [&str; 12] = [
     "out_per_s",
 ];
 
+/// The further columns with `--database`.
+const OUTBOX_COLUMNS: [&str; 4] = ["outbox_waiting", "outbox_late", "outbox_delayed", "outbox_set_aside"];
+
 #[derive(Debug, Args)]
 pub(crate) struct StatsArgs {
     /// The queue to show. Default: all queues
@@ -51,9 +60,12 @@ struct Sources<'a> {
     context: &'a Context,
     backend: Arc<RabbitMqBackend>,
     fleets: Vec<(String, Fleet)>,
+    database: Option<&'a Database>,
 }
 
 pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit> {
+    let database = context.optional_database()?;
+    let columns = [&COLUMNS[..], if database.is_some() { &OUTBOX_COLUMNS } else { &[] }].concat();
     let backend = Arc::new(context.connect().await?);
     let joining = fleet::join_all(context, &backend, args.queue.as_deref(), &args.control);
     let fleets = match fleet::await_replies(&backend, joining).await {
@@ -65,7 +77,7 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit> {
         }
         Err(_) => Vec::new(),
     };
-    let mut sources = Sources { context, backend, fleets };
+    let mut sources = Sources { context, backend, fleets, database };
     // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
     tokio::pin!(signal);
@@ -74,8 +86,8 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit> {
         if args.prometheus {
             io::Write::write_all(&mut io::stdout(), format_prometheus(&rows).as_bytes())?;
         } else {
-            rows.iter().try_for_each(|row| context.output.row(&COLUMNS, row))?;
-            context.output.finish_table(&COLUMNS)?;
+            rows.iter().try_for_each(|row| context.output.row(&columns, row))?;
+            context.output.finish_table(&columns)?;
         }
         let Some(pause) = args.watch else { return Ok(Exit::Done) };
         tokio::select! {
@@ -103,7 +115,7 @@ pub(crate) async fn show_if_blocked(
     );
     // The broker has stopped reading from the connection that published the request.
     let backend = Arc::new(context.connect().await?);
-    let rows = Sources { context, backend, fleets: Vec::new() }.rows(queue).await?;
+    let rows = Sources { context, backend, fleets: Vec::new(), database: None }.rows(queue).await?;
     context.output.list(&COLUMNS, rows)?;
     Ok(Exit::PartlyDone)
 }
@@ -111,6 +123,8 @@ pub(crate) async fn show_if_blocked(
 impl Sources<'_> {
     /// Returns one JSON object of statistics for `queue`, or one for each work queue if `queue` is `None`.
     async fn rows(&mut self, queue: Option<&str>) -> Result<Vec<Value>> {
+        let survey = self.survey().await;
+        let in_outbox = BTreeSet::from_iter(survey.iter().flat_map(|it| &it.queues).map(|rows| &rows.queue));
         let workers = self.workers().await;
         let api = self.context.management()?;
         let (listed, list_error) = match api.queues().await {
@@ -123,6 +137,8 @@ impl Sources<'_> {
             names.extend(workers.iter().flatten().flat_map(|worker| worker.queues.keys().cloned()));
             names.extend(listed.iter().flatten().filter_map(|listed| self.work_queue(&listed.name)));
         }
+        let on_broker = names.clone();
+        names.extend(in_outbox.iter().filter(|_| queue.is_none()).map(|name| (*name).clone()));
         match (list_error, names.is_empty()) {
             (Some(error), true) => {
                 let why = format!("cannot list the queues: {error}; name a queue, or give `--spec`");
@@ -139,14 +155,33 @@ impl Sources<'_> {
         }
         let mut rows = Vec::new();
         for name in names {
-            match self.row(&name, workers.as_deref(), &api, listed.as_deref()).await {
+            // A malformed row may have a name that AMQP can't express.
+            let row = match on_broker.contains(&name) || (1..=usize::from(u8::MAX)).contains(&name.len()) {
+                true => self.row(&name, workers.as_deref(), &api, listed.as_deref()).await,
+                false => Err(Error::NoQueue(name.clone())),
+            };
+            match row {
                 Ok(row) => rows.push(row),
+                Err(Error::NoQueue(_)) if in_outbox.contains(&name) => rows.push(unknown_row(&name)),
+                // The queue may belong to another application.
+                Err(Error::AccessRefused { .. }) if !on_broker.contains(&name) => {
+                    rows.push(unknown_row(&name));
+                }
                 // A known queue may not be declared on this broker yet.
                 Err(Error::NoQueue(_)) if queue.is_none() => {}
                 Err(error) => return Err(error.into()),
             }
         }
+        if self.database.is_some() {
+            rows.iter_mut().for_each(|row| add_outbox_counts(row, survey.as_ref()));
+        }
         Ok(rows)
+    }
+
+    /// Returns the counts of the outbox, or `None` if the database is not given or fails.
+    async fn survey(&self) -> Option<OutboxSurvey> {
+        let warn = |failure: &Failure| message!("the outbox rows are unknown: {}", failure.why);
+        self.database?.survey().await.inspect_err(warn).ok()
     }
 
     /// Returns the reports of the workers, or `None` if no worker can answer.
@@ -229,17 +264,35 @@ impl Sources<'_> {
     }
 }
 
+/// Returns the statistics of a queue that only the outbox knows.
+fn unknown_row(queue: &str) -> Value {
+    let mut row = Value::from_iter(COLUMNS.map(|column| (column, Value::Null)));
+    row["queue"] = queue.into();
+    row
+}
+
+/// Adds the [`OUTBOX_COLUMNS`] to the statistics of a queue, as the sums over all scopes.
+fn add_outbox_counts(row: &mut Value, survey: Option<&OutboxSurvey>) {
+    let counts = |rows: &QueueRows| [rows.waiting, rows.late, rows.delayed, rows.set_aside];
+    for (index, column) in OUTBOX_COLUMNS.into_iter().enumerate() {
+        let own = survey.map(|survey| survey.queues.iter().filter(|rows| row["queue"] == rows.queue));
+        let sum = own.map(|own| own.map(|rows| counts(rows)[index]).sum::<u64>());
+        row[column] = sum.into();
+    }
+}
+
 /// Formats the known numbers of each queue as Prometheus gauges.
 fn format_prometheus(rows: &[Value]) -> String {
     let mut text = String::new();
-    for column in &COLUMNS[1..] {
+    for column in COLUMNS[1..].iter().chain(&OUTBOX_COLUMNS) {
         let known: Vec<_> = rows.iter().filter(|row| row[*column].is_number()).collect();
         if !known.is_empty() {
             let _ = writeln!(text, "# TYPE queuey_queue_{column} gauge");
         }
         for row in known {
-            // The names of queues have no control characters.
             let queue = row["queue"].as_str().unwrap_or_default().replace('\\', r"\\").replace('"', "\\\"");
+            // Only the name in a malformed outbox row can have control characters.
+            let queue = queue.replace(char::is_control, " ");
             let _ = writeln!(text, "queuey_queue_{column}{{queue=\"{queue}\"}} {}", row[*column]);
         }
     }

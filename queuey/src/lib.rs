@@ -56,6 +56,7 @@
 //! | `ops` | `ops::DeadLetters` and other operator tools, as a library |
 //! | `dashboard` | `dashboard`: the web dashboard, for your axum application |
 //! | `cli` | `ops::main`: the `queuey` command line in your program, with your queue definitions |
+//! | `cli-postgres`, `cli-mysql`, `cli-sqlite` | `cli` with the option `--database`; needs Rust 1.94 |
 
 pub mod backend;
 mod connect;

@@ -87,6 +87,9 @@ mod observing {}
 #[doc = include_str!("../../docs/operating.md")]
 mod operating {}
 
+#[doc = include_str!("../../docs/outbox-operations.md")]
+mod outbox_operations {}
+
 #[doc = include_str!("../../docs/pausing.md")]
 mod pausing {}
 

@@ -1,5 +1,7 @@
 //! `queuey dead`.
 
+pub(crate) use show::format_details;
+
 use queuey_ops::Filter;
 
 pub(crate) mod arguments;

@@ -65,7 +65,7 @@ const LEADING_FIELDS: [&str; 8] =
     ["id", "type", "queue", "cause", "reason", "attempts", "dead_at", "enqueued_at"];
 
 /// Formats each non-null field as a `name: value` line.
-fn format_details(details: &Value) -> String {
+pub(crate) fn format_details(details: &Value) -> String {
     let mut lines = Vec::new();
     let first = LEADING_FIELDS.iter().filter_map(|name| Some((*name, details.get(*name)?)));
     let others = details.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value));

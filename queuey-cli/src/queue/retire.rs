@@ -1,6 +1,7 @@
 //! `queuey queue retire`.
 
 use clap::Args;
+use queuey_core::backend::shard_owner;
 use queuey_ops::{Retired, retire};
 use serde_json::json;
 
@@ -19,9 +20,19 @@ pub(crate) struct RetireArgs {
 pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit> {
     let queue = &args.queue;
     context.ensure_confirmable("deleting a queue")?;
+    let database = context.optional_database()?;
     context.confirm(&format!("Delete {queue} if it is unused?")).await?;
     let (backend, management) = (context.connect().await?, context.management()?);
-    match retire(&backend, Some(&management), queue, args.blind).await? {
+    // The database comes first, so a row that a relay moves meanwhile is seen on the broker.
+    let rows = match database {
+        Some(database) => database.count_rows(queue).await?,
+        None => 0,
+    };
+    let retired = match rows {
+        0 => retire(&backend, Some(&management), queue, args.blind).await?,
+        rows => Retired::Refused(vec![describe_rows(queue, rows)]),
+    };
+    match retired {
         Retired::Refused(why) => {
             context.output.report(
                 &format!("{queue} stays"),
@@ -52,4 +63,13 @@ pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit> {
         }
         _ => Ok(Exit::Done),
     }
+}
+
+fn describe_rows(queue: &str, rows: u64) -> String {
+    let (from, to) = shard_owner(queue).map_or((queue, "NEW_QUEUE"), |owner| (owner, owner));
+    format!(
+        "the outbox has {} {} for it; wait for the relay, or run `queuey outbox put-back --queue {from} --all --to {to}`",
+        format_count(rows),
+        if rows == 1 { "row" } else { "rows" }
+    )
 }

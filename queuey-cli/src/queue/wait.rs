@@ -45,6 +45,7 @@ pub(crate) async fn run(
     control: &ControlLogArg,
     context: &Context,
 ) -> Result<Exit> {
+    let database = context.optional_database()?;
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
     if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
@@ -71,6 +72,14 @@ pub(crate) async fn run(
     tokio::pin!(signal);
     let (mut refresh, mut polls_without_consumer) = (None, 0);
     loop {
+        // The database comes first, so a row that a relay moves meanwhile is seen on the broker.
+        let rows = match database {
+            Some(database) => tokio::select! {
+                rows = database.count_rows(queue) => rows?,
+                () = &mut signal => return Ok(Exit::Interrupted),
+            },
+            None => 0,
+        };
         let Level { ready, consumers, .. } = backend.level(queue).await?;
         let ready = ready + count_ready(&*backend, &shards).await?;
         polls_without_consumer = if ready > 0 && consumers == 0 { polls_without_consumer + 1 } else { 0 };
@@ -81,7 +90,7 @@ pub(crate) async fn run(
                 "no worker consumes {queue}, so its {jobs} jobs stay: the queue is paused, or no worker runs; check `queuey workers`"
             );
         }
-        if ready == 0 && matches!(source, InFlightSource::Unavailable) {
+        if ready + rows == 0 && matches!(source, InFlightSource::Unavailable) {
             let why = "no job is ready, but the jobs in flight can't be counted: this needs `WorkerBuilder::control(true)` or the management API";
             return Err(Failure::new(Exit::NoAccess, why));
         }
@@ -90,13 +99,18 @@ pub(crate) async fn run(
         let (in_flight, in_place) =
             (counts.map(|jobs| jobs.in_flight), counts.and_then(|jobs| jobs.in_place));
         let delayed = in_place.filter(|jobs| *jobs > 0);
-        let seems_empty = ready == 0 && in_flight == Some(0) && delayed.is_none();
+        let seems_empty = ready + rows == 0 && in_flight == Some(0) && delayed.is_none();
         refresh = refresh.filter(|_| seems_empty).or_else(|| seems_empty.then(|| source.refresh()));
         let is_empty = refresh.as_ref().is_some_and(JoinHandle::is_finished);
         if is_empty || Instant::now() >= deadline {
-            let object = json!({
+            let mut object = json!({
                 "queue": queue, "empty": is_empty, "ready": ready, "in_hand": in_flight, "delayed_in_place": in_place,
             });
+            if database.is_some() {
+                object["outbox"] = rows.into();
+            }
+            let rows =
+                if rows > 0 { format!(", {} in the outbox", format_count(rows)) } else { String::new() };
             let delayed =
                 delayed.map(|jobs| format!(", {} delayed in place", format_count(jobs))).unwrap_or_default();
             let in_flight = in_flight.map_or_else(|| "an unknown number".to_owned(), format_count);
@@ -106,7 +120,10 @@ pub(crate) async fn run(
                     "{queue} seems empty, but the broker's statistics lag by a few seconds: wait longer"
                 ),
                 _ => {
-                    format!("{queue} still has {} ready, {in_flight} in flight{delayed}", format_count(ready))
+                    format!(
+                        "{queue} still has {} ready, {in_flight} in flight{delayed}{rows}",
+                        format_count(ready)
+                    )
                 }
             };
             context.output.report(&sentence, &object)?;

@@ -60,6 +60,7 @@
 //! # The command line
 //!
 //! Feature `cli`: `main` runs the `queuey` command line in your program, with your queue definitions.
+//! `cli-postgres`, `cli-mysql` and `cli-sqlite` add access to the outbox.
 
 #[cfg(feature = "http")]
 mod probes;
@@ -81,7 +82,7 @@ pub use queuey_ops::{
     Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Filter, Finding, Fleet, Import, ImportReport,
     Letter, Management, ManagementError, Move, MoveReport, Plan, Planned, Progress, QueueSeen, Rate, Rates,
     Reached, Replay, ReplayReport, Retired, Scan, Severity, Standing, SweepReport, clean_up, declare,
-    examine, import, peek, plan, prune, relocate, retire,
+    examine, examine_outbox, import, peek, plan, prune, relocate, retire,
 };
 #[cfg(feature = "http")]
 pub use routes::router;

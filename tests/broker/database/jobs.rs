@@ -15,7 +15,7 @@ pub(crate) struct Work;
 
 thread_local! {
     static NAME: &'static str =
-        env::var("CHILD_QUEUE").unwrap_or_else(|_| unique("database", &Uuid::now_v7().to_string())).leak();
+        env::var("CHILD_QUEUE").unwrap_or_else(|_| unique(&format!("database.{}", Uuid::now_v7()), "work")).leak();
 }
 
 impl QueueSet for Work {

@@ -74,6 +74,7 @@ mod relays;
 mod waits;
 mod tables;
 mod busy;
+mod operators;
 mod crashes;
 mod migration;
 mod drivers;

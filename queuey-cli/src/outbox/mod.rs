@@ -1,0 +1,115 @@
+//! `queuey outbox`.
+
+use clap::{Args, Subcommand};
+use queuey_core::Backend;
+use serde_json::json;
+
+mod select;
+mod list;
+mod change;
+mod keys;
+
+pub(crate) use keys::release_cancelled;
+
+use crate::{
+    Context, Exit, Failure, Result,
+    database::Database,
+    output::sanitize_line,
+    signal::{shutdown_signal, unless_interrupted},
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct OutboxArgs {
+    #[command(subcommand)]
+    command: Option<OutboxCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum OutboxCommand {
+    /// Lists rows, the oldest first
+    Ls(list::ListArgs),
+    /// Shows a row
+    Show {
+        /// The id of the row
+        row: i64,
+        /// Also print the payload, which may contain personal data
+        #[arg(long)]
+        payload: bool,
+    },
+    /// Gives rows that are set aside ten more tries
+    PutBack {
+        #[command(flatten)]
+        selection: select::Selection,
+        /// Address the jobs to this queue. This also changes waiting and delayed rows
+        #[arg(long, value_name = "QUEUE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        to: Option<String>,
+    },
+    /// Deletes rows, and frees the unique keys that their jobs would release
+    Rm(select::Selection),
+    /// Lists the unique keys that jobs hold
+    Keys(keys::KeysArgs),
+    /// Frees a unique key, so that the next enqueue creates a job
+    Release(keys::ReleaseArgs),
+    /// Creates or updates the tables
+    Migrate,
+    /// Publishes the rows of `--scope`, or the rows without a scope, until Ctrl-C or SIGTERM. First declares the
+    /// queues of `--spec`, whose renames and shards the relay then follows
+    Relay,
+}
+
+pub(crate) async fn run(args: &OutboxArgs, context: &Context) -> Result<Exit> {
+    let database = context.database()?;
+    match &args.command {
+        None => list::count(database, context).await,
+        Some(OutboxCommand::Ls(args)) => list::list(args, database, context).await,
+        Some(OutboxCommand::Show { row, payload }) => list::show(*row, *payload, database, context).await,
+        Some(OutboxCommand::PutBack { selection, to }) => {
+            change::run(change::Change::PutBack(to.as_deref()), selection, database, context).await
+        }
+        Some(OutboxCommand::Rm(selection)) => {
+            change::run(change::Change::Delete, selection, database, context).await
+        }
+        Some(OutboxCommand::Keys(args)) => keys::list(args, database, context).await,
+        Some(OutboxCommand::Release(args)) => {
+            unless_interrupted(keys::release(args, database, context)).await
+        }
+        Some(OutboxCommand::Migrate) => unless_interrupted(migrate(database, context)).await,
+        Some(OutboxCommand::Relay) => relay(database, context).await,
+    }
+}
+
+async fn migrate(database: &Database, context: &Context) -> Result<Exit> {
+    context.ensure_confirmable("migrating the tables")?;
+    context.confirm("Create or update the tables of queuey in this database?").await?;
+    database.migrate().await?;
+    context.output.report("the tables are up to date", &json!({ "migrated": true }))?;
+    Ok(Exit::Done)
+}
+
+async fn relay(database: &Database, context: &Context) -> Result<Exit> {
+    let survey = database.survey().await?;
+    if let Some(rows) = survey.queues.iter().find(|rows| !rows.scope.is_empty() && !database.has_scope()) {
+        let scope = sanitize_line(&rows.scope);
+        message!(
+            "this relay takes only rows without a scope; the rows of `{scope}` need a relay with `--scope`"
+        );
+    }
+    let backend = context.connect().await?;
+    if !context.known_queues.is_empty() {
+        backend.declare(&context.known_queues).await?;
+    }
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let relay = database.relay(backend, Box::pin(async { _ = stopped.await }));
+    let signals = async {
+        let report = async { context.output.report("the relay is running", &json!({ "running": true })) };
+        // The signal handlers are installed before the report, whose failure is no reason to stop.
+        let _ = tokio::join!(shutdown_signal(), report);
+        drop(stop);
+        // A batch can wait for the broker. A second signal abandons it, and its rows stay.
+        shutdown_signal().await;
+    };
+    tokio::select! {
+        ended = relay => ended.map(|()| Exit::Done),
+        () = signals => Err(Failure::interrupted()),
+    }
+}

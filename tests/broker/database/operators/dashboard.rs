@@ -1,0 +1,86 @@
+//! The dashboard with `--database`.
+
+use queuey::prelude::*;
+use queuey_broker_tests::{Admin, Browser, http_client};
+use queuey_sqlx::Unique;
+use sqlx::Sqlite;
+
+use super::{Cli, HOSTILE, Service, enqueue_unique, set_all_aside};
+use crate::{
+    jobs::{Order, Work, rabbit},
+    store::Store,
+};
+
+/// Starts the dashboard, and returns it with its address.
+fn start(cli: &Cli, options: &str) -> (Service, String) {
+    let (server, report) =
+        Service::start(cli, &format!("dashboard --listen 127.0.0.1:0 {}{options}", Work.name()));
+    (server, report["url"].as_str().unwrap().to_owned())
+}
+
+fn get(url: &str) -> String {
+    http_client().get(url).call().unwrap().body_mut().read_to_string().unwrap()
+}
+
+fn post(url: &str, form: &str) -> u16 {
+    http_client().post(url).header("x-queuey-dashboard", "1").send(form).unwrap().status().as_u16()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_puts_back_deletes_and_releases_in_the_browser() {
+    let store = Store::<Sqlite>::shared().await.unwrap();
+    let Some((cli, broker)) = Cli::with_broker(&store.url) else { return };
+    let Some(browser) = Browser::start() else { return };
+    let _backend = rabbit(&broker).await;
+    enqueue_unique(&store, "shop", Unique::key(HOSTILE)).await;
+    store.enqueue(&Order(2), EnqueueOptions::now()).await;
+    enqueue_unique(&store, "", Unique::key("kept")).await;
+    set_all_aside(&store).await;
+    let (_server, url) = start(&cli, " --write");
+    browser.open(&format!("{url}health"));
+    browser.sees("td", "in scope shop is set aside");
+    browser.click("nav a", "Outbox");
+    browser.sees("#keys td", "<img src=x");
+    assert_eq!(browser.evaluate("document.querySelectorAll('main img').length"), 0);
+
+    let confirm = |selector, label| {
+        browser.click(selector, label);
+        browser.click("#confirm", label);
+        browser.sees("body:not(:has(dialog[open]))", "");
+    };
+    confirm("[data-key='1'] button", "Put back");
+    confirm("[data-key='2'] button", "Delete");
+    browser.sees("#set-aside tr[data-key='3']:only-child", "");
+    assert_eq!(store.sql("select id || (due_at is null) from queuey_outbox order by id").await, ["10", "31"]);
+    assert_eq!(post(&format!("{url}api/outbox/delete"), "row=1"), 404, "the row is no longer set aside");
+
+    browser.fill("[name=key]", "kept\n");
+    browser.sees("#keys tbody tr:only-child", "kept");
+    confirm("#keys button", "Release");
+    browser.sees("#keys", "No job holds this key");
+    assert_eq!(store.sql("select scope from queuey_once where key_mode is not null").await, ["shop"]);
+    browser.assert_no_errors();
+    Admin::new(&broker).delete_all(Work.name(), &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dashboard_changes_only_with_permission_and_within_its_scope() {
+    let store = Store::<Sqlite>::shared().await.unwrap();
+    let Some((cli, _)) = Cli::with_broker(&store.url) else { return };
+    let id = enqueue_unique(&store, "shop", Unique::key(1)).await;
+    set_all_aside(&store).await;
+    let form = format!(
+        "row=1&id={id}&name={}",
+        store.sql("select name from queuey_once where key_mode is not null").await[0]
+    );
+    for (options, status, is_listed) in [("", 403, true), (" --write --scope other", 404, false)] {
+        let (_server, url) = start(&cli, options);
+        assert_eq!(get(&format!("{url}api/outbox")).contains(&id.to_string()), is_listed);
+        assert!(!get(&format!("{url}outbox")).contains("data-route"));
+        for route in ["put-back", "delete", "release"] {
+            assert_eq!(post(&format!("{url}api/outbox/{route}"), &form), status, "{route}");
+        }
+    }
+    let (_server, url) = start(&Cli { database: None, ..cli }, "");
+    assert!(!get(&format!("{url}queues")).contains("Outbox"));
+}
