@@ -73,3 +73,32 @@ groups:
         annotations:
           summary: 'Delayed jobs of {{ $labels.queue }} ({{ $labels.kind }}) are delivered {{ $value | humanizeDuration }} late'
           runbook: docs/alerts.md#queueywaitsarelate
+      # Every relay reports the same rows, so the outbox rules use `max`.
+      - alert: QueueyOutboxLate
+        expr: max by (job, scope, queue) (queuey_outbox_rows{state="late"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value | humanize }} outbox rows for {{ $labels.queue }} are due, and have not reached the broker'
+          runbook: docs/alerts.md#queueyoutboxlate
+      - alert: QueueyOutboxSetAside
+        expr: max by (job, scope, queue) (queuey_outbox_rows{state="set_aside"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value | humanize }} outbox rows for {{ $labels.queue }} are set aside, and wait for an operator'
+          runbook: docs/alerts.md#queueyoutboxsetaside
+      # The gauges keep their last values while a relay can't read its database.
+      - alert: QueueyRelayFails
+        expr: sum by (instance) (increase(queuey_outbox_errors_total{error="database"}[5m])) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The relay of {{ $labels.instance }} cannot use its database'
+          runbook: docs/alerts.md#queueyrelayfails
+      - alert: QueueyRelayMissing
+        expr: count by (job, scope) (last_over_time(queuey_outbox_lag_seconds[1d])) unless count by (job, scope) (queuey_outbox_lag_seconds)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No relay of {{ $labels.job }} reports any more, so its outbox may be filling up'
+          runbook: docs/alerts.md#queueyrelaymissing

@@ -21,13 +21,20 @@ fn named(text: &str) -> BTreeSet<&str> {
     .collect()
 }
 
+/// Returns the names of all metrics. `queuey-sqlx` has no public list, so its source is read.
+fn emitted() -> BTreeSet<String> {
+    let source = read("queuey-sqlx/src/counters.rs");
+    let literals = source.split('"').skip(1).step_by(2).filter(|text| text.starts_with("queuey_"));
+    ALL.iter().map(|metric| metric.name).chain(literals).map(str::to_owned).collect()
+}
+
 #[test]
 fn alerts_and_dashboard_name_metrics_that_exist() {
-    let exist: BTreeSet<&str> = ALL.iter().map(|metric| metric.name).collect();
+    let exist = emitted();
     let dashboard = read("ops/grafana.json");
     serde_json::from_str::<serde_json::Value>(&dashboard).unwrap();
     for (file, text) in [("alerts.yml", read("ops/alerts.yml")), ("grafana.json", dashboard)] {
-        let unknown: Vec<_> = named(&text).difference(&exist).copied().collect();
+        let unknown: Vec<_> = named(&text).into_iter().filter(|name| !exist.contains(*name)).collect();
         assert!(unknown.is_empty(), "{file}: {unknown:?}");
     }
 }
@@ -38,7 +45,7 @@ fn the_dashboard_shows_every_metric_and_the_guide_explains_it() {
         [("grafana.json", read("ops/grafana.json")), ("observing.md", read("docs/observing.md"))]
     {
         let named = named(&text);
-        let missing: Vec<_> = ALL.iter().filter(|metric| !named.contains(metric.name)).collect();
+        let missing: Vec<_> = emitted().into_iter().filter(|name| !named.contains(&**name)).collect();
         assert!(missing.is_empty(), "{file}: {missing:?}");
     }
 }
@@ -65,6 +72,15 @@ fn alerts_exclude_auxiliary_queues() {
     let left_out = left_out.split_once('}').unwrap().0;
     for companion in ["dead", "parked", "deferred", "delay", "cron", "control"] {
         assert!(left_out.contains(companion), "{companion}: {left_out}");
+    }
+}
+
+#[test]
+fn outbox_gauges_are_never_added_up_over_relays() {
+    let text = read("ops/alerts.yml") + &read("ops/grafana.json");
+    for gauge in ["queuey_outbox_rows", "queuey_outbox_set_aside", "queuey_outbox_lag_seconds"] {
+        let queries: Vec<_> = text.lines().filter(|line| line.contains(gauge)).collect();
+        assert!(!queries.is_empty() && queries.iter().all(|query| !query.contains("sum")), "{queries:#?}");
     }
 }
 
