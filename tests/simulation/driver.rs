@@ -3,7 +3,7 @@
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use queuey::{
-    Chain, Envelope, Pause,
+    CheckState, Envelope, Pause,
     backend::now_ms,
     ops::{DeadLetters, Filter, Fleet, Replay},
     prelude::*,
@@ -15,14 +15,13 @@ use tokio::{
 
 use crate::{
     history::{Counts, Event, History, JobId, JobPlan, Recorder},
-    program::{Program, SETTINGS, Task, Work, control_log, job_id},
-    scenario::{Behavior, Burst, Fault, Release, Scenario, Shape, Step},
+    program::{Program, SETTINGS, TAG, Task, Work, control_log, job_id},
+    scenario::{Burst, Fault, Release, Scenario, Shape, Step},
     world::{Network, World},
 };
 
 const POLL_INTERVAL_MS: u64 = 250;
 const MAX_WORKERS: usize = 5;
-const TAG: &str = "tagged";
 
 /// Multiple of the periods of all schedules. Schedules follow the wall clock, so the times of a history count
 /// from a multiple of this.
@@ -170,36 +169,18 @@ impl<W: World> Driver<W> {
     }
 
     async fn enqueue(&self, burst: Burst) {
+        let set_release = || SETTINGS.set((self.scenario.queue, *self.release.borrow()));
+        if self.scenario.outbox.is_some() {
+            return self.world.commit(burst, &self.recorder, &set_release).await;
+        }
         let mut asks = JoinSet::new();
         for number in 0..burst.jobs {
-            let behavior = if number % burst.every == 0 { burst.behavior } else { Behavior::Succeed };
-            let plan = JobPlan { key: number % burst.keys, behavior, shape: burst.shape, after: None };
-            let (task, called_at) = (self.add_job(plan, burst.run_ms), self.recorder.now());
-            let options = |options: EnqueueOptions| options.job_id(job_id(task.job));
-            let now = options(EnqueueOptions::now());
-            SETTINGS.set((self.scenario.queue, *self.release.borrow()));
+            let task = Task::add(&self.recorder, JobPlan::of(burst, number), burst.run_ms);
+            let (options, called_at) = (task.options(burst.shape), self.recorder.now());
+            set_release();
             match burst.shape {
-                Shape::Plain => self.producer.enqueue_with(&task, now).await.map(drop),
-                Shape::Urgent => self.producer.enqueue_with(&task, now.priority(9)).await.map(drop),
-                Shape::Tagged => self.producer.enqueue_with(&task, now.tag(TAG)).await.map(drop),
-                Shape::Delayed { ms } => {
-                    let later = options(EnqueueOptions::after(Duration::from_millis(ms)));
-                    self.producer.enqueue_with(&task, later).await.map(drop)
-                }
-                Shape::NewType => {
-                    let Task { job, key, run_ms, behavior } = task;
-                    self.producer
-                        .enqueue_with(&Task::<true> { job, key, run_ms, behavior }, now)
-                        .await
-                        .map(drop)
-                }
-                Shape::Chain => {
-                    let plan = JobPlan { behavior: Behavior::Succeed, after: Some(task.job), ..plan };
-                    let next = self.add_job(plan, burst.run_ms);
-                    let chain = Chain::of_with(&task, now)
-                        .then_with(&next, EnqueueOptions::now().job_id(job_id(next.job)));
-                    chain.enqueue(&self.producer).await.map(drop)
-                }
+                Shape::NewType => self.producer.enqueue_with(&task.of_new_type(), options).await.map(drop),
+                Shape::Chain => task.chain(&self.recorder).enqueue(&self.producer).await.map(drop),
                 Shape::Question { limit_ms } => {
                     let asking = self.producer.ask(&task, Duration::from_millis(limit_ms));
                     asks.spawn_local(async move {
@@ -207,18 +188,13 @@ impl<W: World> Driver<W> {
                     });
                     Ok(())
                 }
+                _ => self.producer.enqueue_with(&task, options).await.map(drop),
             }
             .unwrap();
             self.recorder.record(Event::Enqueued { job: task.job, called_at });
             wait(burst.gap_ms).await;
         }
         asks.join_all().await;
-    }
-
-    fn add_job(&self, plan: JobPlan, run_ms: u64) -> Task {
-        let jobs = &mut self.recorder.history().jobs;
-        jobs.push(plan);
-        Task { job: jobs.len() - 1, key: plan.key, run_ms, behavior: plan.behavior }
     }
 
     fn jobs_where(&self, selects: impl Fn(JobId, &JobPlan) -> bool) -> Vec<JobId> {
@@ -274,7 +250,7 @@ impl<W: World> Driver<W> {
         let is_frozen = link.is_frozen();
         let program = Program { worker, is_frozen, recorder, counts: Arc::default(), epoch_ms };
         SETTINGS.set((self.scenario.queue, release));
-        let built = program.builder(backend).build().await.unwrap();
+        let built = link.equip(program.builder(backend), &program).build().await.unwrap();
         link.start();
         let handle = built.handle();
         let task = tokio::spawn(run_worker(built, link.clone(), program));
@@ -296,6 +272,7 @@ impl<W: World> Driver<W> {
         if !std::mem::replace(&mut member.is_leaving, true) {
             self.recorder.record(Event::Stopping { worker });
             member.handle.shutdown();
+            member.link.stop();
         }
     }
 
@@ -351,8 +328,10 @@ impl<W: World> Driver<W> {
                 if member.task.is_finished() {
                     continue;
                 }
-                let checks =
-                    member.handle.health().checks.into_iter().filter(|check| !check.detail.is_empty());
+                // A healthy outbox counts its waiting rows, which is no reason for their wait.
+                let is_reason =
+                    |check: &queuey::Check| check.name != "outbox" || check.state != CheckState::Ok;
+                let checks = member.handle.health().checks.into_iter().filter(is_reason);
                 let text =
                     |check: queuey::Check| check.detail.split(char::is_numeric).next().map(str::to_owned);
                 let details: Vec<_> = checks.filter_map(text).filter(|text| !text.is_empty()).collect();
@@ -375,6 +354,7 @@ async fn run_worker(
     if let Err(error) = built.run().await {
         recorder.record(Event::Failed { worker, error: error.to_string() });
     }
+    link.stopped().await;
     // The process exits.
     link.suffer(Fault::Kill).await;
     let (stats, observed) = (handle.stats(), *counts.lock().unwrap());

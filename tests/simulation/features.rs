@@ -83,6 +83,7 @@ fn of_shape(shape: Shape) -> Option<&'static str> {
         Shape::Chain => "chain",
         Shape::Question { .. } => "question",
         Shape::NewType => "new type",
+        Shape::Unique { .. } => "unique",
     })
 }
 

@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::scenario::{Behavior, Fault, Release, Shape};
+use crate::scenario::{Behavior, Burst, Fault, Release, Shape};
 
 /// Number of events at which a run counts as endless.
 const MAX_EVENTS: usize = 200_000;
@@ -155,11 +155,61 @@ pub(crate) enum Event {
         worker: WorkerId,
         details: Vec<String>,
     },
+    #[allow(dead_code, reason = "only a scenario with an outbox has it")]
+    Sql(SqlEvent),
     /// All steps and their faults are over.
     Calm,
     /// The run ends, and the broker still has this number of jobs.
     Finished {
         left: usize,
+    },
+}
+
+/// An event of a scenario with an outbox. [`Event::Enqueued`] then stands for the commit.
+#[derive(Debug, Clone, Copy, PartialEq)]
+#[allow(dead_code, reason = "only a scenario with an outbox has them")]
+pub(crate) enum SqlEvent {
+    /// A job is about to be written. A transaction has the number of its first job.
+    Writing {
+        job: JobId,
+        transaction: JobId,
+    },
+    RolledBack {
+        job: JobId,
+    },
+    /// A transaction has committed in which `holder` had the key of `job`. The enqueue had begun at `called_at`, and
+    /// the commit at `committing_at`.
+    Exists {
+        job: JobId,
+        holder: JobId,
+        called_at: u64,
+        committing_at: u64,
+    },
+    /// A delivery has reached `Once`. `None` is a job of the schedule.
+    Entered {
+        job: Option<JobId>,
+        worker: WorkerId,
+    },
+    /// `Once` lets the delivery run whose [`SqlEvent::Entered`] has the position `entry` in the history.
+    Admitted {
+        job: JobId,
+        worker: WorkerId,
+        entry: usize,
+    },
+    /// `Once` has returned a result that it marks as done. A cancelled run tries only once to write the mark.
+    Marked {
+        job: JobId,
+        worker: WorkerId,
+        replays: u32,
+        is_cancelled: bool,
+    },
+    /// The database has an effect of the job at the end.
+    Effect {
+        job: JobId,
+    },
+    /// The process of a worker starts a relay.
+    Relaying {
+        worker: WorkerId,
     },
 }
 
@@ -206,6 +256,14 @@ impl Recorder {
     }
 }
 
+impl JobPlan {
+    /// Returns the plan of the job with this number in a burst.
+    pub(crate) fn of(burst: Burst, number: usize) -> Self {
+        let behavior = if number.is_multiple_of(burst.every) { burst.behavior } else { Behavior::Succeed };
+        JobPlan { key: number % burst.keys, behavior, shape: burst.shape, after: None }
+    }
+}
+
 impl Event {
     /// Returns `true` if the event concerns all jobs, or a job that `selects` accepts.
     pub(crate) fn concerns(&self, selects: impl Fn(JobId) -> bool) -> bool {
@@ -215,8 +273,17 @@ impl Event {
             | Event::Ended { job, .. }
             | Event::Settled { job, .. }
             | Event::Replayed { job }
-            | Event::Dead { job, .. } => selects(*job),
-            Event::Scheduled { .. } => false,
+            | Event::Dead { job, .. }
+            | Event::Sql(
+                SqlEvent::Writing { job, .. }
+                | SqlEvent::RolledBack { job }
+                | SqlEvent::Exists { holder: job, .. }
+                | SqlEvent::Entered { job: Some(job), .. }
+                | SqlEvent::Admitted { job, .. }
+                | SqlEvent::Marked { job, .. }
+                | SqlEvent::Effect { job },
+            ) => selects(*job),
+            Event::Scheduled { .. } | Event::Sql(SqlEvent::Entered { .. }) => false,
             _ => true,
         }
     }

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::join_all;
 use queuey::{
-    DeadLetterCause, FnBatchHandler, JobBatch, Question, Rate, RateOver,
+    Chain, DeadLetterCause, FnBatchHandler, JobBatch, Question, Rate, RateOver,
     observe::{JobOutcome, Observation, Observer},
     prelude::*,
     recurring::{Schedule, Tick},
@@ -18,12 +18,14 @@ use uuid::Uuid;
 
 use crate::{
     Watched,
-    history::{Counts, Ending, Event, JobId, Recorder, Turn, WorkerId},
-    scenario::{Behavior, QueuePlan, Release},
+    history::{Counts, Ending, Event, JobId, JobPlan, Recorder, Turn, WorkerId},
+    scenario::{Behavior, QueuePlan, Release, Shape},
 };
 
 /// Time after which a job without a handler becomes a dead letter.
 const HANDLER_WAIT: Duration = Duration::from_secs(8);
+
+pub(crate) const TAG: &str = "tagged";
 
 thread_local! {
     /// Settings of the worker that is being built, or of the job that is being enqueued.
@@ -81,6 +83,42 @@ pub(crate) struct Task<const IS_NEW: bool = false> {
     pub(crate) key: usize,
     pub(crate) run_ms: u64,
     pub(crate) behavior: Behavior,
+}
+
+impl Task {
+    /// Adds a job to the history.
+    pub(crate) fn add(recorder: &Recorder, plan: JobPlan, run_ms: u64) -> Self {
+        let jobs = &mut recorder.history().jobs;
+        jobs.push(plan);
+        Task { job: jobs.len() - 1, key: plan.key, run_ms, behavior: plan.behavior }
+    }
+
+    /// Returns a chain of this job, which must be the latest, and of a new job that succeeds.
+    pub(crate) fn chain(self, recorder: &Recorder) -> Chain<Work> {
+        let plan = JobPlan {
+            key: self.key,
+            behavior: Behavior::Succeed,
+            shape: Shape::Chain,
+            after: Some(self.job),
+        };
+        let next = Task::add(recorder, plan, self.run_ms);
+        Chain::of_with(&self, self.options(Shape::Chain)).then_with(&next, next.options(Shape::Chain))
+    }
+
+    pub(crate) fn options(self, shape: Shape) -> EnqueueOptions {
+        let options = match shape {
+            Shape::Urgent => EnqueueOptions::now().priority(9),
+            Shape::Tagged => EnqueueOptions::now().tag(TAG),
+            Shape::Delayed { ms } => EnqueueOptions::after(Duration::from_millis(ms)),
+            _ => EnqueueOptions::now(),
+        };
+        options.job_id(job_id(self.job))
+    }
+
+    pub(crate) fn of_new_type(self) -> Task<true> {
+        let Task { job, key, run_ms, behavior } = self;
+        Task { job, key, run_ms, behavior }
+    }
 }
 
 impl<const IS_NEW: bool> Job for Task<IS_NEW> {

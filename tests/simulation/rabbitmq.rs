@@ -19,7 +19,7 @@ use queuey_broker_tests::{Cluster, Node, captured_at, is_long, shared_broker};
 use tokio::runtime::Runtime;
 
 use crate::{
-    broker::{Broker, shorten},
+    broker::{Broker, add_outbox, shorten},
     checker::check,
     report::{chosen_seeds, describe},
     scenario::{Scenario, Step},
@@ -83,10 +83,12 @@ fn run_all(broker: &Broker, seeds: impl Iterator<Item = u64> + Send, at_once: us
 
 /// Runs a seed, and prints its violations. Returns `true` if it has none.
 fn passes(broker: &Broker, seed: u64) -> bool {
-    let (scenario, (log, _guard)) = (shorten(Scenario::generate(seed)), captured_at("warn,lapin=off"));
+    let (scenario, (log, _guard)) =
+        (add_outbox(shorten(Scenario::generate(seed))), captured_at("warn,lapin=off"));
     let history = broker.run(&scenario);
     let (ms, jobs) = (history.events.last().unwrap().0, history.jobs.len());
-    let mut text = format!("seed {seed}: {jobs} jobs in {ms} ms, {:?}\n", history.tolerance);
+    let database = scenario.outbox.map_or("no outbox", |outbox| outbox.database);
+    let mut text = format!("seed {seed}: {jobs} jobs in {ms} ms, {database}, {:?}\n", history.tolerance);
     let mut passes = true;
     for violation in check(&scenario, &history) {
         passes = false;

@@ -25,8 +25,9 @@ pub(crate) fn chosen_seeds() -> Option<Range<u64>> {
 
 /// Describes a violation with its scenario and the events that lead to it.
 pub(crate) fn describe(scenario: &Scenario, history: &History, violation: &Violation) -> String {
-    let Scenario { queue, release, workers, steps, .. } = scenario;
+    let Scenario { queue, release, workers, steps, outbox, .. } = scenario;
     let mut text = format!("{}\n{queue:?}\n{release:?}\nround trips {workers:?}\n", violation.text);
+    outbox.iter().for_each(|outbox| writeln!(text, "{outbox:?}").unwrap());
     steps.iter().for_each(|(ms, step)| writeln!(text, "  after {ms} ms: {step:?}").unwrap());
     let shows_health = matches!(violation.rule, Rule::SilentStall | Rule::Recovery);
     let is_shown = |(at, event): &&(u64, Event)| {

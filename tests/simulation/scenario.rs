@@ -12,6 +12,20 @@ pub(crate) struct Scenario {
     pub(crate) workers: Vec<u64>,
     /// Steps, each with the time since the previous step.
     pub(crate) steps: Vec<(u64, Step)>,
+    /// `None` if the producer publishes its jobs itself, as it always does in memory.
+    pub(crate) outbox: Option<OutboxPlan>,
+}
+
+/// Settings of a scenario whose jobs pass through an outbox, and whose workers have the layer `Once`.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct OutboxPlan {
+    /// `postgres`, `mysql` or `sqlite`.
+    pub(crate) database: &'static str,
+    /// Number of workers whose process also runs a relay.
+    pub(crate) relays: usize,
+    pub(crate) batch_size: usize,
+    /// True if a cut or a freeze also affects the connections to the database. A kill always does.
+    pub(crate) shares_faults: bool,
 }
 
 /// Settings that all releases share.
@@ -145,6 +159,11 @@ pub(crate) enum Shape {
     },
     /// A job type that some releases don't handle.
     NewType,
+    /// A job that is unique until it starts, with the quiet time and the upper bound of its debounce, if any.
+    #[allow(dead_code, reason = "only a scenario with an outbox has it")]
+    Unique {
+        debounce_ms: Option<(u64, u64)>,
+    },
 }
 
 impl Scenario {
@@ -158,7 +177,7 @@ impl Scenario {
             let step = generate_step(random, &queue, &mut latest);
             steps.push((pick(random, &[0, 30, 300, 1_000, 3_000]) + random.u64(..50), step));
         }
-        Scenario { seed, queue, release, workers, steps }
+        Scenario { seed, queue, release, workers, steps, outbox: None }
     }
 
     /// Returns the first release and those of all deploys.
@@ -283,7 +302,7 @@ fn round_trip(random: &mut Rng) -> u64 {
     pick(random, &[0, 2, 2, 20, 100, 300])
 }
 
-fn pick<T: Copy>(random: &mut Rng, values: &[T]) -> T {
+pub(crate) fn pick<T: Copy>(random: &mut Rng, values: &[T]) -> T {
     values[random.usize(..values.len())]
 }
 

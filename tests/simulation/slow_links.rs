@@ -126,6 +126,7 @@ fn an_isolated_job_takes_its_permit_after_it_has_waited_for_the_broker() {
             (11, Step::PauseOne { worker: 3, ms: 300 }),
             (44, Step::Alarm { ms: 15_000 }),
         ],
+        outbox: None,
     };
     let violations = check(&scenario, &memory::run(&scenario));
     assert_eq!(Vec::from_iter(violations.iter().map(|found| found.rule)), []);

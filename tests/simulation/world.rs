@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::{Backend, Envelope};
+use queuey::{Backend, Envelope, WorkerBuilder};
 
 use crate::{
     Watched,
     history::{Recorder, WorkerId},
-    scenario::Fault,
+    program::{Program, Work},
+    scenario::{Burst, Fault},
 };
 
 /// A broker for one scenario.
@@ -27,6 +28,11 @@ pub(crate) trait World: 'static {
     /// Returns the network and the backend of a new worker.
     async fn connect(&self, worker: WorkerId, round_trip: Duration) -> (Self::Link, Arc<dyn Backend>);
 
+    /// Enqueues a burst through the outbox. `set_release` must be called before each job is serialized.
+    async fn commit(&self, _: Burst, _: &Recorder, _set_release: &dyn Fn()) {
+        unreachable!("this world has no database");
+    }
+
     /// Blocks publishers, and returns when the alarm is over. Alarms may overlap.
     async fn alarm(&self, ms: u64);
 
@@ -42,8 +48,21 @@ pub(crate) trait Network: Clone + Send + 'static {
     /// Returns a flag that is set during a freeze.
     fn is_frozen(&self) -> Watched<bool>;
 
+    /// Adds the layers that need this network.
+    fn equip(&self, builder: WorkerBuilder<Work>, _: &Program) -> WorkerBuilder<Work> {
+        builder
+    }
+
     /// Tells the network that its worker is built.
     fn start(&self) {}
+
+    /// Tells the network that its worker shuts down.
+    fn stop(&self) {}
+
+    /// Waits until the process has stopped all that runs beside its worker.
+    fn stopped(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
 
     /// Applies a fault, and returns when it is over. The network stays down after a kill.
     fn suffer(&self, fault: Fault) -> impl Future<Output = ()> + Send;

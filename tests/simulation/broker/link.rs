@@ -2,9 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
+use queuey::WorkerBuilder;
 use queuey_broker_tests::{Direction, Proxy};
 
-use crate::{Watched, driver::wait, scenario::Fault, world::Network};
+use super::database::Process;
+use crate::{
+    Watched,
+    driver::wait,
+    program::{Program, Work},
+    scenario::Fault,
+    world::Network,
+};
 
 /// Length of a freeze at which the proxy closes the broker's side, as the broker would after its heartbeat
 /// timeout. A real heartbeat this short would close healthy connections on a busy machine.
@@ -13,17 +21,25 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 1_500;
 #[derive(Clone)]
 pub(super) struct Link {
     pub(super) proxy: Arc<Proxy>,
+    /// `None` in a scenario without an outbox.
+    pub(super) process: Option<Arc<Process>>,
     round_trip: Duration,
     is_frozen: Watched<bool>,
 }
 
 impl Link {
     pub(super) async fn new(url: &str, round_trip: Duration) -> Self {
-        Link { proxy: Arc::new(Proxy::start(url).await), round_trip, is_frozen: Watched::new(false) }
+        Link {
+            proxy: Arc::new(Proxy::start(url).await),
+            process: None,
+            round_trip,
+            is_frozen: Watched::new(false),
+        }
     }
 
     /// Cuts all connections for good.
     pub(super) fn disconnect(&self) {
+        self.process.iter().for_each(|process| process.kill());
         self.proxy.close_new();
         self.proxy.cut();
     }
@@ -40,17 +56,36 @@ impl Network for Link {
         self.is_frozen.clone()
     }
 
+    fn equip(&self, builder: WorkerBuilder<Work>, program: &Program) -> WorkerBuilder<Work> {
+        let Some(process) = &self.process else { return builder };
+        process.equip(builder, program)
+    }
+
     /// Adds the latency only now, because it would make the declares of the build take many seconds.
     fn start(&self) {
         for direction in [Direction::ToBroker, Direction::ToClient] {
             self.proxy.set_latency(direction, self.round_trip / 2);
+        }
+        self.process.iter().for_each(|process| process.start());
+    }
+
+    fn stop(&self) {
+        self.process.iter().for_each(|process| process.stop());
+    }
+
+    async fn stopped(&self) {
+        if let Some(process) = &self.process {
+            process.stopped().await;
         }
     }
 
     async fn suffer(&self, fault: Fault) {
         match fault {
             Fault::Kill => self.disconnect(),
-            Fault::Cut => self.proxy.cut(),
+            Fault::Cut => {
+                self.process.iter().for_each(|process| process.cut());
+                self.proxy.cut();
+            }
             Fault::HalfOpen { ms } => self.stay_half_open(ms).await,
             Fault::Freeze { ms } => {
                 self.proxy.stall();

@@ -1,6 +1,7 @@
 //! The world of RabbitMQ and the real clock.
 
 mod shorten;
+mod database;
 mod link;
 mod open_jobs;
 mod queues;
@@ -27,14 +28,14 @@ use queuey_broker_tests::{Node, unique};
 use tokio::{sync::Mutex, time::timeout};
 use uuid::Uuid;
 
-pub(crate) use self::shorten::shorten;
-use self::{link::Link, open_jobs::open_jobs, queues::Queues};
+use self::{database::Store, link::Link, open_jobs::open_jobs, queues::Queues};
+pub(crate) use self::{database::add_outbox, shorten::shorten};
 use crate::{
     driver::{self, number_of, wait},
-    history::{Event, History, JobId, Recorder, Tolerance, WorkerId},
+    history::{Event, History, JobId, Recorder, SqlEvent, Tolerance, WorkerId},
     program::{NAME, Work},
-    scenario::Scenario,
-    world::World,
+    scenario::{Burst, Scenario},
+    world::{Network, World},
 };
 
 /// Error of the comparison of two times, because the product, the broker and the history each round to
@@ -79,6 +80,11 @@ impl Broker {
                     *left = jobs_on_broker;
                 }
             }
+            if let Some(store) = &world.store {
+                let end = history.events.last().unwrap().0;
+                let effects = store.effects().await.into_iter();
+                history.events.extend(effects.map(|job| (end, Event::Sql(SqlEvent::Effect { job }))));
+            }
             let (pause_ms, republishes) = (longest_pause_ms.get(), world.republishes.0.load(Relaxed));
             history.tolerance = Tolerance {
                 clock_ms: CLOCK_PRECISION_MS,
@@ -120,6 +126,8 @@ struct Rabbit {
     options: RabbitMqOptions,
     republishes: Arc<Republishes>,
     queues: Queues,
+    /// `None` in a scenario without an outbox.
+    store: Option<Box<dyn Store>>,
     links: RefCell<Vec<Link>>,
     /// Number of current alarms.
     alarms: Mutex<usize>,
@@ -138,6 +146,7 @@ impl Rabbit {
             .retry_in_place(scenario.seed.is_multiple_of(3))
             .replicated_permits(scenario.seed % 4 < 2);
         Rabbit {
+            store: database::create(scenario).await,
             backend: Arc::new(RabbitMqBackend::with_options(&urls[0], options.clone()).await.unwrap()),
             options,
             republishes,
@@ -165,7 +174,12 @@ impl Rabbit {
         let _ = self.backend.close().await;
         // The broker requeues the deliveries of the closed connections.
         wait(BROKER_LAG_MS).await;
-        self.queues.delete().await.iter().filter_map(number_of).count()
+        self.queues.delete().await.iter().filter_map(number_of).count() + self.outbox_rows().await
+    }
+
+    async fn outbox_rows(&self) -> usize {
+        let Some(store) = &self.store else { return 0 };
+        store.rows().await
     }
 }
 
@@ -180,12 +194,18 @@ impl World for Rabbit {
     }
 
     async fn connect(&self, worker: WorkerId, round_trip: Duration) -> (Link, Arc<dyn Backend>) {
-        let link = Link::new(&self.urls[(worker + 1) % self.urls.len()], round_trip).await;
+        let mut link = Link::new(&self.urls[(worker + 1) % self.urls.len()], round_trip).await;
         let backend = RabbitMqBackend::with_options(link.proxy.url(), self.options.clone()).await.unwrap();
+        let backend: Arc<dyn Backend> = Arc::new(backend);
+        link.process = self.store.as_ref().map(|store| store.connect(backend.clone(), link.is_frozen()));
         let alarms = *self.alarms.lock().await;
         link.proxy.set_alarm(alarms > 0 && self.own_node.is_none());
         self.links.borrow_mut().push(link.clone());
-        (link, Arc::new(backend))
+        (link, backend)
+    }
+
+    async fn commit(&self, burst: Burst, recorder: &Recorder, set_release: &dyn Fn()) {
+        self.store.as_ref().unwrap().commit(burst, recorder, set_release).await;
     }
 
     async fn alarm(&self, ms: u64) {
@@ -216,7 +236,7 @@ impl World for Rabbit {
             // A duplicate is missing from the history until it starts.
             ..BROKER_LAG_MS => open.max(1),
             _ if open > 0 => open,
-            _ => self.queues.waiting().await,
+            _ => self.outbox_rows().await + self.queues.waiting().await,
         }
     }
 }

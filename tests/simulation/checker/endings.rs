@@ -31,7 +31,10 @@ fn find_wrong_ending(timeline: &Timeline<'_>, job: &JobLine, is_drained: bool) -
     let is_cancelled = |job: &JobLine| job.cancelling != NEVER;
     let has_cause = |outcome: &str| match outcome {
         "succeeded" => ended(Ending::Succeeded),
-        "discarded" => ended(Ending::Discarded),
+        // `Once` discards the duplicates of a finished job.
+        "discarded" => {
+            ended(Ending::Discarded) || (timeline.scenario.outbox.is_some() && ended(Ending::Succeeded))
+        }
         "cancelled" => is_cancelled(job),
         _ => true,
     };
@@ -106,6 +109,11 @@ fn check_duplicates(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) 
             && !job.runs.iter().any(|run| run.worker == worker && timeline.is_result_lost(job, run))
     };
     let copies = job.settlements.iter().filter(is_copied).count() + timeline.tolerance.republishes;
+    // A relay publishes a row again if a fault or an alarm has kept it from deleting the row.
+    let outages = timeline.workers.iter().flat_map(|worker| &worker.faults).map(|(time, _)| time);
+    let outages =
+        outages.chain(&timeline.alarms).filter(|time| job.written.is_some() && job.due <= Some(time.end));
+    let copies = copies + outages.count();
     // A predecessor in a chain that runs again publishes the job again.
     let before = job.plan.after.map(|before| &timeline.jobs[before]);
     let lost_links = before.map_or(0, |before| {

@@ -10,6 +10,7 @@ mod endings;
 mod starts;
 mod stalls;
 mod totals;
+mod database;
 
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +31,16 @@ pub(crate) enum Rule {
     Recovery,
     /// Statistics and observers agree with the history.
     Totals,
+    /// Only a committed job starts.
+    Uncommitted,
+    /// No job starts after `Once` has marked it as done.
+    Done,
+    /// An effect that is guarded by `Once::begin` commits exactly once.
+    Effect,
+    /// After `Exists`, the job that holds the key starts after the commit.
+    Exists,
+    /// A debounced job waits for the quiet time after the last enqueue.
+    Debounce,
 }
 
 #[derive(Debug, Clone)]
@@ -51,6 +62,7 @@ pub(crate) fn check(scenario: &Scenario, history: &History) -> Vec<Violation> {
     starts::check(&timeline, report);
     stalls::check(&timeline, report);
     totals::check(&timeline, report);
+    database::check(&timeline, report);
     all.sort_by_key(|violation| (violation.rule, violation.at));
     all.dedup_by_key(|violation| violation.rule);
     all

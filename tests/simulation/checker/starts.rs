@@ -110,11 +110,17 @@ fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> 
         return None;
     }
     let (earliest, latest) = (second.runs.first()?.start, second.runs.last()?.start);
+    // Each relay chooses the shard by its own number, so such relays are like producers with both numbers.
+    if first.written.is_some_and(|(written, _)| timeline.mixes_relays(written.ms..earliest.ms)) {
+        return None;
+    }
     if earliest < first.finished() {
         return Some((earliest.ms, "overtakes"));
     }
-    let may_not_repeat =
-        second.cancelling != NEVER || second.is_question() || !second.dead_reasons.is_empty();
+    let may_not_repeat = timeline.scenario.outbox.is_some()
+        || second.cancelling != NEVER
+        || second.is_question()
+        || !second.dead_reasons.is_empty();
     let last = first.runs.last().filter(|last| last.start > latest && !may_not_repeat)?;
     Some((last.start.ms, "has its last run before the last run of"))
 }
@@ -123,13 +129,20 @@ fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> 
 fn precedes(first: &JobLine, second: &JobLine) -> bool {
     let is_delayed = |job: &JobLine| matches!(job.plan.shape, Shape::Delayed { .. });
     let (Some(first_due), Some(second_due)) = (first.due, second.due) else { return false };
+    let is_debounced = |job: &JobLine| matches!(job.plan.shape, Shape::Unique { debounce_ms: Some(_) });
     // A delay may begin as late as its confirm.
     let latest_due = first.enqueued.ms + if let Shape::Delayed { ms } = first.plan.shape { ms } else { 0 };
     match (is_delayed(first), is_delayed(second)) {
         _ if first.enqueued == NEVER || second.enqueued == NEVER => false,
+        _ if is_debounced(first) => false,
         (true, false) => latest_due + JOIN_MS < second_due,
         (true, true) => first_due < second_due && latest_due <= second_due,
         (false, true) => first.enqueued.ms < second_due,
-        (false, false) => first.enqueued < second.enqueued,
+        (false, false) => match first.written.zip(second.written) {
+            Some(((one, own), (other, transaction))) if own == transaction => one < other,
+            // Transactions that overlap have no order.
+            Some((_, (written, _))) => first.enqueued < written,
+            None => first.enqueued < second.enqueued,
+        },
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::{
-    history::{Ending, Event, History, JobId, JobPlan, Tolerance, Turn, WorkerId},
+    history::{Ending, Event, History, JobId, JobPlan, SqlEvent, Tolerance, Turn, WorkerId},
     scenario::{Fault, Release, Scenario, Shape},
 };
 
@@ -34,6 +34,10 @@ pub(super) struct JobLine {
     pub(super) plan: JobPlan,
     /// The confirm. [`NEVER`] for a later job of a chain.
     pub(super) enqueued: Moment,
+    /// The write to the outbox, and the number of its transaction.
+    pub(super) written: Option<(Moment, JobId)>,
+    /// Arrivals at `Once` of the runs whose handler has yet to start.
+    admitted: Vec<(WorkerId, Moment)>,
     /// Earliest allowed start. `None` for a later job of a chain whose predecessor never succeeded.
     pub(super) due: Option<u64>,
     pub(super) runs: Vec<Run>,
@@ -49,6 +53,7 @@ pub(super) struct Run {
     pub(super) worker: WorkerId,
     pub(super) turn: Turn,
     pub(super) redeliveries: u32,
+    /// The worker's start of the job, which is before its layers.
     pub(super) start: Moment,
     pub(super) end: Moment,
     pub(super) ending: Ending,
@@ -61,6 +66,8 @@ pub(super) struct WorkerLine {
     /// Beginning of the shutdown, or the kill.
     pub(super) leaving: u64,
     pub(super) left: u64,
+    /// Start of the relay in the worker's process, which runs until the worker has left.
+    relaying: u64,
     pub(super) faults: Vec<(Range<u64>, Fault)>,
     pub(super) health: Vec<(u64, Vec<String>)>,
 }
@@ -80,6 +87,8 @@ impl<'a> Timeline<'a> {
             id,
             plan,
             enqueued: NEVER,
+            written: None,
+            admitted: Vec::new(),
             due: None,
             runs: Vec::new(),
             settlements: Vec::new(),
@@ -106,8 +115,16 @@ impl<'a> Timeline<'a> {
                 (job.enqueued, job.due) = (now, Some(called_at + delay));
             }
             Event::Started { job, worker, turn, redeliveries } => {
-                let run = Run { worker, turn, redeliveries, start: now, end: NEVER, ending: Ending::Aborted };
-                self.jobs[job].runs.push(run);
+                let JobLine { admitted, runs, .. } = &mut self.jobs[job];
+                let entry = admitted.iter().rposition(|(by, _)| *by == worker);
+                let start = entry.map_or(now, |entry| admitted.remove(entry).1);
+                runs.push(Run { worker, turn, redeliveries, start, end: NEVER, ending: Ending::Aborted });
+            }
+            Event::Sql(SqlEvent::Writing { job, transaction }) => {
+                self.jobs[job].written = Some((now, transaction));
+            }
+            Event::Sql(SqlEvent::Admitted { job, worker, entry }) => {
+                self.jobs[job].admitted.push((worker, Moment { ms: self.events[entry].0, position: entry }));
             }
             Event::Ended { job, worker, turn, redeliveries, ending } => {
                 let mut open = self.jobs[job].runs.iter_mut().filter(|run| run.end == NEVER);
@@ -124,13 +141,23 @@ impl<'a> Timeline<'a> {
                 self.jobs[job].settlements.push((now, worker, outcome));
             }
             Event::Joined { release, round_trip, .. } => {
-                let (joined, leaving, left) = (now.ms, NEVER.ms, NEVER.ms);
+                let (joined, leaving, left, relaying) = (now.ms, NEVER.ms, NEVER.ms, NEVER.ms);
                 let (faults, health) = Default::default();
-                self.workers.push(WorkerLine { release, round_trip, joined, leaving, left, faults, health });
+                self.workers.push(WorkerLine {
+                    release,
+                    round_trip,
+                    joined,
+                    leaving,
+                    left,
+                    relaying,
+                    faults,
+                    health,
+                });
             }
             Event::Deploying { release } => {
                 self.unordered_from = self.unordered_from.or(release.shards.is_none().then_some(now.ms));
             }
+            Event::Sql(SqlEvent::Relaying { worker }) => self.workers[worker].relaying = now.ms,
             Event::Stopping { worker } => self.workers[worker].leaving = now.ms,
             Event::Left { worker, .. } => self.workers[worker].left = now.ms,
             Event::Fault { worker, fault } => {
@@ -158,7 +185,7 @@ impl<'a> Timeline<'a> {
                 self.workers[worker].health.push((now.ms, details.clone()));
             }
             Event::Finished { .. } => self.end = now.ms,
-            Event::Scheduled { .. } | Event::Failed { .. } | Event::Calm => {}
+            Event::Scheduled { .. } | Event::Failed { .. } | Event::Sql(_) | Event::Calm => {}
         }
     }
 
@@ -186,11 +213,26 @@ impl<'a> Timeline<'a> {
         self.scenario.is_ordered() && ends.any(is_hit)
     }
 
+    /// Returns `true` if relays with different numbers of shards ran together at some moment of `time`.
+    pub(super) fn mixes_relays(&self, time: Range<u64>) -> bool {
+        let mut pairs =
+            self.workers.iter().flat_map(|one| self.workers.iter().map(move |other| (one, other)));
+        pairs.any(|(one, other)| {
+            one.release.shards != other.release.shards
+                && time.start.max(one.relaying).max(other.relaying) < time.end.min(one.left).min(other.left)
+        })
+    }
+
     /// Returns `true` if the job joins a key on a shard. The deploy of a release without shards ends that.
     pub(super) fn has_key(&self, job: &JobLine) -> bool {
         let is_later_link = job.plan.after.is_some();
         self.unordered_from.is_none_or(|deployed| {
-            !is_later_link && !job.is_replayed && job.due.is_some_and(|due| due + JOIN_MS < deployed)
+            // A job may wait in the outbox for any time.
+            let joined = match job.written {
+                Some(_) => job.runs.first().map(|run| run.start.ms),
+                None => job.due.map(|due| due + JOIN_MS),
+            };
+            !is_later_link && !job.is_replayed && joined.is_some_and(|joined| joined < deployed)
         })
     }
 

@@ -1,7 +1,7 @@
 //! The statistics and the observer of each worker agree with the history.
 
 use super::{Report, Rule, timeline::Timeline};
-use crate::history::{Counts, Event};
+use crate::history::{Counts, Event, SqlEvent};
 
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     for (at, event) in timeline.events {
@@ -14,7 +14,14 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
             observed_starts,
             observed_successes,
         } = counts;
-        let is_start = |event: &&(u64, Event)| matches!(event.1, Event::Started { worker, .. } | Event::Scheduled { worker, .. } if worker == id);
+        let is_start = |(_, event): &&(u64, Event)| match *event {
+            Event::Started { worker, .. } | Event::Scheduled { worker, .. } => {
+                worker == id && timeline.scenario.outbox.is_none()
+            }
+            // `Once` keeps some jobs from their handlers.
+            Event::Sql(SqlEvent::Entered { worker, .. }) => worker == id,
+            _ => false,
+        };
         let handled = timeline.events.iter().filter(is_start).count() as u64;
         for (what, one, other) in [
             ("starts in the statistics and in the handlers", started, handled),

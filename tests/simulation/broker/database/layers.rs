@@ -1,0 +1,74 @@
+//! The layers around `Once`, which record its decisions and write the effect of each job.
+
+use futures_util::FutureExt;
+use queuey::{JobErrorKind, Layer, Next, prelude::*};
+use queuey_sqlx::{Begun, Once};
+use sqlx::Pool;
+
+use super::Db;
+use crate::{
+    driver::wait,
+    history::{Event, JobId, SqlEvent},
+    program::Program,
+};
+
+const RETRY_PAUSE_MS: u64 = 100;
+
+tokio::task_local! {
+    /// Position of the delivery's [`SqlEvent::Entered`] in the history.
+    static ENTRY: usize;
+}
+
+pub(super) struct BeforeOnce(pub(super) Program);
+
+impl Layer for BeforeOnce {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        let (worker, recorder, job) = (self.0.worker, &self.0.recorder, number(&ctx));
+        let entry = recorder.history().events.len();
+        recorder.record(Event::Sql(SqlEvent::Entered { job, worker }));
+        let result = ENTRY.scope(entry, next.run(ctx.clone())).await;
+        // A discard that ends a chain gets no mark.
+        let is_marked = |error: &JobError| error.kind() == JobErrorKind::Discard && !ctx.has_next_job();
+        if let Some(job) = job.filter(|_| result.as_ref().err().is_none_or(is_marked)) {
+            let (replays, is_cancelled) = (ctx.replays, ctx.cancelled().now_or_never().is_some());
+            recorder.record(Event::Sql(SqlEvent::Marked { job, worker, replays, is_cancelled }));
+        }
+        result
+    }
+}
+
+/// Writes the effect before each run, so that retries, deferrals and replays meet its mark too.
+pub(super) struct AfterOnce<DB: Db> {
+    pub(super) program: Program,
+    pub(super) once: Once<DB>,
+    pub(super) pool: Pool<DB>,
+}
+
+impl<DB: Db> Layer for AfterOnce<DB> {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        if let Some(job) = number(&ctx) {
+            // A returned error would use up an attempt, for which the scenario has no cause.
+            while self.write_effect(job, &ctx).await.is_err() {
+                wait(RETRY_PAUSE_MS).await;
+            }
+            let admitted = SqlEvent::Admitted { job, worker: self.program.worker, entry: ENTRY.get() };
+            self.program.recorder.record(Event::Sql(admitted));
+        }
+        next.run(ctx).await
+    }
+}
+
+impl<DB: Db> AfterOnce<DB> {
+    async fn write_effect(&self, job: JobId, ctx: &JobContext) -> queuey_sqlx::Result<()> {
+        let mut tx = self.pool.begin().await?;
+        if self.once.begin(&mut tx, ctx).await? == Begun::First {
+            DB::run(&mut tx, &format!("insert into effects values ('{job}')")).await?;
+        }
+        Ok(tx.commit().await?)
+    }
+}
+
+/// Returns the number of a job, or `None` for a job of the schedule.
+fn number(ctx: &JobContext) -> Option<JobId> {
+    JobId::try_from(ctx.job_id.as_u128()).ok()
+}

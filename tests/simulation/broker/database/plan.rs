@@ -1,0 +1,75 @@
+//! Gives some scenarios an outbox and unique jobs.
+
+use fastrand::Rng;
+use queuey_broker_tests::DatabaseServer;
+
+use crate::scenario::{Burst, Fault, OutboxPlan, QueuePlan, Scenario, Shape, Step, pick};
+
+const DATABASES: [&str; 5] = ["postgres", "postgres", "sqlite", "mysql", "postgres"];
+
+/// Adds an outbox to a shortened scenario if its seed is odd and its database is installed.
+pub(crate) fn add_outbox(mut scenario: Scenario) -> Scenario {
+    let database = DATABASES[(scenario.seed / 2) as usize % DATABASES.len()];
+    let has_server = database != "sqlite";
+    if scenario.seed.is_multiple_of(2) || (has_server && !DatabaseServer::is_installed(database)) {
+        return scenario;
+    }
+    let random = &mut Rng::with_seed(!scenario.seed);
+    let relays = if has_server { pick(random, &[1, 2, 3, 3]) } else { 1 };
+    // A near relay may overtake a far one.
+    scenario.workers.extend([2, 100, 2].into_iter().take(relays).skip(scenario.workers.len()));
+    scenario.outbox = Some(OutboxPlan {
+        database,
+        relays,
+        batch_size: pick(random, &[1, 3, 500]),
+        shares_faults: has_server && random.bool(),
+    });
+    if relays > 1 {
+        challenge_relays(&mut scenario);
+    }
+    let steps = add_bursts(random, &scenario.steps);
+    Scenario { steps, ..scenario }
+}
+
+/// Adds shards if the queue can have them, and a kill if the scenario has no fault.
+fn challenge_relays(scenario: &mut Scenario) {
+    let QueuePlan { is_quorum, ttl_ms, key_rate, .. } = scenario.queue;
+    if is_quorum && ttl_ms.is_none() && key_rate.is_none() && scenario.releases().count() == 1 {
+        scenario.release.shards.get_or_insert(2);
+    }
+    if !scenario.steps.iter().any(|(_, step)| matches!(step, Step::Fault { .. })) {
+        scenario.steps.insert(1, (500, Step::Fault { worker: 0, fault: Fault::Kill }));
+    }
+}
+
+/// Adds unique jobs to the first burst, and a burst to each fault and deploy.
+fn add_bursts(random: &mut Rng, given: &[(u64, Step)]) -> Vec<(u64, Step)> {
+    let mut steps = Vec::new();
+    for &(ms, step) in given {
+        match step {
+            // A question can't pass through an outbox.
+            Step::Enqueue(burst @ Burst { shape: Shape::Question { .. }, .. }) => {
+                steps.push((ms, unique(random, burst)));
+            }
+            Step::Enqueue(burst) if steps.is_empty() => {
+                steps.extend([(ms, step), (0, unique(random, burst))]);
+            }
+            // The relays should be busy when a fault or a deploy begins.
+            Step::Fault { .. } | Step::Deploy { .. } => {
+                let Some(&(_, Step::Enqueue(first))) = steps.first() else {
+                    unreachable!("a burst comes first")
+                };
+                let burst = Burst { jobs: 12, gap_ms: 10, keys: 2, run_ms: 20, shape: Shape::Plain, ..first };
+                let lead_ms = ms.min(150);
+                steps.extend([(ms - lead_ms, Step::Enqueue(burst)), (lead_ms, step)]);
+            }
+            _ => steps.push((ms, step)),
+        }
+    }
+    steps
+}
+
+fn unique(random: &mut Rng, burst: Burst) -> Step {
+    let shape = Shape::Unique { debounce_ms: pick(random, &[None, Some((400, 1_200))]) };
+    Step::Enqueue(Burst { jobs: 16, gap_ms: pick(random, &[0, 60]), keys: burst.keys.min(2), shape, ..burst })
+}
