@@ -146,7 +146,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 outcomes.failed.push((row.id, "malformed envelope".to_owned(), penalty));
                 continue;
             };
-            routes.readdress(&mut job);
+            routes.readdress(&mut job, row.tries > 0);
             let lane =
                 lanes.entry(take(&mut row.label)).or_insert_with_key(|label| routes.lane(label)).clone();
             entries.push(Entry { row, lane, key: job.order_key(), job });

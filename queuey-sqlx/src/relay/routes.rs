@@ -9,8 +9,13 @@ pub(super) struct Routes(pub(super) Vec<QueueConfig>);
 
 impl Routes {
     /// Addresses a job to the queue that has replaced its queue, and to the present shards.
-    pub(super) fn readdress(&self, job: &mut Envelope) {
-        if let Some(config) = self.find(|name| name == job.queue) {
+    ///
+    /// A job that is in order with others keeps the shards of its enqueue until they fail. During a deploy, relays
+    /// with both numbers of shards would otherwise send a key back and forth.
+    pub(super) fn readdress(&self, job: &mut Envelope, has_failed: bool) {
+        if let Some(config) = self.find(|name| name == job.queue)
+            && (has_failed || job.due_at_ms.is_some() || config.name != job.queue || config.shards.is_none())
+        {
             readdress(job, &config.name, config.shards);
         }
     }

@@ -21,6 +21,7 @@ on_each_database!(shared:
     a_stored_job_follows_a_rename_and_a_change_of_shards,
     a_queue_that_stalls_after_a_failure_holds_up_no_other_queue,
     a_batch_locks_no_row_that_it_reads_past,
+    an_undelayed_job_keeps_its_shard_unless_that_is_missing,
     a_chain_runs_after_its_commit,
     a_job_that_is_too_large_fails_at_the_call,
     health_and_metrics_show_the_rows_of_each_queue,
@@ -43,6 +44,7 @@ fn ordered(queue: QueueConfig, shards: u16) -> QueueConfig {
 }
 
 reindex_on!(Ledger Book "ledger", |queue| ordered(queue, 1));
+reindex_on!(Wider WiderBook "ledger", |queue| ordered(queue, 4));
 reindex_on!(Later LaterBook "later", |queue| ordered(queue, 4).drains("ledger"));
 
 /// Returns the numbers of the jobs of one key, in the order of the queue.
@@ -193,6 +195,26 @@ async fn a_stored_job_follows_a_rename_and_a_change_of_shards<DB: Db>(store: Sto
     }
     let shard = Envelope::new(&LaterBook(7, 0)).unwrap().shard();
     assert_eq!(Vec::from_iter(backend.pending(Later).iter().map(Envelope::shard)), [shard.clone(), shard]);
+}
+
+async fn an_undelayed_job_keeps_its_shard_unless_that_is_missing<DB: Db>(store: Store<DB>) {
+    let backend = memory().await;
+    backend.declare(&[Ledger.config()]).await.unwrap();
+    let relay = Relay::new(store.pool.clone(), backend.clone()).retry_pause(Duration::ZERO);
+    store.enqueue(&WiderBook(7, 0), EnqueueOptions::now()).await;
+    assert_eq!([relay.run_once().await.unwrap(), relay.run_once().await.unwrap()], [0, 1]);
+
+    backend.declare(&[Wider.config()]).await.unwrap();
+    store.enqueue(&Book(7, 1), EnqueueOptions::now()).await;
+    store.enqueue(&Book(7, 2), EnqueueOptions::after(HOUR)).await;
+    store.sql("update queuey_outbox set due_at = 0").await;
+    relay.run_once().await.unwrap();
+    let [former, present] =
+        [Envelope::new(&Book(7, 0)), Envelope::new(&WiderBook(7, 0))].map(|job| job.unwrap().shard());
+    assert_eq!(
+        Vec::from_iter(backend.pending(Ledger).iter().map(Envelope::shard)),
+        [former.clone(), former, present]
+    );
 }
 
 async fn a_chain_runs_after_its_commit<DB: Db>(store: Store<DB>) {

@@ -110,10 +110,6 @@ fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> 
         return None;
     }
     let (earliest, latest) = (second.runs.first()?.start, second.runs.last()?.start);
-    // Each relay chooses the shard by its own number, so such relays are like producers with both numbers.
-    if first.written.is_some_and(|(written, _)| timeline.mixes_relays(written.ms..earliest.ms)) {
-        return None;
-    }
     if earliest < first.finished() {
         return Some((earliest.ms, "overtakes"));
     }

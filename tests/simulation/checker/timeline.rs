@@ -66,8 +66,6 @@ pub(super) struct WorkerLine {
     /// Beginning of the shutdown, or the kill.
     pub(super) leaving: u64,
     pub(super) left: u64,
-    /// Start of the relay in the worker's process, which runs until the worker has left.
-    relaying: u64,
     pub(super) faults: Vec<(Range<u64>, Fault)>,
     pub(super) health: Vec<(u64, Vec<String>)>,
 }
@@ -141,23 +139,13 @@ impl<'a> Timeline<'a> {
                 self.jobs[job].settlements.push((now, worker, outcome));
             }
             Event::Joined { release, round_trip, .. } => {
-                let (joined, leaving, left, relaying) = (now.ms, NEVER.ms, NEVER.ms, NEVER.ms);
+                let (joined, leaving, left) = (now.ms, NEVER.ms, NEVER.ms);
                 let (faults, health) = Default::default();
-                self.workers.push(WorkerLine {
-                    release,
-                    round_trip,
-                    joined,
-                    leaving,
-                    left,
-                    relaying,
-                    faults,
-                    health,
-                });
+                self.workers.push(WorkerLine { release, round_trip, joined, leaving, left, faults, health });
             }
             Event::Deploying { release } => {
                 self.unordered_from = self.unordered_from.or(release.shards.is_none().then_some(now.ms));
             }
-            Event::Sql(SqlEvent::Relaying { worker }) => self.workers[worker].relaying = now.ms,
             Event::Stopping { worker } => self.workers[worker].leaving = now.ms,
             Event::Left { worker, .. } => self.workers[worker].left = now.ms,
             Event::Fault { worker, fault } => {
@@ -211,16 +199,6 @@ impl<'a> Timeline<'a> {
             end.start <= ms && self.alarms.iter().any(overlaps)
         };
         self.scenario.is_ordered() && ends.any(is_hit)
-    }
-
-    /// Returns `true` if relays with different numbers of shards ran together at some moment of `time`.
-    pub(super) fn mixes_relays(&self, time: Range<u64>) -> bool {
-        let mut pairs =
-            self.workers.iter().flat_map(|one| self.workers.iter().map(move |other| (one, other)));
-        pairs.any(|(one, other)| {
-            one.release.shards != other.release.shards
-                && time.start.max(one.relaying).max(other.relaying) < time.end.min(one.left).min(other.left)
-        })
     }
 
     /// Returns `true` if the job joins a key on a shard. The deploy of a release without shards ends that.
