@@ -54,6 +54,11 @@ pub async fn visit_outbox_rows(
 /// Describes an error of [`OutboxTables`], with advice if a table is missing.
 pub fn describe_database_error(error: &dyn Display) -> String {
     let error = error.to_string();
+    // PostgreSQL's errors end with a line of the server's own source.
+    let error = error
+        .rsplit_once(" at line ")
+        .filter(|(_, line)| line.parse::<u32>().is_ok())
+        .map_or(&*error, |parts| parts.0);
     let is_missing =
         ["does not exist", "doesn't exist", "no such table"].iter().any(|text| error.contains(text));
     let advice = match is_missing && error.contains("queuey_") {

@@ -199,8 +199,10 @@ impl<DB: Database> Tables<DB> {
             conditions += &format!(" and (name in {names} or ({details}))");
         }
         let details = match has_details {
-            true => "scope, coalesce(job_type, ''), coalesce(key_text, ''), coalesce(key_mode, '')",
-            false => "'', '', '', ''",
+            true => {
+                "scope, coalesce(job_type, ''), coalesce(key_text, ''), coalesce(key_mode, ''), coalesce(queues, '')"
+            }
+            false => "'', '', '', '', ''",
         };
         let sql = format!(
             "select name, job_id, expires_at - NOW_MS, {details} from queuey_once \
@@ -330,6 +332,7 @@ fn held_key<DB: Database>(row: &DB::Row) -> Result<HeldKey> {
     (key.expires_in, key.scope) =
         (Duration::from_millis(unsigned::<DB>(row, 2)?), DB::text(row, 3)?.to_owned());
     key.job_type = optional::<DB>(row, 4)?;
+    key.queue = DB::text(row, 7)?.lines().next().map(str::to_owned);
     key.key = key.job_type.is_some().then_some(DB::text(row, 5)?.to_owned());
     key.mode = [KeyMode::UntilStarted, KeyMode::UntilEnded, KeyMode::ForPeriod]
         .into_iter()

@@ -1,6 +1,6 @@
 //! The connection to the database of `--database`. The URL never appears in a message.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use queuey_core::{
     BoxError, BoxFuture,
@@ -35,11 +35,12 @@ pub(crate) struct Database {
     url: Option<String>,
     scope: Option<String>,
     pool: OnceCell<Box<dyn Pool>>,
+    scope_check: OnceCell<()>,
 }
 
 impl Database {
     pub(crate) fn new(url: Option<String>, scope: Option<String>) -> Self {
-        Database { url, scope, pool: OnceCell::new() }
+        Database { url, scope, pool: OnceCell::new(), scope_check: OnceCell::new() }
     }
 
     /// Returns `true` if there is a URL or a scope.
@@ -57,7 +58,11 @@ impl Database {
     }
 
     pub(crate) async fn tables(&self) -> Result<Arc<dyn OutboxTables>> {
-        Ok(self.pool(false).await?.tables(self.scope.as_deref()))
+        let pool = self.pool(false).await?;
+        if let Some(scope) = &self.scope {
+            self.scope_check.get_or_init(|| warn_of_unused_scope(pool, scope)).await;
+        }
+        Ok(pool.tables(self.scope.as_deref()))
     }
 
     pub(crate) async fn survey(&self) -> Result<OutboxSurvey> {
@@ -110,6 +115,17 @@ impl Database {
             ))
         })?;
         Ok((*connect, url))
+    }
+}
+
+/// Warns if only other scopes have rows, because a mistyped scope would look like an empty outbox.
+async fn warn_of_unused_scope(pool: &dyn Pool, scope: &str) {
+    // The command itself reports a failure.
+    let Ok(survey) = pool.tables(None).survey().await else { return };
+    let scopes = BTreeSet::from_iter(survey.queues.iter().map(|rows| rows.scope.as_str()));
+    if !scopes.is_empty() && !scopes.contains(scope) {
+        let others = sanitize_line(&Vec::from_iter(scopes).join("', '"));
+        message!("the scope '{}' has no rows; these scopes have rows: '{others}'", sanitize_line(scope));
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
     output::sanitize_line,
 };
 
-const COLUMNS: [&str; 6] = ["type", "scope", "mode", "id", "expires_in_s", "key"];
+const COLUMNS: [&str; 7] = ["type", "queue", "scope", "mode", "id", "expires_in_s", "key"];
 
 /// Maximum number of keys that the database lists at once.
 const MAX_LISTED_KEYS: usize = 1_000;
@@ -73,6 +73,12 @@ pub(super) async fn release(args: &ReleaseArgs, database: &Database, context: &C
     }
     ensure_one_scope(&keys.iter().map(|key| key.scope.clone()).collect())?;
     let names = Vec::from_iter(keys.iter().map(describe)).join(" and ");
+    if keys.iter().any(|key| key.queue != keys[0].queue) && args.job.is_none() {
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("several queues match; choose one with `--job`: {names}"),
+        ));
+    }
     context.confirm(&format!("Release {names}? The job itself is not cancelled.")).await?;
     let (tables, mut released) = (database.tables().await?, 0);
     for key in &keys {
@@ -125,12 +131,13 @@ async fn find(
 
 fn describe(key: &HeldKey) -> String {
     let name = key.key.as_ref().map(|key| format!(" `{}`", sanitize_line(key))).unwrap_or_default();
-    format!("the key{name} of job {}", key.job_id)
+    let queue = key.queue.as_ref().map(|queue| format!(" on `{}`", sanitize_line(queue))).unwrap_or_default();
+    format!("the key{name} of job {}{queue}", key.job_id)
 }
 
 fn key_to_json(key: &HeldKey) -> Value {
     json!({
-        "type": key.job_type, "scope": unless_empty(&key.scope), "mode": key.mode.map(KeyMode::as_str),
+        "type": key.job_type, "queue": key.queue, "scope": unless_empty(&key.scope), "mode": key.mode.map(KeyMode::as_str),
         "id": key.job_id, "expires_in_s": key.expires_in.as_secs(), "key": key.key,
     })
 }

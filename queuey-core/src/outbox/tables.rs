@@ -179,6 +179,8 @@ pub struct HeldKey {
     pub scope: String,
     /// Name of the job type.
     pub job_type: Option<String>,
+    /// Name of the queue that the job was enqueued to.
+    pub queue: Option<String>,
     /// The first 255 characters of the key.
     pub key: Option<String>,
     /// The event that frees the key.

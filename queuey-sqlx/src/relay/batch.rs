@@ -68,7 +68,7 @@ impl Outcomes {
         let penalty = judge(Some(&error), case);
         let is_first = matches!(penalty, Penalty::None | Penalty::Try) && self.worsen(lane, Flow::Failed);
         if is_first || penalty != Penalty::None {
-            self.failed.push((case.row.id, format_error_chain(&error), penalty));
+            self.failed.push((case.row.id, describe(&error), penalty));
         }
     }
 
@@ -176,7 +176,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                     outcomes.flows.lanes.get_mut(&lane).into_iter().for_each(|flow| flow.1 = true);
                     continue;
                 };
-                first_error.get_or_insert_with(|| error.to_string());
+                first_error.get_or_insert_with(|| describe(&error));
                 if key.is_some() {
                     entries.retain(|entry| (&entry.lane, &entry.key) != (&lane, &key));
                 }
@@ -200,6 +200,16 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             is_contested: self.state.is_contested.load(Relaxed),
             retry_pause: self.retry_pause,
         }
+    }
+}
+
+/// Describes a failed publish. The usual text for a missing queue advises another enqueue, which would add a duplicate.
+fn describe(error: &QueueError) -> String {
+    match error {
+        QueueError::Unroutable { queue, .. } => {
+            format!("there is no queue `{queue}`; declare it (`Producer::new`)")
+        }
+        error => format_error_chain(error),
     }
 }
 

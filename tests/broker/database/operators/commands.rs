@@ -74,6 +74,19 @@ async fn a_name_that_matches_in_several_scopes_changes_nothing() {
     }
 }
 
+reindex_on!(Billing Bill "billing");
+reindex_on!(Shipping Ship "shipping");
+
+#[tokio::test]
+async fn a_key_of_two_queue_sets_stays_and_a_mistyped_scope_is_pointed_out() {
+    let Some(store) = Store::<sqlx::Sqlite>::shared().await else { return };
+    let (cli, key) = (Cli::new(&store.url), || Unique::key(1).for_(HOUR));
+    store.enqueue_unique(&Bill(1, 0), key()).await;
+    store.enqueue_unique(&Ship(1, 0), key()).await;
+    assert!(cli.run("outbox release reindex 1 --yes", 2).await.err.contains("on `shipping`"));
+    assert!(cli.run("outbox --scope typo", 0).await.err.contains("these scopes have rows: ''"));
+}
+
 #[tokio::test]
 async fn a_long_key_is_not_mistaken_for_another_with_the_same_start() {
     let (store, start) = (Store::<Sqlite>::shared().await.unwrap(), "k".repeat(300));
