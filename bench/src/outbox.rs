@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use queuey::{Envelope, prelude::*};
 use queuey_sqlx::{Relay, migrate};
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::{
     broker::Broker,
@@ -70,8 +70,10 @@ async fn move_bare(pool: &PgPool, backend: &dyn Backend, rows: usize) -> Result<
     let jobs =
         rows.iter().map(|(_, job)| Envelope::from_bytes(job.as_bytes())).collect::<Result<Vec<_>, _>>()?;
     backend.publish_many(&jobs).await.into_iter().collect::<Result<(), _>>()?;
-    let ids = Vec::from_iter(rows.iter().map(|(id, _)| *id));
-    sqlx::query("delete from queuey_outbox where id = any($1)").bind(ids).execute(&mut *tx).await?;
+    let ids = Vec::from_iter(rows.iter().map(|(id, _)| id.to_string())).join(",");
+    sqlx::raw_sql(AssertSqlSafe(format!("delete from queuey_outbox where id in ({ids})")))
+        .execute(&mut *tx)
+        .await?;
     tx.commit().await?;
     Ok(rows.len())
 }

@@ -15,13 +15,17 @@ impl Dialect for sqlx::Postgres {
         (Table::Outbox, include_str!("schema/postgres_2_outbox.sql")),
         (Table::Once, Schema::postgres_v2()),
     ];
-    const LABEL: &str = r#"split_part(split_part(substr(envelope, 1, 2000), '"queue":"', 2), '"', 1)"#;
+    // `substr` avoids unpacking a large envelope, but is slow because it counts characters.
+    const LABEL: &str = r#"split_part(split_part(
+        case when octet_length(envelope) < 2000 then envelope else substr(envelope, 1, 2000) end,
+        '"queue":"', 2), '"', 1)"#;
     const NOW_MS: &str = "(extract(epoch from statement_timestamp()) * 1000)::bigint";
     // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.
+    // A backlog also makes the planner compile each query, which takes longer than the batch.
     // The timeout unlocks the rows of a relay whose machine has vanished.
     const BEGIN: &str = "begin isolation level read committed; \
         set local enable_seqscan = off; set local enable_bitmapscan = off; set local enable_sort = off; \
-        set local idle_in_transaction_session_timeout = '5min'";
+        set local jit = off; set local idle_in_transaction_session_timeout = '5min'";
     const BEGIN_STEP: Option<&str> = Some(
         "begin isolation level read committed; \
         set local idle_in_transaction_session_timeout = '10s'; set local lock_timeout = '1s'",

@@ -142,7 +142,7 @@ pub(crate) async fn take_due<DB: Database>(
 ) -> Result<(Vec<Taken>, bool)> {
     let (mut values, lock) = (Vec::new(), if DB::LOCKS_ROWS { "for update skip locked" } else { "" });
     let (table, conditions) = (DB::OUTBOX_BY_DUE, selection.conditions::<DB>(&mut values));
-    let columns = format!("id, tries, due_at, {}, envelope", DB::LABEL);
+    let columns = "id, tries, due_at, envelope";
     let (due, order) =
         (format!("{table} where due_at <= NOW_MS{conditions}"), format!("order by due_at, id limit {limit}"));
     let Some(by_id) = DB::OUTBOX_BY_ID else {
@@ -173,8 +173,9 @@ pub(crate) async fn take_due<DB: Database>(
 fn read_taken<DB: Database>(rows: &[DB::Row]) -> Result<Vec<Taken>> {
     let read = |row| {
         let (id, tries, due_at) = (DB::integer(row, 0)?, DB::integer(row, 1)?, DB::integer(row, 2)?);
-        let label = DB::text(row, 3).unwrap_or_default().to_owned();
-        Ok((DueRow { id, tries, due_at, label }, envelope::<DB>(row, 4)))
+        let after_name = DB::text(row, 3).unwrap_or_default().split_once(r#""queue":""#);
+        let label = after_name.and_then(|(_, rest)| rest.split('"').next()).unwrap_or_default().to_owned();
+        Ok((DueRow { id, tries, due_at, label }, envelope::<DB>(row, 3)))
     };
     rows.iter().map(read).collect()
 }
