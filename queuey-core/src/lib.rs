@@ -37,6 +37,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub use backend::{Backend, Delivery, DeliveryStream, Health, Reconnecting, SettleError, Settlement};
 pub use dead_letter::{DeadLetter, DeadLetterCause, DeadLetterHook, FnDeadLetterHook, Malformed};
+pub use envelope::attempt_errors::AttemptError;
 pub use envelope::trace_context::TraceContext;
 pub use envelope::{Envelope, EnvelopeError};
 pub use error::{Body, BoxError, BuildError, Error, Origin, Place, Result, Unanswered};

@@ -13,6 +13,7 @@ pub use inventory;
 pub use crate::{
     __path as path,
     clock::now_ms,
+    envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},

@@ -81,11 +81,11 @@ pub use queuey_core::{
     RunReport, SameSet, SettleError, Settlement, State, Stats, TraceContext, Worker, WorkerBuilder,
     WorkerHandle, WorkerHealth,
 };
-pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use queuey_core::{
-    Chain, NextJob, Question, Unanswered,
+    AttemptError, Chain, NextJob, Question, Unanswered,
     backend::{Continuation, Inbox},
 };
+pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use queuey_core::{cancel, control, observe, operate, outbox, permits, propagator, recurring};
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;

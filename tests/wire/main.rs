@@ -36,6 +36,14 @@ fn the_time_without_a_handler_is_read() {
 }
 
 #[test]
+fn the_errors_of_earlier_attempts_are_read() {
+    let envelope =
+        Envelope::from_bytes(golden(include_str!("golden/envelope_failed.json")).as_bytes()).unwrap();
+    let [error] = &envelope.attempt_errors()[..] else { panic!("not one error") };
+    assert_eq!((error.attempt, error.at_ms, &*error.message), (1, 1_700_000_001_000, "busy"));
+}
+
+#[test]
 fn every_successor_carries_payload_and_unknown_fields_untouched() {
     let envelope = Envelope::from_bytes(golden(FULL).as_bytes()).unwrap();
     let tail = golden(FULL).split_once(r#""payload""#).unwrap().1;

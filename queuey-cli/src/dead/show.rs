@@ -1,6 +1,7 @@
 //! `queuey dead show`.
 
-use queuey_core::Envelope;
+use jiff::Timestamp;
+use queuey_core::{AttemptError, Envelope};
 use queuey_ops::Letter;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -36,6 +37,14 @@ fn letter_to_json(letter: &Letter, payload: bool) -> Value {
             "correlation_id": job.correlation_id, "metadata": job.metadata,
             "traceparent": job.trace.as_ref().map(|trace| trace.traceparent()),
         });
+        let errors = job.attempt_errors();
+        if !errors.is_empty() {
+            let to_json = |error: &AttemptError| {
+                let at = i64::try_from(error.at_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+                json!({ "attempt": error.attempt, "at": at, "message": error.message })
+            };
+            details["earlier_errors"] = errors.iter().map(to_json).collect();
+        }
         match job.rest_of_chain() {
             Ok(rest) if rest.is_empty() => {}
             Ok(rest) => details["chain"] = rest.iter().map(|job| later_job_to_json(job, payload)).collect(),
@@ -73,8 +82,13 @@ pub(crate) fn format_details(details: &Value) -> String {
         match value {
             Value::Null => {}
             Value::Array(items) => lines.extend(items.iter().zip(1..).map(|(item, number)| {
-                let fields = ["type", "id", "queue", "payload"].iter().filter_map(|field| item.get(field));
-                format!("{name}.{number}: {}", fields.map(format_value).collect::<Vec<_>>().join(" "))
+                let fields = ["type", "id", "queue", "payload", "at", "message"];
+                let fields = fields.iter().filter_map(|field| item.get(field)).map(format_value);
+                let attempt = item.get("attempt").map(|attempt| format!("attempt {attempt}"));
+                format!(
+                    "{name}.{number}: {}",
+                    attempt.into_iter().chain(fields).collect::<Vec<_>>().join(" ")
+                )
             })),
             Value::Object(inner) => {
                 let is_known = |value: &Value| !value.is_null() && value != &json!({});

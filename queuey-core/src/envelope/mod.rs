@@ -12,6 +12,7 @@ mod wire;
 mod round_trip;
 mod order_key;
 mod link;
+pub(crate) mod attempt_errors;
 
 pub(crate) use link::{Asker, ChainStep};
 pub(crate) use round_trip::find_change;

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::{BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject};
+use crate::{AttemptError, BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject};
 
 /// Id, counters, metadata and cancellation signal of a running job. Cheap to clone.
 ///
@@ -309,6 +309,11 @@ impl JobContext {
     /// [`new`](Self::new) unless `queuey::testing` runs the job.
     pub fn raw_payload(&self) -> Option<&str> {
         self.payload.as_deref()
+    }
+
+    /// Returns the [errors of earlier attempts](Envelope::attempt_errors). The list is empty after the run.
+    pub fn attempt_errors(&self) -> Vec<AttemptError> {
+        self.access_output(|running, _| running.attempt_errors()).unwrap_or_default()
     }
 
     /// Returns the job's [key](Job::order_key) on an ordered queue. `None` on other queues and after the run.

@@ -64,6 +64,7 @@ pub(crate) struct Entry {
     pub(crate) properties: Vec<(String, String)>,
     /// Type and queue of the later jobs in the job's chain.
     pub(crate) chain: Vec<(String, String)>,
+    pub(crate) earlier_errors: Vec<queuey_core::AttemptError>,
     #[serde(skip)]
     pub(crate) fields: Vec<(String, String)>,
 }
@@ -141,6 +142,7 @@ impl Entry {
             is_truncated: payload != text,
             payload,
             properties: job.map(properties).unwrap_or_default(),
+            earlier_errors: job.map(queuey_core::Envelope::attempt_errors).unwrap_or_default(),
             chain: bounded(chain.iter().flatten().map(|job| (&*job.job_type, &*job.queue))),
             fields: job.map(|job| payload::fields(&job.payload)).unwrap_or_default(),
         }

@@ -27,7 +27,7 @@ pub(super) fn render(entry: &Entry, params: &Params, access: Access) -> Html {
     });
     html!(
         "<details class='entry' data-key='{}'><summary><strong>{}</strong><span>{}</span><small>{}</small>\
-         <code>{}</code></summary><div><h3>Error {}</h3><pre>{}</pre><h3>Payload {}</h3><pre class='payload'>{}</pre>\
+         <code>{}</code></summary><div><h3>Error {}</h3><pre>{}</pre>{}<h3>Payload {}</h3><pre class='payload'>{}</pre>\
          <div class='chips'>{}</div>{}<dl>{}</dl><div class='actions'>{}</div></div></details>",
         entry.id,
         entry.job_type.as_deref().unwrap_or("Not a job"),
@@ -36,6 +36,7 @@ pub(super) fn render(entry: &Entry, params: &Params, access: Access) -> Html {
         truncate(&entry.payload, MAX_PREVIEW_CHARS),
         badge("", &entry.cause),
         entry.reason,
+        (!entry.earlier_errors.is_empty()).then(|| earlier_errors(entry)),
         entry.is_truncated.then(|| badge("warn", "Shortened; the export has all of it")),
         if is_whole_job { indent(&entry.payload) } else { entry.payload.clone() },
         similar,
@@ -51,6 +52,18 @@ pub(super) fn short_reason(reason: &str) -> &str {
         .iter()
         .any(|prefix| reason.starts_with(prefix));
     reason.split_once(": ").filter(|_| has_prefix).map_or(reason, |(_, rest)| rest)
+}
+
+fn earlier_errors(entry: &Entry) -> Html {
+    let errors = each(&entry.earlier_errors, |error| {
+        html!(
+            "<dt>Attempt {}, {}</dt><dd>{}</dd>",
+            u64::from(error.attempt),
+            time(error.at_ms),
+            error.message
+        )
+    });
+    html!("<h3>Earlier errors</h3><dl>{}</dl>", errors)
 }
 
 fn chain(entry: &Entry) -> Html {

@@ -74,11 +74,12 @@ impl RabbitMqDelivery {
         }
         let key = ack_handle.key().filter(|_| headers.redelivered);
         let lost_return = key.and_then(|key| source.recently_settled.lost_return(key));
+        let has_lost_return = lost_return.is_some();
         if let Some(state) = lost_return {
             state.counters.apply_to(&mut envelope);
             (headers.counters, headers.not_before_ms) = (Some(state.counters), state.not_before_ms);
         }
-        RabbitMqDelivery { ack_handle, envelope, headers, has_lost_return: lost_return.is_some() }
+        RabbitMqDelivery { ack_handle, envelope, headers, has_lost_return }
     }
 
     /// Requeues a delivery that never reached the worker, without waiting for the write.
@@ -177,7 +178,7 @@ impl Delivery for RabbitMqDelivery {
     }
 
     fn delivery_count(&self) -> Option<u32> {
-        let before_return = self.headers.counters.map_or(0, |counters| counters.delivery_count);
+        let before_return = self.headers.counters.as_ref().map_or(0, |counters| counters.delivery_count);
         self.headers.delivery_count.map(|count| count.saturating_sub(before_return))
     }
 

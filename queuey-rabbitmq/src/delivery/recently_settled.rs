@@ -61,8 +61,10 @@ impl RecentlySettled {
         may_be_left_over && self.acked.lock().iter().any(covers)
     }
 
-    /// Remembers the state with which a message was returned to its queue.
-    pub(super) fn remember_return(&self, key: MessageKey, state: Return) {
+    /// Remembers the state with which a message was returned to its queue. The errors would take too much memory, so
+    /// a lost return loses the error of its attempt.
+    pub(super) fn remember_return(&self, key: MessageKey, mut state: Return) {
+        state.counters.errors = None;
         let [newer, older] = &mut *self.returned.lock();
         if newer.len() == MAX_REMEMBERED / 2 {
             *older = std::mem::take(newer);
@@ -73,7 +75,7 @@ impl RecentlySettled {
     /// Returns the state that a redelivered message should have, if its return was lost. A return that
     /// reaches the broker changes the key.
     pub(super) fn lost_return(&self, key: MessageKey) -> Option<Return> {
-        self.returned.lock().iter().find_map(|half| half.get(&key).copied())
+        self.returned.lock().iter().find_map(|half| half.get(&key).cloned())
     }
 }
 

@@ -3,11 +3,15 @@
 
 use std::fmt;
 
-use queuey_core::Envelope;
+use queuey_core::{
+    __private::{raw_attempt_errors, set_raw_attempt_errors},
+    Envelope,
+};
+use serde_json::value::RawValue;
 
 /// Content of the header `x-counters`: the fields in this order, separated by spaces. Later versions may
 /// append fields.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Counters {
     pub(crate) attempt: u32,
     pub(crate) deferrals: u32,
@@ -19,10 +23,15 @@ pub(crate) struct Counters {
     pub(crate) delivery_count: u32,
     /// Time of the return, in milliseconds since the Unix epoch.
     returned_at_ms: u64,
+    /// The errors of earlier attempts as a JSON array. `None` if the job has none.
+    pub(crate) errors: Option<String>,
 }
 
+/// Maximum size of the errors. Another client may have written more than fits into a frame.
+const MAX_ERRORS_BYTES: usize = 4_096;
+
 /// New state of a job that is returned to its queue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Return {
     pub(crate) counters: Counters,
     /// Due time in milliseconds since the Unix epoch. Zero if the job is due at once.
@@ -41,12 +50,15 @@ impl Counters {
             unhandled_since_ms,
             delivery_count,
             returned_at_ms,
+            errors: raw_attempt_errors(envelope)
+                .filter(|errors| errors.get().len() <= MAX_ERRORS_BYTES)
+                .map(|errors| errors.get().to_owned()),
         }
     }
 
     /// Parses the header. `None` if a field is missing or invalid.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let mut fields = text.split(' ');
+        let mut fields = text.splitn(8, ' ');
         Some(Counters {
             attempt: fields.next()?.parse().ok()?,
             deferrals: fields.next()?.parse().ok()?,
@@ -55,6 +67,10 @@ impl Counters {
             unhandled_since_ms: fields.next()?.parse().ok()?,
             delivery_count: fields.next()?.parse().ok()?,
             returned_at_ms: fields.next()?.parse().ok()?,
+            errors: fields.next().and_then(|rest| {
+                let errors: &RawValue = serde_json::Deserializer::from_str(rest).into_iter().next()?.ok()?;
+                errors.get().starts_with('[').then(|| errors.get().to_owned())
+            }),
         })
     }
 
@@ -65,6 +81,9 @@ impl Counters {
         envelope.priority = self.priority;
         envelope.redeliveries = self.redeliveries;
         envelope.unhandled_since_ms = Some(self.unhandled_since_ms).filter(|ms| *ms > 0);
+        if let Some(Ok(errors)) = self.errors.clone().map(RawValue::from_string) {
+            set_raw_attempt_errors(envelope, errors);
+        }
     }
 
     /// Derives a nonce from that of the message, so that each retry has its own nonce, as a copy would.
@@ -77,7 +96,8 @@ impl Counters {
 impl fmt::Display for Counters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {} {} ", self.attempt, self.deferrals, self.priority, self.redeliveries)?;
-        write!(f, "{} {} {}", self.unhandled_since_ms, self.delivery_count, self.returned_at_ms)
+        write!(f, "{} {} {}", self.unhandled_since_ms, self.delivery_count, self.returned_at_ms)?;
+        self.errors.iter().try_for_each(|errors| write!(f, " {errors}"))
     }
 }
 
@@ -92,6 +112,9 @@ mod tests {
         let Envelope { attempt, deferrals, priority, redeliveries, unhandled_since_ms, .. } = envelope;
         assert_eq!((attempt, deferrals, priority, redeliveries, unhandled_since_ms), (1, 2, 3, 4, Some(5)));
         assert_eq!(Counters::of(&envelope, 6, 7).to_string(), "1 2 3 4 5 6 7");
+        let with_errors = r#"1 2 3 4 5 6 7 [{"attempt":1,"at_ms":2,"message":"a b"}]"#;
+        Counters::parse(&format!("{with_errors} more")).expect("counters").apply_to(&mut envelope);
+        assert_eq!(Counters::of(&envelope, 6, 7).to_string(), with_errors);
         for invalid in ["", "1 2 3 4 5 6", "1 2 300 4 5 6 7", "-1 2 3 4 5 6 7"] {
             assert_eq!(Counters::parse(invalid), None, "{invalid}");
         }

@@ -47,7 +47,7 @@ impl Received {
         foreign: impl FnOnce() -> ForeignMessage,
     ) -> Self {
         let mut content = Envelope::from_bytes(body).map_err(|error| Box::new((foreign(), error)));
-        if let (Ok(envelope), Some(counters)) = (&mut content, headers.counters) {
+        if let (Ok(envelope), Some(counters)) = (&mut content, &headers.counters) {
             counters.apply_to(envelope);
             headers.nonce = headers.nonce.map(|nonce| counters.derive_nonce(nonce));
             headers.available_at_ms = None;

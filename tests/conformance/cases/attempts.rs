@@ -17,6 +17,8 @@ pub(crate) async fn attempts_are_numbered_without_gaps_up_to_the_maximum(world: 
         type Job = Failing;
         async fn handle(&self, job: Failing, ctx: JobContext) -> JobResult {
             assert_eq!((ctx.max_attempts, ctx.is_last_attempt()), (job.max, ctx.attempt == job.max));
+            let errors = ctx.attempt_errors().into_iter().map(|error| (error.attempt, error.message));
+            assert!(errors.eq((1..ctx.attempt).map(|attempt| (attempt, "again".to_owned()))));
             note(&self.0, (job.max, job.backoff, ctx.attempt));
             Err(JobError::retryable_msg("again"))
         }

@@ -101,7 +101,8 @@ pub(crate) async fn a_handover_keeps_attempts_and_due_times(world: World) {
     second.stop().await;
     assert_eq!(noted(&runs), [(0, 0, 1), (0, 0, 2), (0, 1, 1)]);
     let dead = world.operator.dead(Set::Work.name()).await;
-    assert_eq!(queuey::Envelope::from_bytes(&dead[0].body).unwrap().attempt, 2);
+    let dead = queuey::Envelope::from_bytes(&dead[0].body).unwrap();
+    assert_eq!((dead.attempt, &*dead.attempt_errors()[0].message), (2, "no"));
 }
 
 pub(crate) async fn a_deferral_may_outlast_the_ack_timeout(world: World) {

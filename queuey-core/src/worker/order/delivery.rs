@@ -46,7 +46,7 @@ impl ShardJob {
     /// Applies the shard's loaded state to a delivery.
     pub(super) fn receive(mut delivery: Box<dyn Delivery>, shard: Arc<ShardState>) -> Keyed<Self> {
         let (saved, is_redelivered) = shard.receive(&*delivery);
-        if let Some(saved) = saved {
+        if let Some(saved) = &saved {
             let next = saved.applied_to(delivery.envelope().clone());
             delivery.settle_locally(Settlement::Redeliver { next });
         }

@@ -24,7 +24,7 @@ use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
-    Delivery, Envelope,
+    AttemptError, Delivery, Envelope,
     backend::{LoadedState, ShardTransport},
     error::format_error_chain,
     worker::lease::Lease,
@@ -41,7 +41,7 @@ pub(super) fn message_id(envelope: &Envelope) -> MessageId {
 }
 
 /// Values that override the envelope of one job. Later versions may add fields.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct JobState {
     id: MessageId,
     attempt: u32,
@@ -55,12 +55,18 @@ pub(super) struct JobState {
     /// True in the marker of an orderly handover, which belongs to no job. Older versions drop the field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_marker: bool,
+    /// The first and the latest error. Each change saves the state of all jobs, so it must stay small.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    errors: Vec<AttemptError>,
 }
 
 impl JobState {
     pub(super) fn of(envelope: &Envelope, not_before_ms: Option<u64>, handover_count: u32) -> Self {
         let Envelope { attempt, deferrals, redeliveries, unhandled_since_ms, .. } = *envelope;
-        let id = message_id(envelope);
+        let (id, mut errors) = (message_id(envelope), envelope.attempt_errors());
+        if errors.len() > 2 {
+            errors.drain(1..errors.len() - 1);
+        }
         JobState {
             id,
             attempt,
@@ -70,6 +76,7 @@ impl JobState {
             not_before_ms,
             handover_count,
             is_marker: false,
+            errors,
         }
     }
 
@@ -79,6 +86,7 @@ impl JobState {
         envelope.deferrals = self.deferrals;
         envelope.redeliveries = self.redeliveries;
         envelope.unhandled_since_ms = self.unhandled_since_ms;
+        envelope.set_attempt_errors(&self.errors);
         envelope
     }
 }
@@ -170,9 +178,10 @@ impl ShardState {
         let Some(job) = jobs.loaded.remove(&message_id(delivery.envelope())) else {
             return (None, !jobs.was_orderly);
         };
-        jobs.received.insert(job.id, job);
+        jobs.received.insert(job.id, job.clone());
         let was_delivered_since = delivery.delivery_count().is_none_or(|count| count > job.handover_count);
-        (Some(job), if jobs.was_orderly { job.handover_count == 0 } else { was_delivered_since })
+        let counts = if jobs.was_orderly { job.handover_count == 0 } else { was_delivered_since };
+        (Some(job), counts)
     }
 
     pub(super) fn set(&self, job: JobState) {

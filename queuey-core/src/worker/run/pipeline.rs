@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
-    JobErrorKind,
+    JobErrorKind, clock,
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
@@ -227,6 +227,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         deferral_priority: context.queue.config.deferral_priority(),
         stopping: context.shared.shutdown.is_cancelled(),
         age: delivery.envelope().age(),
+        now_ms: clock::now_ms(),
         random: fastrand::f64(),
     });
     apply_unless_cancelled(context, delivery, verdict).await;

@@ -52,6 +52,7 @@ pub(crate) struct Case<'a> {
     /// caused it.
     pub(crate) stopping: bool,
     pub(crate) age: Duration,
+    pub(crate) now_ms: u64,
     /// Random value for the retry jitter, uniform in `[0, 1)`.
     pub(crate) random: f64,
 }
@@ -104,7 +105,8 @@ fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String
     let attempt = case.envelope.attempt;
     match case.policy.decide_with(attempt, case.age, case.random) {
         RetryDecision::Retry { delay } => {
-            let next = case.envelope.next_attempt();
+            let mut next = case.envelope.next_attempt();
+            next.record_error(attempt, case.now_ms, &reason);
             Verdict { settlement: Settlement::Retry { next, delay: own_delay.unwrap_or(delay) }, reason }
         }
         RetryDecision::GiveUp if attempt >= case.policy.max_attempts => Verdict::dead(
@@ -238,6 +240,7 @@ mod tests {
                 deferral_priority: 10,
                 stopping,
                 age: Duration::ZERO,
+                now_ms: 0,
                 random: 0.5,
             };
             let said = format!("{attempt} {deferrals} {stopping} {outcome:?}");
@@ -256,6 +259,7 @@ mod tests {
             deferral_priority: 0,
             stopping: false,
             age: Duration::from_secs(90),
+            now_ms: 0,
             random: 0.0,
         };
         let verdict = judge(failure(JobErrorKind::Retryable), || case);

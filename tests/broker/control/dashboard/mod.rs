@@ -3,6 +3,7 @@
 mod server;
 mod shop;
 mod tour;
+mod earlier_errors;
 
 use std::time::Instant;
 
