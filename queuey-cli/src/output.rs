@@ -187,10 +187,20 @@ fn format_cell(value: Option<&Value>) -> String {
 }
 
 /// Trims `text` and collapses control characters and white space to single spaces, which disables terminal
-/// escape sequences.
+/// escape sequences. Escapes the characters that would reverse the text around them.
 pub(crate) fn sanitize_line(text: &str) -> String {
     let words = text.split(|c: char| c.is_control() || c.is_whitespace()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ")
+    let mut line = String::new();
+    for character in words.collect::<Vec<_>>().join(" ").chars() {
+        match character {
+            // In JSON, the escape has the same value.
+            '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
+                line += &format!("\\u{:04x}", u32::from(character));
+            }
+            other => line.push(other),
+        }
+    }
+    line
 }
 
 /// Formats a number with thousands separators: `1,204`.
@@ -224,6 +234,7 @@ mod tests {
     #[test]
     fn control_characters_are_removed() {
         assert_eq!(sanitize_line("a\u{1b}[31m\r\n\tb\u{7}  c"), "a [31m b c");
+        assert_eq!(sanitize_line("a\u{202e}b\u{2066}"), r"a\u202eb\u2066");
     }
 
     #[test]

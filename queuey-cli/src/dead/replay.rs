@@ -86,7 +86,7 @@ async fn confirmation_question(
             return Err(Error::backend(format!("no dead letter matched, and {}", describe_unseen(unseen))));
         }
         0 => return Ok(None),
-        1..=3 => types.into_keys().collect::<Vec<_>>().join(", "),
+        1..=3 => crate::output::sanitize_line(&types.into_keys().collect::<Vec<_>>().join(", ")),
         many => format!("{many} types"),
     };
     let (to, jobs) = (args.to.as_deref().unwrap_or(letters.queue()), if all == 1 { "job" } else { "jobs" });
