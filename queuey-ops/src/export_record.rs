@@ -142,8 +142,32 @@ fn parse(text: &str) -> Result<ExportRecord, String> {
         }
         "{" => "its object spans several lines but must be on one: `jq -c .` converts the file".to_owned(),
         _ if error.is_eof() => TRUNCATED_REASON.to_owned(),
-        _ => format!("it is not a valid export line, near column {}", error.column()),
+        _ => {
+            format!("it is not a valid export line, near column {}: {}", error.column(), cause(text, &error))
+        }
     })
+}
+
+/// Describes a parse error without the line's values, which serde quotes in its messages about data.
+fn cause(text: &str, error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    let message = message.rsplit_once(" at line ").map_or(&*message, |(message, _)| message);
+    if error.is_syntax() && text.trim().contains('\r') {
+        "its lines end with a carriage return alone: `tr '\\r' '\\n'` converts the file".to_owned()
+    } else if error.is_syntax()
+        || message.starts_with("missing field")
+        || message.starts_with("duplicate field")
+    {
+        message.to_owned()
+    } else {
+        let expected = match message.rsplit_once(", expected ").map(|(_, expected)| expected) {
+            Some("u32") => "a whole number without a decimal point",
+            Some("a string") => "a string",
+            Some("a map" | "struct ExportRecord") => "an object",
+            _ => return "the value there is invalid".to_owned(),
+        };
+        format!("the value there must be {expected}")
+    }
 }
 
 /// Returns `true` if a line equals its original except for rounded numbers.
@@ -249,6 +273,22 @@ mod tests {
         {
             let why = read(line, false).unwrap_err();
             assert!(!why.contains("secret"), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_line_is_refused_with_its_cause() {
+        let line = String::from_utf8(write(&letter(b"x"))).unwrap();
+        for (wrong, cause) in [
+            (line.replace(r#""v":1"#, r#""v":1.0"#), "a whole number"),
+            (line.replace(r#""v":1"#, r#""v":"secret""#), "a whole number"),
+            (line.replace("2023-", "secret"), "is invalid"),
+            (line.replace(r#""cause""#, r#""secret""#), "missing field `cause`"),
+            (line.replace('\n', "\r").repeat(2), "carriage return"),
+            (line.replace('\n', "secret"), "trailing characters"),
+        ] {
+            let why = read(&wrong, false).unwrap_err();
+            assert!(why.contains(cause) && !why.contains("secret"), "{why}");
         }
     }
 
