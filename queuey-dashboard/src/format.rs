@@ -13,6 +13,11 @@ pub(crate) fn count(number: u64) -> String {
     }
 }
 
+/// Formats a number like [`count`], with `≥` before a lower bound.
+pub(crate) fn bounded_count(number: u64, is_lower_bound: bool) -> String {
+    format!("{}{}", if is_lower_bound { "≥ " } else { "" }, count(number))
+}
+
 /// Formats a number with a noun: `1 job`, `2 jobs`.
 pub(crate) fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })

@@ -43,6 +43,11 @@ impl Params {
         self.take(name)?.ok_or_else(|| Failure::invalid(format!("the parameter `{name}` is missing")))
     }
 
+    /// Returns a copy in which `value` replaces the value of `name`.
+    pub(crate) fn replacing(&self, name: &str, value: &str) -> Self {
+        self.without(name, self.get(name)).with(name, value)
+    }
+
     /// Returns a copy that has this pair exactly once. An empty value is left out.
     pub(crate) fn with(&self, name: &str, value: &str) -> Self {
         let mut params = self.without(name, value);

@@ -48,7 +48,7 @@ mod queue;
 pub use dead::{DeadLetters, Durable, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import};
 pub use doctor::{Finding, Severity, examine, examine_outbox, examine_with};
 pub use encoding::{other_format, without_mark};
-pub use filter::{Filter, reason_pattern};
+pub use filter::{Filter, reason_group, reason_pattern};
 pub use fleet::{Fleet, Reached};
 pub use letter::{DeadLetterInfo, Letter};
 pub use management::{Activity, Management, ManagementError, QueueSeen, Rates};

@@ -1,6 +1,7 @@
 //! Dead letters: their selection, their summary, and the operations on them.
 
 pub(crate) mod selection;
+mod tally;
 pub(crate) mod summary;
 pub(crate) mod readers;
 pub(crate) mod scans;

@@ -69,6 +69,8 @@ pub(crate) struct Listing {
     pub(crate) groups: Vec<Group>,
     pub(crate) types: Counts,
     pub(crate) fields: BTreeMap<String, Counts>,
+    /// The keys of `fields`, and `type` for `types`, whose counts may be too low.
+    pub(crate) lower_bounds: Vec<String>,
     pub(crate) dead_letters: Vec<Entry>,
     /// Parameters for an operation on the matches.
     #[serde(skip)]
@@ -179,6 +181,7 @@ impl Scan {
             result = self.read(reader) => result,
             never = stop_when_idle => never,
         };
+        self.found.lock().0.shrink();
         self.end.send_replace(Some((now_ms(), result.err().map(|error| format_error_chain(&error)))));
     }
 
@@ -212,8 +215,9 @@ impl Scan {
             scanned: self.progress.seen(),
             matched: summary.matched,
             groups: summary.groups(),
-            types: summary.types.clone(),
+            types: summary.types(),
             fields: summary.repeating_fields(),
+            lower_bounds: summary.lower_bounds(),
             dead_letters: page.cloned().collect(),
             fixed: self.selection.fixed.clone(),
         }

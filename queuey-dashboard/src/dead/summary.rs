@@ -1,18 +1,30 @@
 //! Counts dead letters by reason, type and payload field, in bounded memory. No I/O.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use queuey_core::Envelope;
-use queuey_ops::{Letter, reason_pattern};
+use queuey_ops::{Letter, reason_group};
 use serde::Serialize;
 
+use super::tally::{Counter, Tally};
 use crate::{
     format::{epoch_ms, truncate},
     payload::{self, MAX_FIELDS},
 };
 
-/// Maximum number of groups, and of different values of one field.
-const MAX_DISTINCT: usize = 200;
+/// Maximum number of groups in a view, and of values of one field.
+const MAX_LISTED: usize = 200;
+
+/// Limits on the counters: of groups or of one field's values, of fields, and of the values of all fields.
+const MAX_COUNTERS: usize = 10_000;
+const MAX_COUNTED_FIELDS: usize = 256;
+const MAX_COUNTED_VALUES: usize = MAX_FIELDS * MAX_COUNTERS;
+
+/// Count from which one value makes its field a suggestion, even if the other values are unique.
+const MIN_NOTABLE_COUNT: u64 = 10;
+
+/// Name of the job types in [`Summary::lower_bounds`]. The other names are JSON pointers.
+pub(crate) const TYPES: &str = "type";
 
 /// Limits on the text of one dead letter. An export has the whole text.
 const MAX_PAYLOAD_CHARS: usize = 32_768;
@@ -26,11 +38,11 @@ pub(crate) type Counts = BTreeMap<String, u64>;
 #[derive(Debug, Default)]
 pub(crate) struct Summary {
     pub(crate) matched: u64,
-    /// Groups by cause and reason pattern.
-    groups: BTreeMap<(String, String), Group>,
-    pub(crate) types: Counts,
-    /// Counts by JSON pointer.
-    fields: BTreeMap<String, Counts>,
+    /// Shared words and latest time of death, by cause and reason group.
+    groups: Tally<(String, String), (String, Option<u64>)>,
+    types: Tally<String>,
+    /// Values by JSON pointer.
+    fields: Tally<String, Tally<String>>,
 }
 
 /// Dead letters with the same cause and a similar reason.
@@ -42,6 +54,8 @@ pub(crate) struct Group {
     /// Value of the filter `like` that selects the group.
     pub(crate) like: String,
     pub(crate) count: u64,
+    /// `true` if the group may have more dead letters than `count`.
+    pub(crate) is_lower_bound: bool,
     pub(crate) last_ms: Option<u64>,
 }
 
@@ -74,53 +88,93 @@ impl Summary {
         self.matched += 1;
         self.add_to_group(&letter.info.cause, &letter.info.reason, letter.info.dead_at.map(epoch_ms));
         let Some(job) = &letter.envelope else { return };
-        increment(&mut self.types, truncate(&job.job_type, MAX_NAME_CHARS));
+        self.types.add(truncate(&job.job_type, MAX_NAME_CHARS), MAX_COUNTERS, || ());
         for (pointer, value) in payload::fields(&job.payload) {
-            if self.fields.len() < MAX_FIELDS || self.fields.contains_key(&pointer) {
-                increment(self.fields.entry(pointer).or_default(), value);
-            }
+            self.add_value(pointer, value);
         }
     }
 
     fn add_to_group(&mut self, cause: &str, reason: &str, dead_ms: Option<u64>) {
-        let key = (truncate(cause, MAX_NAME_CHARS), reason_pattern(reason));
-        if let Some(group) = self.groups.get_mut(&key) {
-            (group.count, group.last_ms) = (group.count + 1, group.last_ms.max(dead_ms));
-            if group.reason != reason {
-                let words = group.reason.split_whitespace().zip(reason.split_whitespace());
-                group.reason = words
-                    .map(|(one, other)| if one == other { one } else { "…" })
-                    .collect::<Vec<_>>()
-                    .join(" ");
-            }
-        } else if self.groups.len() < MAX_DISTINCT {
-            let ((cause, like), reason) = (key.clone(), truncate(reason, MAX_NAME_CHARS));
-            self.groups.insert(key, Group { cause, reason, like, count: 1, last_ms: dead_ms });
+        let like = reason_group(reason);
+        let (key, reason) =
+            ((truncate(cause, MAX_NAME_CHARS), like.clone()), truncate(reason, MAX_NAME_CHARS));
+        let (shared, last_ms) = self.groups.add(key, MAX_COUNTERS, || (reason.clone(), None));
+        *last_ms = dead_ms.max(*last_ms);
+        if *shared != reason {
+            *shared = shared_words(shared, &reason, &like);
         }
     }
 
-    /// Returns the groups, largest first.
+    fn add_value(&mut self, pointer: String, value: String) {
+        let capacity = MAX_COUNTED_VALUES / self.fields.len().max(MAX_FIELDS);
+        self.fields.add(pointer, MAX_COUNTED_FIELDS, Tally::default).add(value, capacity, || ());
+    }
+
+    /// Frees the counters that no view lists. Call it after the last dead letter.
+    pub(crate) fn shrink(&mut self) {
+        self.groups.shrink(MAX_LISTED);
+        self.types.shrink(MAX_LISTED);
+        self.fields.values_mut().for_each(|values| values.shrink(MAX_LISTED));
+    }
+
+    /// Returns the largest groups, largest first.
     pub(crate) fn groups(&self) -> Vec<Group> {
-        let mut groups: Vec<_> = self.groups.values().cloned().collect();
-        groups.sort_by_key(|group| Reverse(group.count));
-        groups
+        let largest = self.groups.largest(MAX_LISTED).into_iter();
+        largest
+            .map(|((cause, like), counter)| Group {
+                cause: cause.clone(),
+                reason: counter.value.0.replace('⋯', "…"),
+                like: like.clone(),
+                count: counter.count,
+                is_lower_bound: counter.is_lower_bound(),
+                last_ms: counter.value.1,
+            })
+            .collect()
+    }
+
+    pub(crate) fn types(&self) -> Counts {
+        counts(&self.types)
     }
 
     /// Returns the payload fields whose values repeat, such as a customer, unlike an order number.
     pub(crate) fn repeating_fields(&self) -> BTreeMap<String, Counts> {
-        let repeats = |counts: &Counts| counts.values().sum::<u64>() >= 2 * counts.len() as u64;
-        self.fields
-            .iter()
-            .filter(|(_, counts)| repeats(counts))
-            .map(|(pointer, counts)| (pointer.clone(), counts.clone()))
+        self.listed_fields().map(|(pointer, field)| (pointer.clone(), counts(&field.value))).collect()
+    }
+
+    /// Returns the listed fields, and [`TYPES`], if their counts may be too low.
+    pub(crate) fn lower_bounds(&self) -> Vec<String> {
+        let may_be_low = |values: &Tally<String>| {
+            values.largest(MAX_LISTED).iter().any(|(_, counter)| counter.is_lower_bound())
+        };
+        let fields =
+            self.listed_fields().filter(|(_, field)| field.is_lower_bound() || may_be_low(&field.value));
+        fields
+            .map(|(pointer, _)| pointer.clone())
+            .chain(may_be_low(&self.types).then(|| TYPES.to_owned()))
             .collect()
+    }
+
+    fn listed_fields(&self) -> impl Iterator<Item = (&String, &Counter<Tally<String>>)> {
+        let repeating = self.fields.largest(MAX_COUNTED_FIELDS).into_iter().filter(|(_, field)| {
+            field.count >= 2 * field.value.created
+                || field.value.largest(1).iter().any(|(_, value)| value.count >= MIN_NOTABLE_COUNT)
+        });
+        repeating.take(MAX_FIELDS)
     }
 }
 
-fn increment(counts: &mut Counts, value: String) {
-    if counts.len() < MAX_DISTINCT || counts.contains_key(&value) {
-        *counts.entry(value).or_default() += 1;
-    }
+/// Returns the words that two reasons share. Each other word comes from `like`, the pattern of their group.
+fn shared_words(one: &str, other: &str, like: &str) -> String {
+    let patterns = like.split(' ').chain(std::iter::repeat("…"));
+    let words = one.split_whitespace().zip(other.split_whitespace()).zip(patterns);
+    words
+        .map(|((one, other), pattern)| if one == other { one } else { pattern })
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn counts(values: &Tally<String>) -> Counts {
+    values.largest(MAX_LISTED).into_iter().map(|(value, counter)| (value.clone(), counter.count)).collect()
 }
 
 impl Entry {
@@ -172,20 +226,69 @@ fn bounded<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(String, 
 mod tests {
     use super::*;
 
+    /// Returns a different word without digits for each number.
+    fn word(number: u64) -> String {
+        number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect()
+    }
+
     #[test]
-    fn reasons_that_differ_in_ids_form_one_group_and_groups_are_bounded() {
+    fn a_group_shows_the_text_that_its_reasons_share() {
         let mut summary = Summary::default();
         for number in 0..500 {
-            summary.add_to_group("fatal", &format!("order {number} got status 503"), Some(number));
-            summary.add_to_group(&number.to_string(), "", None);
+            let code = if number < 300 { "busy" } else { "paid" };
+            summary.add_to_group(
+                "fatal",
+                &format!(r#"after 30 s: {{"code":"{code}","id":{number}}}"#),
+                Some(number),
+            );
         }
         let groups = summary.groups();
-        assert_eq!(
-            (&*groups[0].reason, groups[0].count, groups.len()),
-            ("order … got status 503", 500, MAX_DISTINCT)
-        );
-        assert!(
-            groups.iter().all(|group| !group.like.is_empty() && reason_pattern(&group.like) == group.like)
-        );
+        let found: Vec<_> = groups.iter().map(|group| (&*group.reason, group.count, group.last_ms)).collect();
+        let expected = [
+            (r#"after 30 s: {"code":"busy","id":…}"#, 300, Some(299)),
+            (r#"after 30 s: {"code":"paid","id":…}"#, 200, Some(499)),
+        ];
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn the_ten_largest_of_5_000_errors_and_customers_come_first_wherever_they_stand() {
+        // The ten largest have 30 dead letters each, and the others 19 or 20.
+        let (large, small) =
+            ((0..300).map(|index| 4_990 + index % 10), (0..99_700).map(|index| index % 4_990));
+        let last: Vec<u64> = small.chain(large).collect();
+        let scattered = (0..100_000).map(|index| last[index * 7_919 % 100_000]).collect();
+        for numbers in [scattered, last] {
+            let mut summary = Summary::default();
+            for (order, number) in numbers.into_iter().enumerate() {
+                summary.add_to_group("fatal", &word(number), None);
+                summary.add_value("/customer".to_owned(), word(number));
+                summary.add_value("/order".to_owned(), order.to_string());
+            }
+            summary.shrink();
+            let (groups, fields) = (summary.groups(), summary.repeating_fields());
+            for (group, name) in groups.iter().zip((4_990..5_000).map(word)) {
+                assert_eq!((&group.reason, group.count, group.is_lower_bound), (&name, 30, false));
+                assert_eq!(fields["/customer"][&name], 30);
+            }
+            assert_eq!((groups.len(), fields.len(), summary.lower_bounds().len()), (MAX_LISTED, 1, 0));
+        }
+    }
+
+    #[test]
+    fn an_incident_after_too_many_errors_and_fields_is_listed_with_lower_bounds() {
+        let mut summary = Summary::default();
+        for number in 0..12_000 {
+            summary.add_to_group("fatal", &word(number), None);
+            summary.add_value(format!("/{number}"), String::new());
+        }
+        for _ in 0..70 {
+            summary.add_to_group("fatal", "the bank is down", None);
+            summary.add_value("/customer".to_owned(), "acme".to_owned());
+        }
+        let first = &summary.groups()[0];
+        assert_eq!((&*first.reason, first.count, first.is_lower_bound), ("the bank is down", 70, true));
+        assert_eq!(summary.repeating_fields()["/customer"]["acme"], 70);
+        assert_eq!(summary.lower_bounds(), ["/customer"]);
     }
 }

@@ -4,8 +4,11 @@ use std::cmp::Reverse;
 
 use super::widgets::dead_url;
 use crate::{
-    dead::{scans::Listing, summary::Counts},
-    format::count,
+    dead::{
+        scans::Listing,
+        summary::{Counts, TYPES},
+    },
+    format::bounded_count,
     html::{Html, each},
     params::Params,
 };
@@ -23,7 +26,7 @@ const INPUTS: [(&str, &str, &str); 8] = [
 ];
 
 /// Number of values of a field that are visible at first.
-const VISIBLE_VALUES: usize = 8;
+const VISIBLE_VALUES: usize = 10;
 
 pub(super) fn form(params: &Params) -> Html {
     let input = |(name, label, example): &(&str, &str, &str)| {
@@ -58,8 +61,9 @@ pub(super) fn conditions(params: &Params) -> Vec<(String, Params)> {
 
 /// Renders the payload values and job types of the matches as links that narrow the filter.
 pub(super) fn suggestions(params: &Params, listing: &Listing) -> Html {
+    let is_lower_bound = |name: &str| listing.lower_bounds.iter().any(|own| own == name);
     let fields = each(&listing.fields, |(pointer, counts)| {
-        values(pointer.trim_start_matches('/'), counts, |value| {
+        values(pointer.trim_start_matches('/'), counts, is_lower_bound(pointer), |value| {
             // Without the slash, the filter would trim spaces and quotes.
             let is_plain = |text: &&str| {
                 text.chars().all(|character| character.is_alphanumeric() || "_-.@".contains(character))
@@ -71,12 +75,13 @@ pub(super) fn suggestions(params: &Params, listing: &Listing) -> Html {
             params.with("payload", &format!("{field}={value}"))
         })
     });
-    let types = (!listing.types.is_empty())
-        .then(|| values("job type", &listing.types, |value| params.with("type", value)));
+    let types = (!listing.types.is_empty()).then(|| {
+        values("job type", &listing.types, is_lower_bound(TYPES), |value| params.replacing("type", value))
+    });
     html!("<div>{}{}</div>", fields, types)
 }
 
-fn values(title: &str, counts: &Counts, narrow: impl Fn(&str) -> Params) -> Html {
+fn values(title: &str, counts: &Counts, is_lower_bound: bool, narrow: impl Fn(&str) -> Params) -> Html {
     let mut counts: Vec<_> = counts.iter().collect();
     counts.sort_by_key(|(_, number)| Reverse(**number));
     let link = |(value, number): &(&String, &u64)| {
@@ -84,7 +89,7 @@ fn values(title: &str, counts: &Counts, narrow: impl Fn(&str) -> Params) -> Html
             "<a href='{}'><span>{}</span><small>{}</small></a>",
             dead_url(&narrow(value)),
             value,
-            count(**number)
+            bounded_count(**number, is_lower_bound)
         )
     };
     let (first, rest) = counts.split_at(counts.len().min(VISIBLE_VALUES));

@@ -14,7 +14,7 @@ use crate::{
         scans::{Listing, PAGE_SIZE, PageRequest},
         summary::Group,
     },
-    format::{count, counted},
+    format::{bounded_count, count, counted},
     html::{Html, each},
     params::Params,
 };
@@ -23,7 +23,7 @@ use crate::{
 const RESULT_TTL_MS: u64 = 300_000;
 
 /// Number of groups that are visible at first.
-const VISIBLE_GROUPS: usize = 8;
+const VISIBLE_GROUPS: usize = 10;
 
 pub(super) fn render(
     request: &PageRequest,
@@ -157,7 +157,11 @@ fn replay_effect(listing: &Listing) -> String {
         0 => effect.to_owned(),
         fatal => format!(
             "{effect}\n{} had an error that is not retryable. To leave such jobs out, cancel and click another error first.",
-            counted(fatal, "job")
+            if listing.groups.iter().map(|group| group.count).sum::<u64>() < listing.matched {
+                format!("At least {}", counted(fatal, "job"))
+            } else {
+                counted(fatal, "job")
+            }
         ),
     }
 }
@@ -207,14 +211,14 @@ fn operation(operation: &Operation, access: Access) -> Html {
 
 fn groups(params: &Params, listing: &Listing) -> Html {
     let row = |group: &Group| {
-        let url = dead_url(&params.with("cause", &group.cause).with("like", &group.like));
+        let url = dead_url(&params.replacing("cause", &group.cause).replacing("like", &group.like));
         let reason = Some(short_reason(&group.reason)).filter(|reason| !reason.trim().is_empty());
         let cells = [
             html!("<a href='{}'>{}</a>", url, reason.unwrap_or("No error recorded")),
             html!("{}<small>{}</small>", badge("", &group.cause), explain(&group.cause)),
             html!(
                 "{}<progress aria-hidden='true' value='{}' max='{}'></progress>",
-                count(group.count),
+                bounded_count(group.count, group.is_lower_bound),
                 group.count,
                 listing.matched
             ),
@@ -227,7 +231,8 @@ fn groups(params: &Params, listing: &Listing) -> Html {
     let others = listing.matched - first.iter().map(|group| group.count).sum::<u64>();
     let rest = (others > 0).then(|| {
         html!(
-            "<details class='more'><summary>{} with other errors</summary>{}</details>",
+            "<details class='more'><summary>{}{} with other errors</summary>{}</details>",
+            first.iter().any(|group| group.is_lower_bound).then_some("≤ "),
             count(others),
             list(rest)
         )
@@ -253,6 +258,11 @@ fn explain(cause: &str) -> &'static str {
 
 fn entries(request: &PageRequest, listing: &Listing, access: Access) -> Html {
     let (page, pages) = (request.page, listing.matched.div_ceil(PAGE_SIZE));
+    let position = match listing.finished_ms {
+        _ if page <= pages => format!("Page {} of {}", count(page), count(pages)),
+        Some(_) => format!("There is no page {}; the last is page {}", count(page), count(pages)),
+        None => format!("Page {}", count(page)),
+    };
     let link = |page: u64, relation: &str, label: &str| {
         html!(
             "<a class='button' rel='{}' href='{}#jobs'>{}</a>",
@@ -263,11 +273,10 @@ fn entries(request: &PageRequest, listing: &Listing, access: Access) -> Html {
     };
     html!(
         "<section id='jobs'><h2>Jobs, oldest first</h2><div class='card'>{}</div>\
-         <div class='actions'>{}<span class='muted'>Page {} of {}</span>{}</div></section>",
+         <div class='actions'>{}<span class='muted'>{}</span>{}</div></section>",
         each(&listing.dead_letters, |entry| dead_entry::render(entry, &request.params, access)),
         (page > 1).then(|| link(pages.min(page - 1), "prev", "Previous")),
-        count(page),
-        count(pages),
+        position,
         (page < pages).then(|| link(page + 1, "next", "Next"))
     )
 }
