@@ -110,13 +110,14 @@ async fn start(app: &App, queue: &str, task: Task, limit: u64) -> Result<Respons
 }
 
 async fn stop(app: App, form: String) -> Result<StatusCode> {
-    app.dead.stop(Params::parse(&form).require("id")?).map(|()| StatusCode::NO_CONTENT)
+    app.dead.stop(Params::only(&form, "id")?).map(|()| StatusCode::NO_CONTENT)
 }
 
 async fn pause(app: App, form: String) -> Result<StatusCode> {
-    let mut params = Params::parse(&form);
-    let (queue, minutes): (String, Option<u32>) = (params.require("queue")?, params.take("minutes")?);
-    let mut pause = Pause::new(AUTHOR, truncate(params.get("why"), MAX_REASON_CHARS));
+    let (queue, minutes, why): (String, Option<u32>, Option<String>) = Params::read(&form, |params| {
+        Ok((params.require("queue")?, params.take("minutes")?, params.take("why")?))
+    })?;
+    let mut pause = Pause::new(AUTHOR, truncate(&why.unwrap_or_default(), MAX_REASON_CHARS));
     pause.until_ms = minutes.map(|minutes| now_ms() + u64::from(minutes) * 60_000);
     join_for_queue(&app, &queue).await?.pause(vec![queue], pause).await?;
     app.forget_overview().await;
@@ -124,14 +125,14 @@ async fn pause(app: App, form: String) -> Result<StatusCode> {
 }
 
 async fn resume(app: App, form: String) -> Result<StatusCode> {
-    let queue: String = Params::parse(&form).require("queue")?;
+    let queue: String = Params::only(&form, "queue")?;
     join_for_queue(&app, &queue).await?.resume(vec![queue]).await?;
     app.forget_overview().await;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn drain(app: App, form: String) -> Result<StatusCode> {
-    let (id, overview): (String, _) = (Params::parse(&form).require("id")?, app.overview().await?);
+    let (id, overview): (String, _) = (Params::only(&form, "id")?, app.overview().await?);
     let worker = overview.workers.workers.iter().find(|worker| worker.report.id == id);
     let worker = worker.ok_or_else(|| Failure::not_found(format!("there is no worker {id}")))?;
     join(&app, &worker.log).await?.drain(&id).await?;
@@ -144,19 +145,19 @@ async fn outbox(app: App, uri: Uri) -> Result<Response> {
 }
 
 async fn put_row_back(app: App, form: String) -> Result<StatusCode> {
-    app.outbox()?.put_back(Params::parse(&form).require("row")?).await?;
+    app.outbox()?.put_back(Params::only(&form, "row")?).await?;
     app.forget_health().await;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn delete_row(app: App, form: String) -> Result<StatusCode> {
-    app.outbox()?.delete(Params::parse(&form).require("row")?).await?;
+    app.outbox()?.delete(Params::only(&form, "row")?).await?;
     app.forget_health().await;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn release_key(app: App, form: String) -> Result<StatusCode> {
-    app.outbox()?.release(Params::parse(&form)).await.map(|()| StatusCode::NO_CONTENT)
+    app.outbox()?.release(&form).await.map(|()| StatusCode::NO_CONTENT)
 }
 
 async fn join_for_queue(app: &App, name: &str) -> Result<Fleet> {

@@ -113,9 +113,11 @@ impl Outbox {
     }
 
     /// Frees the key with the parameter `name`, if the job with the parameter `id` still holds it.
-    pub(crate) async fn release(&self, mut params: Params) -> Result<()> {
-        let (name, mut filter): (String, _) = (params.require("name")?, KeyFilter::default());
-        filter.job_ids = vec![params.require("id")?];
+    pub(crate) async fn release(&self, form: &str) -> Result<()> {
+        let (name, id): (String, _) =
+            Params::read(form, |params| Ok((params.require("name")?, params.require("id")?)))?;
+        let mut filter = KeyFilter::default();
+        filter.job_ids = vec![id];
         match in_time(self.tables.keys(&filter)).await?.iter().find(|key| key.name == name) {
             Some(key) if in_time(self.tables.release(key)).await? => Ok(()),
             _ => Err(Failure::not_found("this job no longer holds the key")),

@@ -1,6 +1,6 @@
 //! The parameters of a query string or a form.
 
-use std::{fmt, str::FromStr};
+use std::{collections::HashSet, fmt, str::FromStr};
 
 use axum::http::Uri;
 use url::form_urlencoded::{Serializer, parse};
@@ -23,6 +23,21 @@ impl Params {
         params
     }
 
+    /// Parses a form with `read`, and refuses the parameters that `read` hasn't taken.
+    pub(crate) fn read<T>(form: &str, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let mut params = Self::parse(form);
+        let values = read(&mut params)?;
+        match params.0.first() {
+            Some((name, _)) => Err(Failure::invalid(format!("the parameter `{name}` is unknown"))),
+            None => Ok(values),
+        }
+    }
+
+    /// Parses a form that has exactly one parameter.
+    pub(crate) fn only<T: FromStr<Err: fmt::Display>>(form: &str, name: &str) -> Result<T> {
+        Self::read(form, |params| params.require(name))
+    }
+
     pub(crate) fn of_queue(queue: &str) -> Self {
         Self::default().with("queue", queue)
     }
@@ -32,8 +47,10 @@ impl Params {
         self.0.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value)
     }
 
-    /// Removes and parses the first value of `name`. Returns `None` if the parameter is missing.
+    /// Removes and parses the value of `name`. Returns `None` if the parameter is missing, and fails if it is
+    /// repeated.
     pub(crate) fn take<T: FromStr<Err: fmt::Display>>(&mut self, name: &str) -> Result<Option<T>> {
+        self.refuse_repeats(|own| own == name)?;
         let index = self.0.iter().position(|(own, _)| own == name);
         index.map(|index| parse_value(name, &self.0.remove(index).1)).transpose()
     }
@@ -41,6 +58,15 @@ impl Params {
     /// Removes and parses a parameter that must be present.
     pub(crate) fn require<T: FromStr<Err: fmt::Display>>(&mut self, name: &str) -> Result<T> {
         self.take(name)?.ok_or_else(|| Failure::invalid(format!("the parameter `{name}` is missing")))
+    }
+
+    /// Fails if a name for which `is_single` returns `true` has several values.
+    pub(crate) fn refuse_repeats(&self, is_single: impl Fn(&str) -> bool) -> Result<()> {
+        let mut seen = HashSet::new();
+        match self.0.iter().find(|(name, _)| is_single(name) && !seen.insert(name.as_str())) {
+            Some((name, _)) => Err(Failure::invalid(format!("the parameter `{name}` is repeated"))),
+            None => Ok(()),
+        }
     }
 
     /// Returns a copy in which `value` replaces the value of `name`.
@@ -58,6 +84,16 @@ impl Params {
     /// Returns a copy without this pair.
     pub(crate) fn without(&self, name: &str, value: &str) -> Self {
         Params(self.0.iter().filter(|pair| pair.0 != name || pair.1 != value).cloned().collect())
+    }
+}
+
+/// Refuses a query string, for a route that reads only its form.
+pub(crate) fn refuse_query(uri: &Uri) -> Result<()> {
+    match Params::parse(uri.query().unwrap_or_default()).0.first() {
+        Some((name, _)) => Err(Failure::invalid(format!(
+            "the parameter `{name}` is in the URL, but a change needs it in the form"
+        ))),
+        None => Ok(()),
     }
 }
 

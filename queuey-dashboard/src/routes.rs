@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{
     Router,
     extract::{NestedPath, Request, State},
-    http::header::CONTENT_TYPE,
+    http::{StatusCode, header::CONTENT_TYPE},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Redirect, Response},
     routing::get,
@@ -13,7 +13,10 @@ use axum::{
 
 use crate::{
     access::{Access, check_request},
-    api, pages,
+    api,
+    failure::Failure,
+    pages,
+    params::refuse_query,
     state::Shared,
 };
 
@@ -52,9 +55,21 @@ async fn redirect_to_queues(request: Request) -> Redirect {
 
 async fn guard(State(origin): State<Option<Arc<str>>>, mut request: Request, next: Next) -> Response {
     let access: Access = *request.extensions_mut().get_or_insert_default();
-    let response = match check_request(request.method(), request.headers(), access, origin.as_deref()) {
-        Ok(()) => next.run(request).await,
+    let checked = check_request(request.method(), request.headers(), access, origin.as_deref())
+        .and_then(|()| if request.method().is_safe() { Ok(()) } else { refuse_query(request.uri()) });
+    let response = match checked {
+        Ok(()) => explain_body_limit(next.run(request).await),
         Err(failure) => failure.into_response(),
     };
     (SECURITY_HEADERS, response).into_response()
+}
+
+/// Replaces axum's plain-text response to a large body with a JSON failure.
+fn explain_body_limit(response: Response) -> Response {
+    match response.status() {
+        status @ StatusCode::PAYLOAD_TOO_LARGE => {
+            Failure::new(status, "the form is too large").into_response()
+        }
+        _ => response,
+    }
 }

@@ -88,8 +88,10 @@ async function post(event) {
   find("#confirm").disabled = true;
   try {
     const headers = { "X-Queuey-Dashboard": "1" };
+    // `fetch` refuses an address with a password, which a relative address inherits from the page.
+    const url = Object.assign(new URL(`api/${action.route}`, location.href), { username: "", password: "" });
     // A redirect to a login page would otherwise look like a success.
-    const response = await fetch(`api/${action.route}`, { method: "POST", headers, body, redirect: "error" });
+    const response = await fetch(url, { method: "POST", headers, body, redirect: "error" });
     if (response.ok) {
       dialog.close();
       find("#operations")?.scrollIntoView({ block: "nearest" });
@@ -115,5 +117,6 @@ document.addEventListener("visibilitychange", () => schedule(0));
 // "Refresh" applies once. In the address, it would make a later visit accept an old scan.
 const address = new URL(location.href);
 address.searchParams.delete("newer_than");
-history.replaceState(null, "", address);
+// The new address is relative, because it must keep the page's password, which `location` hides.
+history.replaceState(null, "", `./${address.pathname.split("/").pop()}${address.search}${address.hash}`);
 schedule();

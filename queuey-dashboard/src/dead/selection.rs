@@ -21,6 +21,7 @@ impl Selection {
     /// Fails for an unknown or empty parameter, because ignoring it would select more dead letters.
     pub(crate) fn parse(mut params: Params) -> Result<Self> {
         let queue: String = params.require("queue")?;
+        params.refuse_repeats(|name| !matches!(name, "id" | "payload"))?;
         let (mut filter, mut fixed) = (Filter::new(), Params::of_queue(&queue));
         for (name, mut value) in params.0 {
             if matches!(&*name, "after" | "before") {

@@ -221,6 +221,54 @@ async fn the_command_checks_host_token_and_origin_and_shows_no_password() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_change_names_the_parameter_that_it_would_ignore() {
+    let Some(url) = shared_broker() else { return };
+    let server = Server::start(&url, &["--write"]);
+    let refusal = |route: &str, form: &str| {
+        let request = http_client().post(format!("{}api/{route}", server.url));
+        let mut response = request.header("x-queuey-dashboard", "1").send(form).unwrap();
+        let body: Value = serde_json::from_str(&response.body_mut().read_to_string().unwrap()).unwrap();
+        format!("{} {}", response.status().as_u16(), body["error"].as_str().unwrap())
+    };
+    for (route, form, expected) in [
+        ("delete?payload=customer=c1", "queue=q&limit=9", "`payload` is in the URL"),
+        ("delete", "queue=q&limit=9&reason=z&reason=a", "`reason` is repeated"),
+        ("replay", "queue=q&limit=9&limit=1", "`limit` is repeated"),
+        ("replay", "queue=q&limit=9&rat=1/s", "`rat` is unknown"),
+        ("pause", "queue=q&minute=1", "`minute` is unknown"),
+        ("pause", "queue=q&why=a&why=b", "`why` is repeated"),
+        ("resume", "queue=q&queue=r", "`queue` is repeated"),
+        ("stop", "id=1&all=1", "`all` is unknown"),
+        ("drain", "id=1&all=1", "`all` is unknown"),
+    ] {
+        let refusal = refusal(route, form);
+        assert!(refusal.starts_with(&format!("400 the parameter {expected}")), "{route}: {refusal}");
+    }
+    let repeatable = format!(
+        "queue={}&limit=1&payload=a=1&payload=b=2",
+        queuey_broker_tests::unique("dashboard", "absent")
+    );
+    assert!(refusal("delete", &repeatable).starts_with("404"));
+    assert_eq!(refusal("stop", &"x".repeat(2 * 1024 * 1024 + 1)), "413 the form is too large");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_works_with_the_token_in_its_address_and_names_a_missing_page() {
+    let Some(url) = shared_broker() else { return };
+    let Some(browser) = Browser::start() else { return };
+    let dead = Graveyard::dig(&url, "dashboard_token", QueueKind::Classic, 3).await;
+    let server = Server::start(&url, &["--write", "--token", "0123456789abcdef", &dead.queue]);
+    let address = server.url.replace("://", "://u:0123456789abcdef@");
+    browser.open(&format!("{address}dead?queue={}&page=3", dead.queue));
+    browser.sees("#jobs", "There is no page 3");
+    confirm(&browser, "button", "Delete all 3");
+    browser.sees("#operations", "Deleted 3 of 3");
+    browser.assert_no_errors();
+    drop(server);
+    dead.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_nested_dashboard_in_memory_changes_only_what_is_allowed_and_confirmed() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]

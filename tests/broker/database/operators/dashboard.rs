@@ -69,16 +69,14 @@ async fn a_dashboard_changes_only_with_permission_and_within_its_scope() {
     let Some((cli, _)) = Cli::with_broker(&store.url) else { return };
     let id = enqueue_unique(&store, "shop", Unique::key(1)).await;
     set_all_aside(&store).await;
-    let form = format!(
-        "row=1&id={id}&name={}",
-        store.sql("select name from queuey_once where key_mode is not null").await[0]
-    );
+    let name = &store.sql("select name from queuey_once where key_mode is not null").await[0];
+    let key = format!("id={id}&name={name}");
     for (options, status, is_listed) in [("", 403, true), (" --write --scope other", 404, false)] {
         let (_server, url) = start(&cli, options);
         assert_eq!(get(&format!("{url}api/outbox")).contains(&id.to_string()), is_listed);
         assert!(!get(&format!("{url}outbox")).contains("data-route"));
-        for route in ["put-back", "delete", "release"] {
-            assert_eq!(post(&format!("{url}api/outbox/{route}"), &form), status, "{route}");
+        for (route, form) in [("put-back", "row=1"), ("delete", "row=1"), ("release", &key)] {
+            assert_eq!(post(&format!("{url}api/outbox/{route}"), form), status, "{route}");
         }
     }
     let (_server, url) = start(&Cli { database: None, ..cli }, "");
