@@ -269,6 +269,27 @@ async fn a_page_works_with_the_token_in_its_address_and_names_a_missing_page() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_browser_finds_the_first_page_below_a_stripped_prefix_with_or_without_a_slash() {
+    let Some(browser) = Browser::start() else { return };
+    // Like a proxy, this router removes the prefix and leaves no trace of it.
+    let forget_prefix = axum::middleware::map_request(async |mut request: axum::extract::Request| {
+        request.extensions_mut().remove::<axum::extract::NestedPath>();
+        request
+    });
+    let dashboard: Router = queuey::dashboard(Arc::new(MemoryBackend::new()));
+    let app = Router::new().nest_service("/ops/q", dashboard.layer(forget_prefix));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let root = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, app).into_future());
+    for path in ["/ops/q", "/ops/q/"] {
+        browser.open(&format!("{root}{path}"));
+        assert_eq!(browser.evaluate("location.pathname"), "/ops/q/queues");
+        browser.sees("h1", "Queues");
+    }
+    browser.assert_no_errors();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_nested_dashboard_in_memory_changes_only_what_is_allowed_and_confirmed() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
