@@ -45,7 +45,9 @@ mod doctor;
 mod topology;
 mod queue;
 
-pub use dead::{DeadLetters, Durable, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import};
+pub use dead::{
+    DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
+};
 pub use doctor::{Finding, Severity, examine, examine_outbox, examine_with};
 pub use encoding::{other_format, without_mark};
 pub use filter::{Filter, reason_group, reason_pattern};

@@ -8,6 +8,7 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
+mod fingerprint;
 mod pass;
 mod scan;
 mod source;
@@ -19,13 +20,14 @@ mod export;
 mod import;
 
 pub use export::Durable;
+pub use fingerprint::Fingerprint;
 pub use import::{Import, ImportReport, import};
 pub(crate) use publish::{PublishFailure, publish_with_retry};
 pub use replay::{Replay, ReplayReport};
 pub use scan::Scan;
 pub(crate) use source::SourceQueue;
 pub use sweep::SweepReport;
-pub(crate) use sweep::{LetterProcessor, MAX_BATCH_SIZE, Selection, sweep};
+pub(crate) use sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, sweep};
 
 use crate::{filter::Filter, letter::Letter, progress::Progress};
 
@@ -112,7 +114,8 @@ impl DeadLetters {
     /// Enqueues dead letters as jobs again.
     ///
     /// A dead letter is removed only after the broker confirms its job. If the process is killed, no job is
-    /// lost, and at most 256 exist both as a job and as a dead letter, by default with the same id.
+    /// lost, and at most 256 exist both as a job and as a dead letter, by default with the same id. If a
+    /// crashed broker restores dead letters during the replay, they are removed without a second job.
     ///
     /// Dead letters that arrive after the start are ignored, so a job that fails again is not replayed in a
     /// loop. The replay waits while the broker blocks publishers. An unconfirmed job is never sent again: it

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::{
     publish::{PublishFailure, UNCONFIRMED_REASON, publish_with_retry},
     source::SourceQueue,
-    sweep::{LetterProcessor, MAX_BATCH_SIZE, Selection, sweep},
+    sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, sweep},
 };
 use crate::{filter::Filter, letter::Letter, rate::Throttle};
 
@@ -206,7 +206,7 @@ pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<Repla
     let throttle = Throttle::new(replay.rate);
     let (unconfirmed, report) = (HashSet::new(), ReplayReport::default());
     let mut replayer = Replayer { source, replay, throttle, remaining_limit: 0, unconfirmed, report };
-    let unseen = sweep(source, &mut replayer).await?;
+    let unseen = sweep(source, &mut replayer, &mut History::default()).await?;
     let remaining = source.stable_count().await?;
     Ok(ReplayReport { unseen, remaining, ..replayer.report })
 }

@@ -1,13 +1,20 @@
 //! Processes selected messages of a queue and then removes them, retrying after broker errors.
 //!
 //! The whole operation is called a sweep. It consists of one or more passes, each a read through the queue.
+//!
+//! An ack is not durable: after a broker crash, a classic queue delivers messages again that were acked up to
+//! half a minute earlier (observed on 4.3). A sweep therefore keeps a [`History`].
 
 use std::{future::Future, time::Duration};
 
-use queuey_core::{Error, Result, operate::Message};
+use queuey_core::{Error, Result};
 use tokio::time::Instant;
 
-use super::{pass::Pass, source::SourceQueue};
+use super::{
+    fingerprint::{Fingerprint, Fingerprints},
+    pass::Pass,
+    source::SourceQueue,
+};
 use crate::letter::Letter;
 
 /// Maximum number of messages in a batch. At most this many are processed twice if the process is killed.
@@ -44,6 +51,12 @@ pub(crate) trait LetterProcessor: Send {
 
     /// Decides whether to process a message, skip it or end the sweep.
     fn select(&mut self, letter: &Letter) -> Selection;
+
+    /// Decides about a message that equals a processed one, after a broker error. `true` removes the message,
+    /// and `false` leaves it on the queue. The message is not processed in either case.
+    fn is_restored(&mut self, _letter: &Letter) -> bool {
+        true
+    }
 
     /// Processes a batch. Returns one flag per message, `true` if it can be removed.
     ///
@@ -106,33 +119,38 @@ impl ConsecutiveFailures {
     }
 }
 
-/// State carried from one pass to the next.
-struct SweepState {
-    /// Number of messages, read or unread, that have been on the queue since the sweep began. Excludes
-    /// `unconfirmed_removals`. These messages are at the front, because new messages arrive at the back.
-    remaining: u64,
-    /// Processed messages whose removal failed. A later pass may receive them again.
-    unconfirmed_removals: Vec<Message>,
+/// The messages that an operation has processed, in one or more sweeps.
+#[derive(Default)]
+pub(crate) struct History {
+    processed: Fingerprints,
+    /// The messages that were processed before the latest broker error, which may have restored them.
+    restorable: Fingerprints,
 }
 
-impl SweepState {
-    /// Returns `true` if an earlier pass processed `message` but failed to remove it from the queue. In that
-    /// case, also drops one matching entry from `unconfirmed_removals`.
-    fn take_if_processed(&mut self, message: &Message) -> bool {
-        let index = self.unconfirmed_removals.iter().position(|known| known == message);
-        index.map(|index| self.unconfirmed_removals.swap_remove(index)).is_some()
-    }
+/// State carried from one pass to the next.
+struct SweepState<'a> {
+    /// Number of unprocessed messages, read or unread, that have been on the queue since the sweep began.
+    /// These messages are at the front, because new messages arrive at the back.
+    remaining: u64,
+    history: &'a mut History,
 }
 
 /// Runs `processor` over the messages now on the queue, in as many passes as needed. Returns the number left
 /// unread, or 0 if the processor chose [`Selection::Stop`].
-pub(crate) async fn sweep(source: &SourceQueue, processor: &mut impl LetterProcessor) -> Result<u64> {
+pub(crate) async fn sweep(
+    source: &SourceQueue,
+    processor: &mut impl LetterProcessor,
+    history: &mut History,
+) -> Result<u64> {
     let mut failures = ConsecutiveFailures::new();
     let Some(mut pass) = start_pass_with_retry(source, &mut failures, false).await? else {
         return source.count().await;
     };
-    let mut state = SweepState { remaining: pass.unseen(), unconfirmed_removals: Vec::new() };
+    let mut state = SweepState { remaining: pass.unseen(), history };
     loop {
+        if failures.count > 0 {
+            state.history.restorable.clone_from(&state.history.processed);
+        }
         let before = state.remaining;
         let mut unseen = state.remaining;
         let outcome = run_pass(&mut pass, processor, &mut state, &mut unseen).await;
@@ -182,13 +200,14 @@ async fn start_pass_with_retry(
 async fn run_pass(
     pass: &mut Pass,
     processor: &mut impl LetterProcessor,
-    state: &mut SweepState,
+    state: &mut SweepState<'_>,
     unseen: &mut u64,
 ) -> PassOutcome {
     processor.on_pass_start();
     let mut batch = Vec::new();
+    let mut restorable = state.history.restorable.clone();
     let outcome = loop {
-        if *unseen == 0 && state.unconfirmed_removals.is_empty() {
+        if *unseen == 0 && restorable.is_empty() {
             break PassOutcome::Complete;
         }
         let (number, letter) = match pass.next().await {
@@ -197,9 +216,10 @@ async fn run_pass(
             Ok(None) => break PassOutcome::Incomplete,
             Err(error) => return PassOutcome::BrokerError(error),
         };
-        if state.take_if_processed(&letter.message) {
-            if let Err(error) = pass.remove(&[number]).await {
-                state.unconfirmed_removals.push(letter.message);
+        if restorable.take(Fingerprint::of(&letter)) {
+            if processor.is_restored(&letter)
+                && let Err(error) = pass.remove(&[number]).await
+            {
                 return PassOutcome::BrokerError(error);
             }
             continue;
@@ -210,8 +230,9 @@ async fn run_pass(
         }
         *unseen -= 1;
         match processor.select(&letter) {
-            Selection::Keep => {}
-            Selection::Stop => break PassOutcome::Complete,
+            Selection::Stop if restorable.is_empty() => break PassOutcome::Complete,
+            // Restored messages may follow a message that the processor no longer needs.
+            Selection::Keep | Selection::Stop => {}
             Selection::Take => batch.push((number, letter)),
         }
         if batch.len() >= processor.batch_size()
@@ -231,7 +252,7 @@ async fn process_batch(
     pass: &mut Pass,
     processor: &mut impl LetterProcessor,
     batch: &mut Vec<(u64, Letter)>,
-    state: &mut SweepState,
+    state: &mut SweepState<'_>,
 ) -> Result<(), PassOutcome> {
     if batch.is_empty() {
         return Ok(());
@@ -239,14 +260,12 @@ async fn process_batch(
     let (numbers, letters): (Vec<u64>, Vec<Letter>) = batch.drain(..).unzip();
     let removable = processor.process(&letters).await.map_err(PassOutcome::ProcessorError)?;
     let to_remove = numbers.into_iter().zip(letters).zip(removable).filter(|(_, removable)| *removable);
-    let (numbers, messages): (Vec<u64>, Vec<Message>) =
-        to_remove.map(|((number, letter), _)| (number, letter.message)).unzip();
+    let (numbers, fingerprints): (Vec<u64>, Vec<Fingerprint>) =
+        to_remove.map(|((number, letter), _)| (number, Fingerprint::of(&letter))).unzip();
     state.remaining -= numbers.len() as u64;
+    state.history.processed.extend(fingerprints);
     pass.progress.record_done(numbers.len());
-    pass.remove(&numbers).await.map_err(|error| {
-        state.unconfirmed_removals.extend(messages);
-        PassOutcome::BrokerError(error)
-    })
+    pass.remove(&numbers).await.map_err(PassOutcome::BrokerError)
 }
 
 #[cfg(test)]

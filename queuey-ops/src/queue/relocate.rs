@@ -15,7 +15,8 @@ use queuey_core::{
 
 use crate::{
     dead::{
-        LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry, sweep,
+        History, LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry,
+        sweep,
     },
     letter::Letter,
     management::{Management, ManagementError},
@@ -85,7 +86,8 @@ pub struct MoveReport {
     /// when they are due. Counted only if delayed jobs were to be moved.
     pub delayed_in_place: u64,
     /// Number of jobs that were sent but not confirmed, because the connection broke or the move was stopped.
-    /// They stay, and may be on the other queue as well.
+    /// They stay, and may be on the other queue as well. Includes messages without an id that equal a moved
+    /// message after a broker error.
     pub unconfirmed: u64,
     /// Error of the first publish that definitely failed, or else of counting `delayed_in_place`.
     pub refused: Option<String>,
@@ -136,8 +138,11 @@ pub async fn relocate(
         moved: 0,
         unconfirmed: 0,
         unconfirmed_bodies: HashSet::new(),
+        ambiguous: 0,
+        ambiguous_in_pass: 0,
         refused: None,
     };
+    let mut history = History::default();
     let mut delayed_left = 0;
     // Move delayed jobs first. After that, only publishers can add jobs to the source queue.
     if let Some(api) = holds {
@@ -146,7 +151,7 @@ pub async fn relocate(
             if count_ready(&**backend, &hold).await? == 0 {
                 continue;
             }
-            match mover.move_from(&hold).await {
+            match mover.move_from(&hold, &mut history).await {
                 // The hold queue may have expired in the meantime.
                 Err(Error::NoQueue(_)) => {}
                 left => delayed_left += left?,
@@ -157,7 +162,7 @@ pub async fn relocate(
     mover.from_delay_queue = false;
     loop {
         let before = mover.moved;
-        if let Err(error) = mover.move_from(&request.from).await {
+        if let Err(error) = mover.move_from(&request.from, &mut history).await {
             let is_consumed =
                 matches!(error, Error::InUse { .. }) && backend.level(&request.from).await?.consumers > 0;
             return Err(match is_consumed {
@@ -170,7 +175,8 @@ pub async fn relocate(
         }
         let remaining = backend.level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || progress.is_stopped() {
-            let Mover { moved, unconfirmed, refused, .. } = mover;
+            let Mover { moved, unconfirmed, ambiguous, refused, .. } = mover;
+            let unconfirmed = unconfirmed + ambiguous;
             let mut report =
                 MoveReport { moved, held, remaining, unconfirmed, refused, ..MoveReport::default() };
             if let Some(api) = holds {
@@ -239,14 +245,18 @@ struct Mover<'a> {
     unconfirmed: u64,
     /// Bodies of the jobs that were sent and not confirmed. Later passes skip them.
     unconfirmed_bodies: HashSet<Vec<u8>>,
+    /// Highest `ambiguous_in_pass` so far.
+    ambiguous: u64,
+    /// Number of messages that stay, because each may be a restored message or an identical other one.
+    ambiguous_in_pass: u64,
     refused: Option<String>,
 }
 
 impl Mover<'_> {
     /// Moves the jobs that are on `queue` now. Returns 0 if all were read, otherwise the number left there.
-    async fn move_from(&mut self, queue: &str) -> Result<u64> {
+    async fn move_from(&mut self, queue: &str, history: &mut History) -> Result<u64> {
         let source = SourceQueue::new(self.backend.clone(), queue.to_owned(), self.progress.clone());
-        match sweep(&source, self).await? {
+        match sweep(&source, self, history).await? {
             0 => Ok(0),
             // Count again, because unread delayed jobs may have become due and left the queue.
             _ => source.stable_count().await,
@@ -255,6 +265,16 @@ impl Mover<'_> {
 }
 
 impl LetterProcessor for Mover<'_> {
+    fn on_pass_start(&mut self) {
+        self.ambiguous_in_pass = 0;
+    }
+
+    fn is_restored(&mut self, letter: &Letter) -> bool {
+        self.ambiguous_in_pass += u64::from(letter.info.id.is_none());
+        self.ambiguous = self.ambiguous.max(self.ambiguous_in_pass);
+        letter.info.id.is_some()
+    }
+
     fn batch_size(&self) -> usize {
         self.request.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE))
     }

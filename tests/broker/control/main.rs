@@ -7,6 +7,7 @@ mod cancel;
 mod command_line;
 mod dashboard;
 mod rates;
+mod restored;
 mod scene;
 
 use std::{
