@@ -14,14 +14,18 @@ use axum::{
 };
 use futures_util::stream;
 use queuey_core::{Pause, backend::now_ms};
-use queuey_ops::{Fleet, Replay};
+use queuey_ops::{Fingerprint, Fleet, Replay};
 use serde_json::{json, value::RawValue};
 use tokio::sync::mpsc;
 
 use crate::{
     access::check_streaming,
     broker::in_time,
-    dead::{operations::Task, scans::PageRequest, selection::Selection},
+    dead::{
+        operations::{Bounds, Task},
+        scans::PageRequest,
+        selection::Selection,
+    },
     failure::{Failure, Result, to_json},
     fleets::AUTHOR,
     format::truncate,
@@ -66,7 +70,14 @@ async fn export(app: App, version: Version, uri: Uri) -> Result<Response> {
     let mut params = Params::of_query(&uri);
     let (limit, selection) = (params.require("limit")?, Selection::parse(params)?);
     let (sender, mut lines) = mpsc::channel(MAX_BUFFERED_LINES);
-    app.dead.start(&app.broker, &selection.queue, Task::Export(selection.filter, sender), limit).await?;
+    app.dead
+        .start(
+            &app.broker,
+            &selection.queue,
+            Task::Export(selection.filter, sender),
+            Bounds { limit, only: None },
+        )
+        .await?;
     // An error aborts the download, so that a partial file can't pass as complete.
     let incomplete = || io::Error::other("the export is incomplete");
     let body = stream::poll_fn(move |context| {
@@ -82,6 +93,7 @@ async fn replay(app: App, form: String) -> Result<Response> {
     let mut params = Params::parse(&form);
     let (limit, rate, edited) =
         (params.require("limit")?, params.take("rate")?, params.take::<String>("new_payload")?);
+    let only = app.dead.scans.snapshots.take_confirmed(&mut params)?;
     let selection = Selection::parse(params)?;
     let mut replay = rate.into_iter().fold(Replay::of(selection.filter), Replay::rate);
     if let Some(text) = edited {
@@ -95,17 +107,24 @@ async fn replay(app: App, form: String) -> Result<Response> {
         );
     }
     app.broker.ensure_unblocked().await?;
-    start(&app, &selection.queue, Task::Replay(replay), limit).await
+    start(&app, &selection.queue, Task::Replay(replay), limit, only).await
 }
 
 async fn delete(app: App, form: String) -> Result<Response> {
     let mut params = Params::parse(&form);
+    let only = app.dead.scans.snapshots.take_confirmed(&mut params)?;
     let (limit, selection) = (params.require("limit")?, Selection::parse(params)?);
-    start(&app, &selection.queue, Task::Delete(selection.filter), limit).await
+    start(&app, &selection.queue, Task::Delete(selection.filter), limit, only).await
 }
 
-async fn start(app: &App, queue: &str, task: Task, limit: u64) -> Result<Response> {
-    let operation = app.dead.start(&app.broker, queue, task, limit).await?;
+async fn start(
+    app: &App,
+    queue: &str,
+    task: Task,
+    limit: u64,
+    only: Option<Vec<Fingerprint>>,
+) -> Result<Response> {
+    let operation = app.dead.start(&app.broker, queue, task, Bounds { limit, only }).await?;
     Ok((StatusCode::ACCEPTED, to_json(&operation)).into_response())
 }
 

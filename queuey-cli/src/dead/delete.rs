@@ -7,45 +7,48 @@ use serde_json::json;
 
 use super::{
     arguments::QueueArg,
+    counted::Counted,
     export::start_new_line,
-    report::{describe_remaining, for_each_match, format_lower_bound, interrupted_or},
+    report::{describe_remaining, format_lower_bound, interrupted_or},
 };
 use crate::{Context, Exit, Failure, Result, output::format_count};
 
-/// Numbers of dead letters that a scan matched and left unread.
-struct MatchCount {
-    matched: u64,
-    unseen: u64,
+/// Scans for the dead letters to delete. Fails after a signal.
+async fn count_matches(letters: &DeadLetters, filter: &Filter, context: &Context) -> Result<Counted> {
+    let scanning = Counted::scan(letters, filter, u64::MAX, |_| ());
+    let counted = context.with_progress(letters.progress(), scanning).await?;
+    if letters.progress().is_stopped() { Err(Failure::interrupted()) } else { Ok(counted) }
 }
 
-/// Returns `true` once the user confirms the deletion, and fails if the user declines. A dry run only prints
-/// the count and returns `false`.
-async fn confirm_deletion(
-    letters: &DeadLetters,
-    MatchCount { matched, unseen }: MatchCount,
-    dry_run: bool,
-    context: &Context,
-) -> Result<bool> {
-    let count = format_lower_bound(matched, unseen);
-    if dry_run {
-        let remaining = letters.settled_count().await?;
-        let object = json!({ "dry_run": true, "removed": matched, "unseen": unseen, "remaining": remaining });
-        context.output.report(&format!("{count} would be deleted"), &object)?;
-        return Ok(false);
-    }
-    context.confirm(&format!("Delete {count} dead letters of {} permanently?", letters.queue())).await?;
-    Ok(true)
+/// Returns a handle to the counted dead letters once the user confirms, and fails if the user declines.
+async fn confirm_deletion(letters: &DeadLetters, counted: Counted, context: &Context) -> Result<DeadLetters> {
+    let (count, queue) = (counted.describe(), letters.queue());
+    context.confirm(&format!("Delete {count} dead letters of {queue} permanently?")).await?;
+    Ok(counted.restrict(letters))
+}
+
+async fn print_dry_run(letters: &DeadLetters, matched: u64, unseen: u64, context: &Context) -> Result<Exit> {
+    let remaining = letters.settled_count().await?;
+    let object = json!({ "dry_run": true, "removed": matched, "unseen": unseen, "remaining": remaining });
+    context.output.report(&format!("{} would be deleted", format_lower_bound(matched, unseen)), &object)?;
+    Ok(Exit::Done)
 }
 
 async fn print_report(letters: &DeadLetters, report: SweepReport, context: &Context) -> Result<Exit> {
-    let (removed, unseen, remaining) = (report.done, report.unseen, letters.settled_count().await?);
-    let unseen_note =
-        if unseen > 0 { format!(", {} not scanned", format_count(unseen)) } else { String::new() };
-    let left = describe_remaining(remaining, "left");
-    let sentence = format!("{} deleted{unseen_note}; {left}", format_count(removed));
-    let object = json!({ "dry_run": false, "removed": removed, "unseen": unseen, "remaining": remaining });
+    let SweepReport { done: removed, unseen, gone, .. } = report;
+    let remaining = letters.settled_count().await?;
+    let mut sentence = format!("{} deleted", format_count(removed));
+    for (number, what) in [(gone, "already gone"), (unseen, "not scanned")] {
+        if number > 0 {
+            sentence += &format!(", {} {what}", format_count(number));
+        }
+    }
+    sentence += &format!("; {}", describe_remaining(remaining, "left"));
+    let object = json!({
+        "dry_run": false, "removed": removed, "gone": gone, "unseen": unseen, "remaining": remaining,
+    });
     context.output.report(&sentence, &object)?;
-    Ok(interrupted_or(letters, if unseen > 0 { Exit::PartlyDone } else { Exit::Done }))
+    Ok(interrupted_or(letters, if unseen + gone > 0 { Exit::PartlyDone } else { Exit::Done }))
 }
 
 /// The dead letters that `rm` or `prune` should delete.
@@ -67,21 +70,18 @@ pub(super) async fn remove(request: DeleteRequest, context: &Context) -> Result<
         _ => Ok(()),
     };
     context.ensure_confirmable_unless(dry_run, "deleting dead letters")?;
-    let letters = context.dead_letters(&queue.name).await?;
-    let progress = letters.progress();
+    let (mut letters, mut uncounted) = (context.dead_letters(&queue.name).await?, 0);
     if dry_run || !context.assume_yes {
-        let scanning = for_each_match(letters.scan(filter.clone(), u64::MAX), |_| Ok::<_, Failure>(()));
-        let unseen = context.with_progress(progress, scanning).await?;
-        if progress.is_stopped() {
-            return Err(Failure::interrupted());
+        let counted = count_matches(&letters, &filter, context).await?;
+        uncounted = counted.unseen;
+        check_found(counted.matched() + uncounted)?;
+        if dry_run {
+            return print_dry_run(&letters, counted.matched(), uncounted, context).await;
         }
-        let matched = progress.done();
-        check_found(matched + unseen)?;
-        if !confirm_deletion(&letters, MatchCount { matched, unseen }, dry_run, context).await? {
-            return Ok(Exit::Done);
-        }
+        letters = confirm_deletion(&letters, counted, context).await?;
     }
-    let report = match export {
+    let progress = letters.progress();
+    let mut report = match export {
         Some(path) => {
             let file = OpenOptions::new().create(true).append(true).open(&path);
             let file = file.and_then(start_new_line).map_err(|error| Failure::of_file(&path, error))?;
@@ -89,20 +89,25 @@ pub(super) async fn remove(request: DeleteRequest, context: &Context) -> Result<
         }
         None => context.with_progress(progress, letters.remove(filter)).await?,
     };
+    report.unseen = report.unseen.max(uncounted);
     if !progress.is_stopped() {
-        check_found(report.done + report.unseen)?;
+        check_found(report.done + report.unseen + report.gone)?;
     }
     print_report(&letters, report, context).await
 }
 
-pub(super) async fn purge(queue: &QueueArg, dry_run: bool, context: &Context) -> Result<Exit> {
-    context.ensure_confirmable_unless(dry_run, "deleting dead letters")?;
+pub(super) async fn purge(queue: QueueArg, dry_run: bool, context: &Context) -> Result<Exit> {
+    if !dry_run && !context.assume_yes {
+        // The broker's purge would also delete the dead letters that arrive during the prompt.
+        let request = DeleteRequest { queue, filter: Filter::new(), has_ids: false, dry_run, export: None };
+        return remove(request, context).await;
+    }
     let letters = context.dead_letters(&queue.name).await?;
     // Fail if another scan is running: the count and the purge would both miss its unacked messages.
     letters.scan(Filter::new(), 1).await?.end().await;
-    let all = MatchCount { matched: letters.settled_count().await?, unseen: 0 };
-    if !confirm_deletion(&letters, all, dry_run, context).await? {
-        return Ok(Exit::Done);
+    let all = letters.settled_count().await?;
+    if dry_run {
+        return print_dry_run(&letters, all, 0, context).await;
     }
     let mut report = SweepReport::default();
     report.done = letters.purge().await?;

@@ -6,6 +6,7 @@ use queuey_ops::Filter;
 
 pub(crate) mod arguments;
 mod report;
+mod counted;
 mod list;
 mod show;
 mod replay;
@@ -32,7 +33,7 @@ pub(crate) async fn run(dead: DeadArgs, context: &Context) -> Result<Exit> {
             let has_ids = ids.are_given(&filters);
             delete::remove(DeleteRequest { queue, filter, has_ids, dry_run, export: None }, context).await
         }
-        DeadCommand::Purge { queue, dry_run } => delete::purge(&queue, dry_run, context).await,
+        DeadCommand::Purge { queue, dry_run } => delete::purge(queue, dry_run, context).await,
         DeadCommand::Export { queue, filters, remove } => {
             export::run(&queue, filters.filter(), remove, context).await
         }

@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::{
     arguments::ReplayArgs,
-    report::{describe_remaining, describe_unseen, for_each_match, format_lower_bound, interrupted_or},
+    counted::Counted,
+    report::{describe_remaining, describe_unseen, interrupted_or},
 };
 use crate::{Context, Exit, Failure, Result, output::format_count};
 
@@ -24,21 +25,24 @@ pub(super) async fn run(args: &ReplayArgs, context: &Context) -> Result<Exit> {
         ));
     }
     context.ensure_confirmable_unless(args.dry_run, "a replay")?;
-    let letters = context.dead_letters(&args.queue.name).await?;
+    let (mut letters, mut uncounted) = (context.dead_letters(&args.queue.name).await?, 0);
     if !args.dry_run && !context.assume_yes {
         let question =
             context.with_progress(letters.progress(), confirmation_question(&letters, &filter, args)).await;
         if letters.progress().is_stopped() {
             return Ok(Exit::Interrupted);
         }
-        match question? {
-            Some(question) => context.confirm(&question).await?,
-            None => return Err(Failure::new(Exit::Failed, "no such dead letters")),
-        }
+        let (question, counted) =
+            question?.ok_or_else(|| Failure::new(Exit::Failed, "no such dead letters"))?;
+        context.confirm(&question).await?;
+        uncounted = counted.unseen;
+        letters = counted.restrict(&letters);
     }
-    let report =
+    let mut report =
         context.with_progress(letters.progress(), letters.replay(replay_options(filter, args))).await?;
-    let found = report.replayed + report.skipped + report.failed + report.unconfirmed + report.unseen;
+    report.unseen = report.unseen.max(uncounted);
+    let found =
+        report.replayed + report.skipped + report.failed + report.unconfirmed + report.unseen + report.gone;
     if found == 0 && args.ids.are_given(&args.filters) && !letters.progress().is_stopped() {
         return Err(Failure::new(Exit::Failed, "no such dead letters"));
     }
@@ -71,16 +75,13 @@ async fn confirmation_question(
     letters: &DeadLetters,
     filter: &Filter,
     args: &ReplayArgs,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<(String, Counted)>, Error> {
     let mut types = BTreeMap::<String, u64>::new();
-    let scanning = for_each_match(letters.scan(filter.clone(), args.limit.unwrap_or(u64::MAX)), |info| {
+    let scanning = Counted::scan(letters, filter, args.limit.unwrap_or(u64::MAX), |info| {
         *types.entry(info.job_type.unwrap_or_else(|| "no type".to_owned())).or_default() += 1;
-        Ok::<_, Error>(())
     });
-    let unseen = scanning.await?;
-    let all: u64 = types.values().sum();
-    // Once the limit is reached, unread dead letters can't add to the count.
-    let unseen = if Some(all) == args.limit { 0 } else { unseen };
+    let counted = scanning.await?;
+    let (all, unseen) = (counted.matched(), counted.unseen);
     let of = match types.len() {
         0 if unseen > 0 => {
             return Err(Error::backend(format!("no dead letter matched, and {}", describe_unseen(unseen))));
@@ -90,7 +91,7 @@ async fn confirmation_question(
         many => format!("{many} types"),
     };
     let (to, jobs) = (args.to.as_deref().unwrap_or(letters.queue()), if all == 1 { "job" } else { "jobs" });
-    Ok(Some(format!("Replay {} {jobs} of {of} to {to}?", format_lower_bound(all, unseen))))
+    Ok(Some((format!("Replay {} {jobs} of {of} to {to}?", counted.describe()), counted)))
 }
 
 fn print_report(
@@ -99,7 +100,7 @@ fn print_report(
     dry_run: bool,
     context: &Context,
 ) -> Result<Exit> {
-    let ReplayReport { replayed, skipped, failed, unconfirmed, remaining, unseen, .. } = report;
+    let ReplayReport { replayed, skipped, failed, unconfirmed, remaining, unseen, gone, .. } = report;
     for (id, why) in report.stayed.iter().take(MAX_PRINTED_REASONS) {
         let id = id.map_or_else(|| "a message".to_owned(), |id| id.to_string());
         message!("{id} stays: {why}");
@@ -116,6 +117,7 @@ fn print_report(
         (skipped, "skipped"),
         (failed, "failed"),
         (unconfirmed, "sent and not confirmed, which may run"),
+        (gone, "already gone"),
         (unseen, "not scanned"),
     ] {
         if *number > 0 {
@@ -129,12 +131,14 @@ fn print_report(
         &json!({
             "dry_run": dry_run, "replayed": replayed, "skipped": skipped, "failed": failed,
             "unconfirmed": unconfirmed, "unseen": unseen, "remaining": remaining, "stayed": stayed,
+            "gone": gone,
         }),
     )?;
     if *unconfirmed > 0 {
         return Ok(Exit::PartlyDone);
     }
     let otherwise = match (skipped + failed + unseen, replayed) {
+        (0, _) if *gone > 0 => Exit::PartlyDone,
         (0, _) => Exit::Done,
         _ if dry_run => Exit::Done,
         (_, 0) => Exit::Failed,
@@ -163,10 +167,10 @@ mod tests {
         let matches = command.get_matches_from(["replay", "mails"]);
         let args = ReplayArgs::from_arg_matches(&matches).unwrap();
         let filter = Filter::new().cause("expired");
-        assert_eq!(confirmation_question(&letters, &filter, &args).await.unwrap(), None);
+        assert!(confirmation_question(&letters, &filter, &args).await.unwrap().is_none());
         // A stop ends the scan early, as its limits do.
         letters.progress().stop();
-        let error = confirmation_question(&letters, &filter, &args).await.unwrap_err();
+        let error = confirmation_question(&letters, &filter, &args).await.err().unwrap();
         assert!(error.to_string().contains("2 were not scanned"), "{error}");
     }
 }

@@ -4,5 +4,6 @@ pub(crate) mod selection;
 mod tally;
 pub(crate) mod summary;
 pub(crate) mod readers;
+mod snapshots;
 pub(crate) mod scans;
 pub(crate) mod operations;

@@ -7,7 +7,7 @@ use queuey_core::{
     Error,
     backend::{format_error_chain, now_ms},
 };
-use queuey_ops::{DeadLetters, Filter, Progress, Replay};
+use queuey_ops::{DeadLetters, Filter, Fingerprint, Progress, Replay};
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 
@@ -62,14 +62,21 @@ pub(crate) struct Operation {
     pub(crate) problems: Vec<String>,
 }
 
+/// The dead letters that a task may touch.
+pub(crate) struct Bounds {
+    pub(crate) limit: u64,
+    /// `None` for any dead letter that matches the task's filter.
+    pub(crate) only: Option<Vec<Fingerprint>>,
+}
+
 impl Operations {
-    /// Starts a task on at most `limit` dead letters of `queue`.
+    /// Starts a task on dead letters of `queue`.
     pub(crate) async fn start(
         self: &Arc<Self>,
         broker: &Broker,
         queue: &str,
         task: Task,
-        limit: u64,
+        Bounds { limit, only }: Bounds,
     ) -> Result<Operation> {
         let reader = self.readers.open(broker, queue).await?;
         let (kind, operations) = (task.kind(), self.clone());
@@ -77,7 +84,8 @@ impl Operations {
         let started = view.borrow().clone();
         tokio::spawn(async move {
             let work = async {
-                let result = task.run(&reader.letters, limit).await;
+                let letters = only.map_or_else(|| reader.letters.clone(), |only| reader.letters.only(only));
+                let result = task.run(&letters, limit).await;
                 let problems = result.unwrap_or_else(|error| vec![format_error_chain(&error)]);
                 if kind != Kind::Export {
                     operations.scans.forget(reader.letters.queue());
@@ -147,7 +155,10 @@ impl Task {
     async fn run(self, letters: &DeadLetters, limit: u64) -> queuey_core::Result<Vec<String>> {
         let (mut problems, unseen) = match self {
             Task::Replay(options) => replay(letters, options.limit(limit)).await?,
-            Task::Delete(filter) => (Vec::new(), letters.remove_at_most(filter, limit).await?.unseen),
+            Task::Delete(filter) => {
+                let report = letters.remove_at_most(filter, limit).await?;
+                (Vec::from_iter(describe_gone(report.gone)), report.unseen)
+            }
             Task::Export(filter, lines) => (Vec::new(), export(letters, filter, limit, &lines).await?),
         };
         if unseen > 0 {
@@ -167,7 +178,12 @@ async fn replay(letters: &DeadLetters, options: Replay) -> queuey_core::Result<(
     let kept = report.skipped + report.failed + report.unconfirmed;
     let problem =
         (kept > 0).then(|| format!("kept {}: {}", counted(kept, "dead letter"), reasons.join("; ")));
-    Ok((Vec::from_iter(problem), report.unseen))
+    Ok((problem.into_iter().chain(describe_gone(report.gone)).collect(), report.unseen))
+}
+
+fn describe_gone(gone: u64) -> Option<String> {
+    let verb = if gone == 1 { "was" } else { "were" };
+    (gone > 0).then(|| format!("{} {verb} already gone", counted(gone, "dead letter")))
 }
 
 /// Returns the number of unread dead letters that the export may lack.

@@ -3,11 +3,15 @@
 //! A scan locks its queue and can count as a delivery. An open page therefore keeps its result, even a
 //! failure, until the user asks again or changes the queue.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use queuey_core::backend::{format_error_chain, now_ms};
-use queuey_ops::Progress;
+use queuey_ops::{Fingerprint, Progress};
 use serde::Serialize;
 use tokio::{
     sync::watch,
@@ -17,6 +21,7 @@ use tokio::{
 use super::{
     readers::{Reader, Readers},
     selection::Selection,
+    snapshots::Snapshots,
     summary::{Counts, Entry, Group, Summary},
 };
 use crate::{
@@ -43,9 +48,13 @@ const MAX_AGE_MS: u64 = 30_000;
 /// Time without a request after which a scan stops in favour of another reader.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Recent scans, the most recently requested last.
+/// Recent scans and their matches.
 #[derive(Default)]
-pub(crate) struct Scans(Mutex<Vec<Arc<Scan>>>);
+pub(crate) struct Scans {
+    /// The most recently requested last.
+    recent: Mutex<Vec<Arc<Scan>>>,
+    pub(crate) snapshots: Arc<Snapshots>,
+}
 
 /// A request for one page of dead letters.
 #[derive(Debug)]
@@ -66,6 +75,8 @@ pub(crate) struct Listing {
     pub(crate) total: u64,
     pub(crate) scanned: u64,
     pub(crate) matched: u64,
+    /// Name of the matches, for a replay or deletion. `None` until the scan has succeeded.
+    pub(crate) snapshot: Option<String>,
     pub(crate) groups: Vec<Group>,
     pub(crate) types: Counts,
     pub(crate) fields: BTreeMap<String, Counts>,
@@ -85,6 +96,7 @@ struct Scan {
     progress: Progress,
     requested_at: Mutex<Instant>,
     found: Mutex<(Summary, Vec<Entry>)>,
+    snapshot: OnceLock<String>,
     /// Time and error of the end. `None` while the scan runs.
     end: watch::Sender<Option<(u64, Option<String>)>>,
 }
@@ -115,7 +127,7 @@ impl Scans {
         request: &PageRequest,
     ) -> Result<Listing> {
         let selection = Selection::parse(request.params.clone())?;
-        let recent = reuse(&mut self.0.lock(), request);
+        let recent = reuse(&mut self.recent.lock(), request);
         let scan = match recent {
             Some(scan) => scan,
             None => self.start(readers.open(broker, &selection.queue).await?, selection, request)?,
@@ -126,11 +138,11 @@ impl Scans {
 
     /// Discards the finished scans of a queue that has changed.
     pub(super) fn forget(&self, queue: &str) {
-        self.0.lock().retain(|scan| scan.selection.queue != queue || scan.finished_ms().is_none());
+        self.recent.lock().retain(|scan| scan.selection.queue != queue || scan.finished_ms().is_none());
     }
 
     fn start(&self, reader: Reader, selection: Selection, request: &PageRequest) -> Result<Arc<Scan>> {
-        let mut scans = self.0.lock();
+        let mut scans = self.recent.lock();
         if let Some(scan) = reuse(&mut scans, request) {
             return Ok(scan);
         }
@@ -146,11 +158,12 @@ impl Scans {
             progress: reader.letters.progress().clone(),
             requested_at: Mutex::new(Instant::now()),
             found: Mutex::default(),
+            snapshot: OnceLock::new(),
             end: watch::Sender::new(None),
         });
         scans.push(scan.clone());
-        let running = scan.clone();
-        tokio::spawn(async move { reader.exclusively(running.run(&reader)).await });
+        let (running, snapshots) = (scan.clone(), self.snapshots.clone());
+        tokio::spawn(async move { reader.exclusively(running.run(&reader, &snapshots)).await });
         Ok(scan)
     }
 }
@@ -169,7 +182,7 @@ fn reuse(scans: &mut Vec<Arc<Scan>>, request: &PageRequest) -> Option<Arc<Scan>>
 }
 
 impl Scan {
-    async fn run(&self, reader: &Reader) {
+    async fn run(&self, reader: &Reader, snapshots: &Snapshots) {
         let stop_when_idle = async {
             while !reader.is_contended() || self.requested_at.lock().elapsed() < IDLE_TIMEOUT {
                 tokio::time::sleep(IDLE_TIMEOUT / 10).await;
@@ -182,14 +195,18 @@ impl Scan {
             never = stop_when_idle => never,
         };
         self.found.lock().0.shrink();
+        let result = result.map(|matches| self.snapshot.get_or_init(|| snapshots.add(matches)));
         self.end.send_replace(Some((now_ms(), result.err().map(|error| format_error_chain(&error)))));
     }
 
-    async fn read(&self, reader: &Reader) -> queuey_core::Result<()> {
+    /// Returns the fingerprints of the matches.
+    async fn read(&self, reader: &Reader) -> queuey_core::Result<Vec<Fingerprint>> {
+        let mut matches = Vec::new();
         let mut scan = reader.letters.scan(self.selection.filter.clone(), u64::MAX).await?;
         while let Some(letter) = scan.next_letter().await? {
             // Prefetched messages are always ready, so the loop would otherwise block its thread.
             tokio::task::coop::consume_budget().await;
+            matches.push(Fingerprint::of(&letter));
             let (summary, entries) = &mut *self.found.lock();
             if (self.skip..self.skip + WINDOW_SIZE).contains(&summary.matched) {
                 entries.push(Entry::new(&letter));
@@ -197,7 +214,7 @@ impl Scan {
             summary.add(&letter);
         }
         scan.end().await;
-        Ok(())
+        Ok(matches)
     }
 
     fn finished_ms(&self) -> Option<u64> {
@@ -214,6 +231,7 @@ impl Scan {
             total: self.progress.all(),
             scanned: self.progress.seen(),
             matched: summary.matched,
+            snapshot: self.snapshot.get().cloned(),
             groups: summary.groups(),
             types: summary.types(),
             fields: summary.repeating_fields(),

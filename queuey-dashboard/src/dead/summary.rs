@@ -63,6 +63,7 @@ pub(crate) struct Group {
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Entry {
     pub(crate) id: Option<String>,
+    pub(crate) fingerprint: String,
     /// `None` if the message is not a job.
     pub(crate) job_type: Option<String>,
     pub(crate) cause: String,
@@ -186,6 +187,7 @@ impl Entry {
             (truncate(&text, MAX_PAYLOAD_CHARS), job.and_then(|job| job.rest_of_chain().ok()));
         Entry {
             id: info.id.map(|id| id.to_string()),
+            fingerprint: queuey_ops::Fingerprint::of(letter).to_string(),
             job_type: job.map(|job| truncate(&job.job_type, MAX_NAME_CHARS)),
             cause: truncate(&info.cause, MAX_NAME_CHARS),
             reason: truncate(&info.reason, MAX_REASON_CHARS),

@@ -86,9 +86,10 @@ fn facts(entry: &Entry) -> Html {
 }
 
 fn actions(entry: &Entry, page: &Params, id: &str) -> Html {
-    // The time distinguishes this dead letter from an earlier one of the same job.
-    let died = entry.dead_ms.map(timestamp).unwrap_or_default();
-    let params = &Params::of_queue(page.get("queue")).with("id", id).with("after", &died).with("limit", "1");
+    let params = &Params::of_queue(page.get("queue"))
+        .with("id", id)
+        .with("fingerprint", &entry.fingerprint)
+        .with("limit", "1");
     let effect = "The job is enqueued again with all its attempts, and its dead letter is removed.";
     let replay =
         Action { route: "replay", params, label: "Replay", question: "Replay this job?", effect, fields: "" };

@@ -121,6 +121,7 @@ fn warning(listing: &Listing) -> Option<Html> {
 
 fn actions(page: &Params, listing: &Listing, access: Access) -> Html {
     let params = &listing.fixed.with("limit", &listing.matched.to_string());
+    let confirmed = &params.with("snapshot", listing.snapshot.as_deref().unwrap_or_default());
     let scope: String = conditions(page).into_iter().map(|(text, _)| text + "\n").collect();
     let (number, queue) = (count(listing.matched), page.get("queue"));
     let number = if scope.is_empty() { format!("all {number}") } else { number };
@@ -128,7 +129,7 @@ fn actions(page: &Params, listing: &Listing, access: Access) -> Html {
         let question = &format!("{verb} {} of {queue}?", counted(listing.matched, "dead letter"));
         Action {
             route,
-            params,
+            params: confirmed,
             label: &format!("{verb} {number}"),
             question,
             effect: &format!("{scope}{effect}"),

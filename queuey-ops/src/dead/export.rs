@@ -59,7 +59,7 @@ pub(super) async fn export(
     let unseen = scan.unseen();
     scan.end().await;
     write_and_sync(&mut writer, &[]).map_err(unwritten)?;
-    Ok(SweepReport { done, unseen })
+    Ok(SweepReport { done, unseen, gone: 0 })
 }
 
 /// Writes one line per dead letter, then flushes and syncs the writer.

@@ -55,6 +55,10 @@ impl Fingerprints {
         true
     }
 
+    pub(super) fn len(&self) -> u64 {
+        self.0.values().sum()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

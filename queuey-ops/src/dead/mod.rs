@@ -29,6 +29,8 @@ pub(crate) use source::SourceQueue;
 pub use sweep::SweepReport;
 pub(crate) use sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, sweep};
 
+use fingerprint::Fingerprints;
+
 use crate::{filter::Filter, letter::Letter, progress::Progress};
 
 /// Handle to the dead letters of one queue. Clones share the [`Progress`]. See the [crate
@@ -63,6 +65,19 @@ impl DeadLetters {
         backend.level(&dead_queue).await?;
         let source = SourceQueue::new(backend, dead_queue, Progress::default());
         Ok(DeadLetters { source, queue: queue.to_owned() })
+    }
+
+    /// Returns a handle that reads and changes only the dead letters with these fingerprints, one for each
+    /// occurrence. Use it to act on exactly the dead letters that a user has confirmed.
+    ///
+    /// Reports count the missing dead letters as `gone`. The handle shares the [`Progress`], and its counts
+    /// still cover the whole queue.
+    #[must_use]
+    pub fn only(&self, fingerprints: impl IntoIterator<Item = Fingerprint>) -> Self {
+        let mut only = Fingerprints::default();
+        only.extend(fingerprints);
+        let source = SourceQueue { only: Some(only), ..self.source.clone() };
+        DeadLetters { source, queue: self.queue.clone() }
     }
 
     /// Returns the name of the work queue.
@@ -151,8 +166,11 @@ impl DeadLetters {
     ///
     /// # Errors
     ///
-    /// A connection error.
+    /// A connection error. After [`only`](Self::only), the errors of [`remove`](Self::remove).
     pub async fn purge(&self) -> Result<u64> {
+        if self.source.only.is_some() {
+            return Ok(self.remove(Filter::new()).await?.done);
+        }
         self.source.backend.purge(&self.source.name).await
     }
 

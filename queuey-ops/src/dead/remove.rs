@@ -5,7 +5,7 @@ use queuey_core::Result;
 use super::{
     SweepReport,
     source::SourceQueue,
-    sweep::{History, LetterProcessor, Selection, sweep},
+    sweep::{History, LetterProcessor, Missed, Selection, sweep},
 };
 use crate::{filter::Filter, letter::Letter};
 
@@ -49,6 +49,6 @@ pub(super) async fn remove(
     save: impl FnMut(&[Letter]) -> Result<()> + Send,
 ) -> Result<SweepReport> {
     let mut remover = Remover { save, filter, removed: 0, limit, selected: 0 };
-    let unseen = sweep(source, &mut remover, &mut History::default()).await?;
-    Ok(SweepReport { done: remover.removed, unseen })
+    let Missed { unseen, gone } = sweep(source, &mut remover, &mut History::default()).await?;
+    Ok(SweepReport { done: remover.removed, unseen, gone })
 }

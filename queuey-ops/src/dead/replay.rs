@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::{
     publish::{PublishFailure, UNCONFIRMED_REASON, publish_with_retry},
     source::SourceQueue,
-    sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, sweep},
+    sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Missed, Selection, sweep},
 };
 use crate::{filter::Filter, letter::Letter, rate::Throttle};
 
@@ -112,6 +112,9 @@ pub struct ReplayReport {
     pub remaining: u64,
     /// Number of dead letters left unread because the replay was stopped or reached the scan limit.
     pub unseen: u64,
+    /// Number of dead letters that were passed to [`only`](crate::DeadLetters::only) and have left the queue.
+    /// It is 0 if the replay ended early, and in a dry run.
+    pub gone: u64,
     /// First hundred dead letters that were skipped, failed or not confirmed, with their reasons.
     pub stayed: Vec<(Option<Uuid>, String)>,
 }
@@ -206,9 +209,9 @@ pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<Repla
     let throttle = Throttle::new(replay.rate);
     let (unconfirmed, report) = (HashSet::new(), ReplayReport::default());
     let mut replayer = Replayer { source, replay, throttle, remaining_limit: 0, unconfirmed, report };
-    let unseen = sweep(source, &mut replayer, &mut History::default()).await?;
+    let Missed { unseen, gone } = sweep(source, &mut replayer, &mut History::default()).await?;
     let remaining = source.stable_count().await?;
-    Ok(ReplayReport { unseen, remaining, ..replayer.report })
+    Ok(ReplayReport { unseen, gone, remaining, ..replayer.report })
 }
 
 /// Counts the dead letters that a replay would enqueue or skip.

@@ -3,7 +3,10 @@
 use futures_util::{Stream, stream};
 use queuey_core::Result;
 
-use super::pass::Pass;
+use super::{
+    fingerprint::{Fingerprint, Fingerprints},
+    pass::Pass,
+};
 use crate::{
     filter::Filter,
     letter::{DeadLetterInfo, Letter},
@@ -14,11 +17,13 @@ pub struct Scan {
     pass: Pass,
     filter: Filter,
     remaining_limit: u64,
+    /// The dead letters that the scan may still return. `None` allows all.
+    only: Option<Fingerprints>,
 }
 
 impl Scan {
-    pub(super) fn new(pass: Pass, filter: Filter, limit: u64) -> Self {
-        Scan { pass, filter, remaining_limit: limit }
+    pub(super) fn new(pass: Pass, filter: Filter, limit: u64, only: Option<Fingerprints>) -> Self {
+        Scan { pass, filter, remaining_limit: limit, only }
     }
 
     /// Returns the summary of the next matching dead letter, or `None` when the scan is over.
@@ -38,7 +43,10 @@ impl Scan {
     pub async fn next_letter(&mut self) -> Result<Option<Letter>> {
         while self.remaining_limit > 0 {
             match self.pass.next().await? {
-                Some((_, letter)) if self.filter.matches(&letter) => {
+                Some((_, letter))
+                    if self.filter.matches(&letter)
+                        && self.only.as_mut().is_none_or(|only| only.take(Fingerprint::of(&letter))) =>
+                {
                     self.remaining_limit -= 1;
                     self.pass.progress.record_done(1);
                     return Ok(Some(letter));

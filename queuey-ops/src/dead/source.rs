@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use queuey_core::{Result, operate::Operate};
 
-use super::{pass::Pass, scan::Scan};
+use super::{fingerprint::Fingerprints, pass::Pass, scan::Scan};
 use crate::{filter::Filter, progress::Progress};
 
 /// Maximum number of polls for a stable message count.
@@ -18,11 +18,13 @@ pub(crate) struct SourceQueue {
     pub(super) backend: Arc<dyn Operate>,
     pub(super) name: String,
     pub(super) progress: Progress,
+    /// The only messages that scans and sweeps may select. `None` allows all.
+    pub(super) only: Option<Fingerprints>,
 }
 
 impl SourceQueue {
     pub(crate) fn new(backend: Arc<dyn Operate>, name: String, progress: Progress) -> Self {
-        SourceQueue { backend, name, progress }
+        SourceQueue { backend, name, progress, only: None }
     }
 
     /// Starts a pass over the messages that are ready now.
@@ -32,7 +34,7 @@ impl SourceQueue {
 
     /// Starts a scan that returns at most `limit` messages that match `filter`.
     pub(super) async fn scan(&self, filter: Filter, limit: u64) -> Result<Scan> {
-        Ok(Scan::new(self.start_pass().await?, filter, limit))
+        Ok(Scan::new(self.start_pass().await?, filter, limit, self.only.clone()))
     }
 
     /// Returns the number of ready messages.

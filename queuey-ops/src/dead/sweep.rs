@@ -37,6 +37,21 @@ pub struct SweepReport {
     pub done: u64,
     /// Number of dead letters left unread because the operation was stopped or reached the scan limit.
     pub unseen: u64,
+    /// Number of dead letters that were passed to [`only`](crate::DeadLetters::only) and have left the queue.
+    /// It is 0 if the operation ended early, and for an export that deletes nothing.
+    pub gone: u64,
+}
+
+/// The messages that a sweep left out. See [`SweepReport`] for the fields.
+pub(crate) struct Missed {
+    pub(crate) unseen: u64,
+    pub(super) gone: u64,
+}
+
+impl Missed {
+    fn unseen(unseen: u64) -> Self {
+        Missed { unseen, gone: 0 }
+    }
 }
 
 /// The operation that a sweep applies to messages before it removes them.
@@ -79,8 +94,8 @@ pub(crate) enum Selection {
 
 /// The reason why a [`Pass`], a single read through the queue, ended.
 enum PassOutcome {
-    /// The pass read every message that the sweep needs.
-    Complete,
+    /// The pass read every message that the sweep needs, and didn't find `gone` of the allowed ones.
+    Complete { gone: u64 },
     /// The pass was stopped or reached a limit, and left messages unread.
     Incomplete,
     /// Reading or removing failed. Another pass may succeed.
@@ -133,20 +148,22 @@ struct SweepState<'a> {
     /// These messages are at the front, because new messages arrive at the back.
     remaining: u64,
     history: &'a mut History,
+    /// The unprocessed messages that the sweep may select. `None` allows all.
+    only: Option<Fingerprints>,
 }
 
-/// Runs `processor` over the messages now on the queue, in as many passes as needed. Returns the number left
-/// unread, or 0 if the processor chose [`Selection::Stop`].
+/// Runs `processor` over the messages now on the queue, in as many passes as needed. No message counts as
+/// missed if the processor chose [`Selection::Stop`].
 pub(crate) async fn sweep(
     source: &SourceQueue,
     processor: &mut impl LetterProcessor,
     history: &mut History,
-) -> Result<u64> {
+) -> Result<Missed> {
     let mut failures = ConsecutiveFailures::new();
     let Some(mut pass) = start_pass_with_retry(source, &mut failures, false).await? else {
-        return source.count().await;
+        return source.count().await.map(Missed::unseen);
     };
-    let mut state = SweepState { remaining: pass.unseen(), history };
+    let mut state = SweepState { remaining: pass.unseen(), history, only: source.only.clone() };
     loop {
         if failures.count > 0 {
             state.history.restorable.clone_from(&state.history.processed);
@@ -157,11 +174,11 @@ pub(crate) async fn sweep(
         pass.close().await;
         let made_progress = state.remaining < before;
         match outcome {
-            PassOutcome::Complete => return Ok(0),
+            PassOutcome::Complete { gone } => return Ok(Missed { unseen: 0, gone }),
             PassOutcome::ProcessorError(error) => return Err(error),
-            _ if source.progress.is_stopped() => return Ok(unseen),
+            _ if source.progress.is_stopped() => return Ok(Missed::unseen(unseen)),
             // The next pass would end where this one did.
-            PassOutcome::Incomplete if !made_progress => return Ok(unseen),
+            PassOutcome::Incomplete if !made_progress => return Ok(Missed::unseen(unseen)),
             PassOutcome::Incomplete => failures = ConsecutiveFailures::new(),
             PassOutcome::BrokerError(error) => {
                 if made_progress {
@@ -170,7 +187,9 @@ pub(crate) async fn sweep(
                 failures.record(error)?;
             }
         }
-        let Some(next) = start_pass_with_retry(source, &mut failures, true).await? else { return Ok(unseen) };
+        let Some(next) = start_pass_with_retry(source, &mut failures, true).await? else {
+            return Ok(Missed::unseen(unseen));
+        };
         pass = next;
     }
 }
@@ -206,14 +225,17 @@ async fn run_pass(
     processor.on_pass_start();
     let mut batch = Vec::new();
     let mut restorable = state.history.restorable.clone();
-    let outcome = loop {
-        if *unseen == 0 && restorable.is_empty() {
-            break PassOutcome::Complete;
+    let mut only = state.only.clone();
+    let mut is_satisfied = false;
+    let is_complete = loop {
+        let needs_more = *unseen > 0 && !is_satisfied && only.as_ref().is_none_or(|only| !only.is_empty());
+        // Restored messages may follow the last message that the processor needs.
+        if !needs_more && restorable.is_empty() {
+            break true;
         }
         let (number, letter) = match pass.next().await {
             Ok(Some(next)) => next,
-            Ok(None) if pass.unseen() == 0 => break PassOutcome::Complete,
-            Ok(None) => break PassOutcome::Incomplete,
+            Ok(None) => break !needs_more || pass.unseen() == 0,
             Err(error) => return PassOutcome::BrokerError(error),
         };
         if restorable.take(Fingerprint::of(&letter)) {
@@ -226,13 +248,15 @@ async fn run_pass(
         }
         if *unseen == 0 {
             // This message arrived after the sweep started.
-            break PassOutcome::Complete;
+            break true;
         }
         *unseen -= 1;
+        if is_satisfied || only.as_mut().is_some_and(|only| !only.take(Fingerprint::of(&letter))) {
+            continue;
+        }
         match processor.select(&letter) {
-            Selection::Stop if restorable.is_empty() => break PassOutcome::Complete,
-            // Restored messages may follow a message that the processor no longer needs.
-            Selection::Keep | Selection::Stop => {}
+            Selection::Keep => {}
+            Selection::Stop => is_satisfied = true,
             Selection::Take => batch.push((number, letter)),
         }
         if batch.len() >= processor.batch_size()
@@ -242,7 +266,10 @@ async fn run_pass(
         }
     };
     match process_batch(pass, processor, &mut batch, state).await {
-        Ok(()) => outcome,
+        Ok(()) if is_complete => {
+            PassOutcome::Complete { gone: only.filter(|_| !is_satisfied).map_or(0, |only| only.len()) }
+        }
+        Ok(()) => PassOutcome::Incomplete,
         Err(outcome) => outcome,
     }
 }
@@ -263,6 +290,11 @@ async fn process_batch(
     let (numbers, fingerprints): (Vec<u64>, Vec<Fingerprint>) =
         to_remove.map(|((number, letter), _)| (number, Fingerprint::of(&letter))).unzip();
     state.remaining -= numbers.len() as u64;
+    if let Some(only) = &mut state.only {
+        for fingerprint in &fingerprints {
+            only.take(*fingerprint);
+        }
+    }
     state.history.processed.extend(fingerprints);
     pass.progress.record_done(numbers.len());
     pass.remove(&numbers).await.map_err(PassOutcome::BrokerError)
@@ -270,10 +302,30 @@ async fn process_batch(
 
 #[cfg(test)]
 mod tests {
-    use queuey_core::{Backend, Envelope, MemoryBackend, QueueConfig};
+    use queuey_core::{
+        Backend, Envelope, MemoryBackend, QueueConfig,
+        operate::{Message, Operate},
+    };
 
     use super::*;
     use crate::{dead::remove::remove, filter::Filter, progress::Progress};
+
+    #[tokio::test(start_paused = true)]
+    async fn each_fingerprint_allows_one_of_several_identical_dead_letters() {
+        let backend = std::sync::Arc::new(MemoryBackend::new());
+        backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
+        backend.put("mails.dead", &["a", "b", "a", "a"].map(Message::new)).await;
+        let letters = crate::DeadLetters::open(&backend, "mails").await.unwrap();
+        let mut scan = letters.scan(Filter::new(), 1).await.unwrap();
+        let first = Fingerprint::of(&scan.next_letter().await.unwrap().unwrap());
+        scan.end().await;
+        let two = letters.only([first; 2]);
+        assert_eq!(two.export(Vec::new(), Filter::new(), false).await.unwrap().done, 2);
+        assert_eq!(two.purge().await.unwrap(), 2);
+        assert_eq!(two.remove(Filter::new()).await.unwrap(), SweepReport { done: 1, unseen: 0, gone: 1 });
+        assert_eq!(letters.only([]).purge().await.unwrap(), 0);
+        assert_eq!(letters.count().await.unwrap(), 1);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_stop_ends_the_retries_to_start_a_pass() {
@@ -289,6 +341,6 @@ mod tests {
         };
         let (report, ()) = tokio::join!(remove(&source, Filter::new(), u64::MAX, |_| Ok(())), stop);
         assert_eq!(start.elapsed(), delay);
-        assert_eq!(report.unwrap(), SweepReport { done: 0, unseen: 1 });
+        assert_eq!(report.unwrap(), SweepReport { done: 0, unseen: 1, gone: 0 });
     }
 }

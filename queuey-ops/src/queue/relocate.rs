@@ -256,7 +256,7 @@ impl Mover<'_> {
     /// Moves the jobs that are on `queue` now. Returns 0 if all were read, otherwise the number left there.
     async fn move_from(&mut self, queue: &str, history: &mut History) -> Result<u64> {
         let source = SourceQueue::new(self.backend.clone(), queue.to_owned(), self.progress.clone());
-        match sweep(&source, self, history).await? {
+        match sweep(&source, self, history).await?.unseen {
             0 => Ok(0),
             // Count again, because unread delayed jobs may have become due and left the queue.
             _ => source.stable_count().await,

@@ -79,10 +79,10 @@ pub use probes::Probed;
 pub use queuey_dashboard::{Access, Dashboard, Server as DashboardServer};
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
-    Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Filter, Finding, Fleet, Import, ImportReport,
-    Letter, Management, ManagementError, Move, MoveReport, Plan, Planned, Progress, QueueSeen, Rate, Rates,
-    Reached, Replay, ReplayReport, Retired, Scan, Severity, Standing, SweepReport, clean_up, declare,
-    examine, examine_outbox, import, peek, plan, prune, relocate, retire,
+    Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Filter, Finding, Fingerprint, Fleet, Import,
+    ImportReport, Letter, Management, ManagementError, Move, MoveReport, Plan, Planned, Progress, QueueSeen,
+    Rate, Rates, Reached, Replay, ReplayReport, Retired, Scan, Severity, Standing, SweepReport, clean_up,
+    declare, examine, examine_outbox, import, peek, plan, prune, relocate, retire,
 };
 #[cfg(feature = "http")]
 pub use routes::router;

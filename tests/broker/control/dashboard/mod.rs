@@ -1,5 +1,6 @@
 //! Tests of the dashboard, in headless Chromium and over HTTP.
 
+mod confirmed;
 mod server;
 mod shop;
 mod tour;
