@@ -87,7 +87,7 @@ pub enum RowState {
     Waiting,
     /// The row is due later.
     Delayed,
-    /// Relays have given up on the row.
+    /// Relays no longer try the row, after repeated permanent failures.
     SetAside,
 }
 
