@@ -61,6 +61,7 @@ macro_rules! reindex_on {
     };
 }
 
+mod raw_sql;
 mod store;
 mod jobs;
 mod gate;

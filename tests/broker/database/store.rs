@@ -7,37 +7,13 @@ use std::{
     time::Duration,
 };
 
-use queuey::{BoxFuture, prelude::*};
+use queuey::prelude::*;
 use queuey_broker_tests::DatabaseServer;
-use queuey_sqlx::{Database, Outbox, Unique, UniqueJob, migrate};
-use sqlx::{AssertSqlSafe, Executor, Pool, Row, pool::PoolOptions};
+use queuey_sqlx::{Outbox, Unique, UniqueJob, migrate};
+use sqlx::{Pool, pool::PoolOptions};
 use uuid::Uuid;
 
-/// A database on which tests can run their own SQL.
-pub(crate) trait Db: Database {
-    const KIND: &str;
-
-    /// Runs SQL, and returns the first column, which must be text.
-    fn run<'a>(connection: &'a mut Self::Connection, sql: &str) -> BoxFuture<'a, sqlx::Result<Vec<String>>>;
-}
-
-macro_rules! impl_db {
-    ($($database:ident $kind:literal),+) => {$(
-        impl Db for sqlx::$database {
-            const KIND: &str = $kind;
-
-            fn run<'a>(
-                connection: &'a mut Self::Connection,
-                sql: &str,
-            ) -> BoxFuture<'a, sqlx::Result<Vec<String>>> {
-                let rows = connection.fetch_all(sqlx::raw_sql(AssertSqlSafe(sql)));
-                Box::pin(async { rows.await?.iter().map(|row| row.try_get(0)).collect() })
-            }
-        }
-    )+};
-}
-
-impl_db!(Postgres "postgres", Sqlite "sqlite", MySql "mysql");
+pub(crate) use crate::raw_sql::Db;
 
 pub(crate) struct Store<DB: Db> {
     pub(crate) pool: Pool<DB>,

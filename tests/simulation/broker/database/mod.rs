@@ -1,5 +1,8 @@
 //! The database of a scenario with an outbox. Its table `effects` stands for the application's data.
 
+#[path = "../../../broker/database/raw_sql.rs"]
+#[allow(dead_code, reason = "a scenario knows the kind of its database")]
+mod raw_sql;
 mod plan;
 mod socket;
 mod layers;
@@ -15,15 +18,16 @@ use std::{
 
 use fastrand::Rng;
 use futures_util::future::LocalBoxFuture;
-use queuey::{Backend, BoxFuture};
+use queuey::Backend;
 use queuey_broker_tests::DatabaseServer;
-use queuey_sqlx::{Database, migrate};
-use sqlx::{AssertSqlSafe, Executor, Pool, Row, pool::PoolOptions};
+use queuey_sqlx::migrate;
+use sqlx::{Pool, pool::PoolOptions};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 pub(crate) use self::plan::add_outbox;
 pub(super) use self::process::Process;
+use self::raw_sql::Db;
 use crate::{
     Watched,
     history::{JobId, Recorder},
@@ -62,27 +66,6 @@ pub(super) async fn create(scenario: &Scenario) -> Option<Box<dyn Store>> {
         _ => Box::new(Tables::<sqlx::Sqlite>::create(plan, seed).await),
     })
 }
-
-trait Db: Database {
-    /// Runs SQL, and returns the first column, which must be text.
-    fn run<'a>(connection: &'a mut Self::Connection, sql: &str) -> BoxFuture<'a, sqlx::Result<Vec<String>>>;
-}
-
-macro_rules! impl_db {
-    ($($database:ident),+) => {$(
-        impl Db for sqlx::$database {
-            fn run<'a>(
-                connection: &'a mut Self::Connection,
-                sql: &str,
-            ) -> BoxFuture<'a, sqlx::Result<Vec<String>>> {
-                let rows = connection.fetch_all(sqlx::raw_sql(AssertSqlSafe(sql)));
-                Box::pin(async { rows.await?.iter().map(|row| row.try_get(0)).collect() })
-            }
-        }
-    )+};
-}
-
-impl_db!(Postgres, MySql, Sqlite);
 
 struct Tables<DB: Db> {
     plan: OutboxPlan,
