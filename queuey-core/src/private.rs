@@ -2,7 +2,7 @@
 //! release.
 
 pub use core::{
-    column, concat, file, line, module_path,
+    assert, column, concat, file, line, module_path,
     option::Option,
     primitive::{bool, f64, str, u8, u16, u32, u64, usize},
 };
@@ -41,6 +41,11 @@ pub fn registered_queues() -> Vec<QueueConfig> {
 pub fn with_payload(mut ctx: crate::JobContext, job: &crate::Envelope) -> crate::JobContext {
     ctx.payload = Some(job.payload.get().into());
     ctx
+}
+
+/// Returns `true` if the queue set of `J` requires a `name` on each job.
+pub const fn requires_name<J: Job>() -> bool {
+    <J::Queue as QueueSet>::REQUIRES_JOB_NAMES
 }
 
 /// Converts milliseconds to a duration.

@@ -323,7 +323,7 @@ fn at_entry_end(input: ParseStream<'_>) -> bool {
 /// Returns the attributes that accept the key `word`, for error messages. `None` if there is no such hint.
 fn owning_attribute(word: &str) -> Option<&'static str> {
     Some(match word {
-        "prefix" | "drains_prefix" => "`#[queues(…)]`",
+        "prefix" | "drains_prefix" | "defaults" => "`#[queues(…)]`",
         "prefetch"
         | "durable"
         | "message_ttl"
@@ -333,6 +333,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         | "dead_letter_expired"
         | "ack_timeout"
         | "rate_over"
+        | "retry_keeps_priority"
         | "drains" => "`#[queue(…)]`",
         "retry" | "max_deferrals" | "rate" => "`#[job(…)]` or `#[queue(…)]`",
         "max_attempts" | "backoff" | "delay" | "delays" | "base" | "factor" | "jitter" | "give_up_after" => {

@@ -44,10 +44,13 @@ use syn::DeriveInput;
 /// | key | default | meaning |
 /// |---|---|---|
 /// | `prefix = "myapp"` | none | prefix of all queue names; a dot is added after it |
+/// | `defaults = "production"` | none | starts each queue from `QueueConfig::production`; each job needs a `name` |
 /// | `drains_prefix = "old"` | none | previous prefix; workers also drain the queues with that prefix |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// # `#[queue(…)]` on a variant
+///
+/// A key takes precedence over `defaults`. The table shows the defaults of a set without that key.
 ///
 /// | key | default | meaning |
 /// |---|---|---|
@@ -68,6 +71,7 @@ use syn::DeriveInput;
 /// | `rate_over = "all workers"` | `"each worker"` | the workers whose starts count towards `rate` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
+/// | `retry_keeps_priority = true` | `false` | a retry has the priority of its enqueue, instead of 0 |
 ///
 /// A quorum queue is always durable, takes no `max_priority` and needs a `redelivery_limit` of at least 1.
 ///
@@ -179,7 +183,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// - unions and generic types
 /// - a missing `queue`, or a variant without its queue set
-/// - a `name` that is blank or contains a control character
+/// - a `name` that is blank or contains a control character, or is missing with `defaults = "production"`
 /// - an invalid cron expression or time zone, and conflicting schedule keys
 ///
 /// The compiler reports an unknown variant, and a job that is used with another queue set. It reports

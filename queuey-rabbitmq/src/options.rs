@@ -50,7 +50,8 @@ pub enum DeadLetters {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Holds {
-    /// Quorum queues use replicated delay queues, and classic queues use classic ones. This is the default.
+    /// Quorum queues and queues with the production defaults use replicated delay queues, and other queues use
+    /// classic ones. This is the default.
     ///
     /// **A broker crash loses the jobs that left a classic delay queue just before the crash.**
     #[default]

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 
 use super::{Envelope, Link};
 
@@ -97,10 +97,7 @@ impl Envelope {
     }
 
     fn set_link(&mut self, link: Link, value: impl Serialize) {
-        let value =
-            to_raw_value(&value).unwrap_or_else(|error| unreachable!("a link is always JSON: {error}"));
-        self.unknown.retain(|(key, _)| key != link.field());
-        self.unknown.push((link.field().to_owned(), value));
+        self.set_field(link.field(), value);
         self.link = Some(link);
     }
 }

@@ -10,6 +10,7 @@ use crate::{Error, Job, QueueSet, Result, TraceContext, clock, error::redact_val
 pub(crate) mod trace_context;
 mod wire;
 mod round_trip;
+mod optional;
 mod order_key;
 mod link;
 pub(crate) mod attempt_errors;

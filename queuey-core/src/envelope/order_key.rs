@@ -6,7 +6,6 @@ use std::num::NonZeroU16;
 
 use queuey_syntax::queue::shard_name;
 use serde::{Deserialize, Serialize};
-use serde_json::value::to_raw_value;
 
 use super::Envelope;
 use crate::{Error, Job, QueueSet, Result};
@@ -49,9 +48,10 @@ impl Envelope {
     }
 
     pub(crate) fn set_order_key(&mut self, key: String, shards: u16) {
-        let value = NonZeroU16::new(shards).and_then(|shards| to_raw_value(&OrderKey { key, shards }).ok());
-        self.unknown.retain(|(name, _)| name != FIELD);
-        self.unknown.extend(value.map(|value| (FIELD.to_owned(), value)));
+        match NonZeroU16::new(shards) {
+            Some(shards) => self.set_field(FIELD, OrderKey { key, shards }),
+            None => self.unknown.retain(|(name, _)| name != FIELD),
+        }
     }
 
     /// Returns the job's key. A job without a key gets its id as the key, and so waits for no other job.
@@ -60,8 +60,7 @@ impl Envelope {
     }
 
     fn read_order_key(&self) -> Option<OrderKey> {
-        let (_, value) = self.unknown.iter().find(|(name, _)| name == FIELD)?;
-        serde_json::from_str(value.get()).ok()
+        self.field(FIELD)
     }
 }
 

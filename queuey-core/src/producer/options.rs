@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 use crate::{
-    Envelope, Error, Job, QueueSet, Result,
+    Envelope, Error, Job, QueueConfig, QueueSet, Result,
     cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
     monitoring::observe::Operation,
@@ -70,9 +70,12 @@ impl EnqueueOptions {
         EnqueueOptions { when: RequestedTime::At(time), ..Self::default() }
     }
 
-    /// Sets the priority of the first run, at most the queue's `max_priority`. Retries have priority 0. A
-    /// queue without priorities ignores this option. A [deferred](Self::deferred) job always has the top
-    /// priority: enqueuing it with this option fails.
+    /// Sets the priority of the first run: at most the queue's `max_priority`, or 10 on a quorum queue with the
+    /// [production defaults](QueueConfig::production()). A queue without priorities ignores this option, and refuses
+    /// it with those defaults.
+    ///
+    /// Retries have priority 0, unless they [keep it](QueueConfig::retry_keeps_priority()). A
+    /// [deferred](Self::deferred) job always has the top priority: enqueuing it with this option fails.
     pub fn priority(self, priority: u8) -> Self {
         Self { priority: Some(priority), ..self }
     }
@@ -129,7 +132,9 @@ impl EnqueueOptions {
 
     fn envelope<J: Job>(self, job: &J, when: PublishMode) -> Result<Envelope> {
         let mut envelope = Envelope::new(job)?;
-        envelope.priority = self.priority_for::<J>(when)?;
+        if self.priority.is_some() || matches!(when, PublishMode::Deferred(_)) {
+            self.set_priority(&mut envelope, &J::QUEUE.config(), when)?;
+        }
         envelope.due_at_ms = when.due_at_ms();
         envelope.job_id = self.job_id.unwrap_or(envelope.job_id);
         envelope.correlation_id = self.correlation_id;
@@ -142,30 +147,42 @@ impl EnqueueOptions {
         matches!(self.when, RequestedTime::At(_))
     }
 
-    fn priority_for<J: Job>(&self, when: PublishMode) -> Result<u8> {
-        let refused = |why| Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
-        match (self.priority, when) {
-            (None, PublishMode::Deferred(_)) => Ok(J::QUEUE.config().deferral_priority()),
-            (Some(_), PublishMode::Deferred(_)) => refused(
-                "a deferral always has the queue's top priority; remove the `priority` option".to_owned(),
-            ),
-            (None, _) => Ok(0),
-            (Some(priority), _) => match J::QUEUE.config().max_priority {
-                Some(max) if priority > max => refused(format!(
-                    "priority {priority} is above {max}, the maximum of queue `{}`",
-                    J::QUEUE.name()
-                )),
-                Some(_) => Ok(priority),
-                None => {
-                    tracing::debug!(
-                        job_type = J::NAME,
-                        priority,
-                        "queue has no priorities: priority ignored"
-                    );
-                    Ok(0)
+    fn set_priority(&self, job: &mut Envelope, queue: &QueueConfig, when: PublishMode) -> Result<()> {
+        let refused = |why| Err(Error::InvalidOption { job_type: job.job_type.clone(), why });
+        match (self.priority, when, queue.highest_priority()) {
+            (None, ..) => {
+                job.priority = queue.deferral_priority();
+                if queue.retry_keeps_priority {
+                    job.remember_priority(0);
                 }
-            },
+            }
+            (Some(_), PublishMode::Deferred(_), _) => {
+                let why = "a deferral always has the queue's top priority; remove the `priority` option";
+                return refused(why.to_owned());
+            }
+            (Some(priority), _, Some(max)) if priority > max => {
+                return refused(format!(
+                    "priority {priority} is above {max}, the maximum of queue `{}`",
+                    queue.name
+                ));
+            }
+            (Some(priority), _, Some(_)) => job.priority = priority,
+            (Some(1..), _, None) if queue.production => {
+                let cause = if queue.shards.is_some() { "`shards`" } else { "`max_priority = 0`" };
+                return refused(format!(
+                    "queue `{}` has {cause}, and so no priorities; remove the `priority` option",
+                    queue.name
+                ));
+            }
+            (Some(priority), _, None) => {
+                tracing::debug!(
+                    job_type = job.job_type,
+                    priority,
+                    "queue has no priorities: priority ignored"
+                );
+            }
         }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::{OnRetry, Prefetch, QueueConfig, QueueKind};
+use super::{OnRetry, Prefetch, QueueConfig, QueueKind, production::Defaults};
 use crate::{Rate, RateOver, RetryPolicy, config_keys::config_keys, duration::ConfigDuration};
 
 config_keys! {
@@ -10,6 +10,7 @@ config_keys! {
     /// The serde form of a [`QueueConfig`].
     struct Keys {
         name: Option<String>,
+        defaults: Option<Defaults>,
         prefetch: Option<Prefetch>,
         durable: Option<bool>,
         message_ttl: Option<ConfigDuration>,
@@ -22,6 +23,7 @@ config_keys! {
         rate: Option<Rate>,
         rate_over: Option<RateOver>,
         retry: Option<RetryPolicy>,
+        retry_keeps_priority: Option<bool>,
         drains: Option<String>,
         shards: Option<u16>,
         drains_shards: Option<u16>,
@@ -39,7 +41,11 @@ impl<'de> Deserialize<'de> for QueueConfig {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let keys = Keys::deserialize(deserializer)?;
         let Some(name) = keys.name else { return Err(de::Error::custom("a queue needs a `name`")) };
-        let config = QueueConfig::new(name).kind(keys.kind.unwrap_or_default());
+        let config = match keys.defaults {
+            Some(Defaults::Production) => QueueConfig::production(name),
+            None => QueueConfig::new(name),
+        };
+        let config = keys.kind.into_iter().fold(config, QueueConfig::kind);
         let config = keys.prefetch.into_iter().fold(config, QueueConfig::with_prefetch);
         Ok(QueueConfig {
             durable: keys.durable.unwrap_or(config.durable),
@@ -48,10 +54,11 @@ impl<'de> Deserialize<'de> for QueueConfig {
             redelivery_limit: keys.redelivery_limit.map_or(config.redelivery_limit, |n| (n > 0).then_some(n)),
             dead_letter_expired: keys.dead_letter_expired.unwrap_or(config.dead_letter_expired),
             ack_timeout: keys.ack_timeout.map(|key| key.0),
-            max_deferrals: keys.max_deferrals,
+            max_deferrals: keys.max_deferrals.or(config.max_deferrals),
             rate: keys.rate,
             rate_over: keys.rate_over.unwrap_or_default(),
-            retry: keys.retry.unwrap_or_default(),
+            retry: keys.retry.unwrap_or(config.retry),
+            retry_keeps_priority: keys.retry_keeps_priority.unwrap_or(config.retry_keeps_priority),
             drains: keys.drains,
             shards: keys.shards,
             drains_shards: keys.drains_shards,
@@ -66,6 +73,7 @@ impl Serialize for QueueConfig {
         let config = self.clone();
         let keys = Keys {
             name: Some(config.name),
+            defaults: config.production.then_some(Defaults::Production),
             prefetch: Some(if config.auto_prefetch { Prefetch::Auto } else { config.prefetch.into() }),
             durable: Some(config.durable),
             message_ttl: config.message_ttl.map(ConfigDuration),
@@ -78,6 +86,8 @@ impl Serialize for QueueConfig {
             rate: config.rate,
             rate_over: Some(config.rate_over).filter(|over| *over != RateOver::EachWorker),
             retry: Some(config.retry),
+            retry_keeps_priority: Some(config.retry_keeps_priority)
+                .filter(|keeps| *keeps != config.production),
             drains: config.drains,
             shards: config.shards,
             drains_shards: config.drains_shards,

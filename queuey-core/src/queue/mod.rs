@@ -16,6 +16,7 @@ pub const MAX_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::MAX_
 pub(crate) mod rate;
 mod prefetch;
 pub(crate) mod pause;
+mod production;
 mod keys;
 mod validate;
 mod name;
@@ -37,6 +38,9 @@ pub use validate::{QueueSuffixes, validate_queues};
     note = "put `#[derive(Queues)]` on a fieldless enum"
 )]
 pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
+    /// `true` if `#[derive(Job)]` must reject a job of this set without a `name`. Default: `false`.
+    const REQUIRES_JOB_NAMES: bool = false;
+
     /// Returns all queues of the set, in declaration order.
     fn all() -> &'static [Self];
 
@@ -132,6 +136,10 @@ pub struct QueueConfig {
     pub drains_shards: Option<u16>,
     /// Behaviour of a key while one of its jobs waits for a retry. Default: [`OnRetry::Wait`].
     pub on_retry: OnRetry,
+    /// If true, a retry has the priority with which its job was enqueued, instead of 0. Default: false.
+    pub retry_keeps_priority: bool,
+    /// True if the configuration started from the [production defaults](Self::production()).
+    pub production: bool,
 }
 
 impl QueueConfig {
@@ -156,6 +164,8 @@ impl QueueConfig {
             shards: None,
             drains_shards: None,
             on_retry: OnRetry::Wait,
+            retry_keeps_priority: false,
+            production: false,
         }
     }
 
@@ -200,7 +210,11 @@ impl QueueConfig {
     /// Sets the queue type. [`QueueKind::Quorum`] also clears `max_priority`. Default: classic.
     #[must_use]
     pub fn kind(self, kind: QueueKind) -> Self {
-        let max_priority = if kind == QueueKind::Quorum { None } else { self.max_priority };
+        let max_priority = match kind {
+            QueueKind::Quorum => None,
+            QueueKind::Classic if self.production && self.kind != kind => Some(DEFAULT_MAX_PRIORITY),
+            QueueKind::Classic => self.max_priority,
+        };
         Self { kind, max_priority, ..self }
     }
 
@@ -253,6 +267,13 @@ impl QueueConfig {
     #[must_use]
     pub fn retry(self, policy: RetryPolicy) -> Self {
         Self { retry: policy, ..self }
+    }
+
+    /// Sets whether a retry has the priority with which its job was enqueued. Default: false, which puts it behind
+    /// all other jobs.
+    #[must_use]
+    pub fn retry_keeps_priority(self, keeps: bool) -> Self {
+        Self { retry_keeps_priority: keeps, ..self }
     }
 
     /// Names an old queue that this queue replaces. Default: none.
@@ -323,7 +344,7 @@ mod tests {
         for (text, said) in [
             (
                 r#"{"name":"q","prefech":1}"#,
-                "queue `q`: `prefech`: unknown key; the keys are name, prefetch,",
+                "queue `q`: `prefech`: unknown key; the keys are name, defaults, prefetch,",
             ),
             (
                 r#"{"name":"q","prefetch":"many"}"#,

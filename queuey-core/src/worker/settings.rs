@@ -87,17 +87,23 @@ impl ConsumedQueue {
         self.config.ack_timeout.map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout.min(FAR_FUTURE)) / 2
     }
 
+    /// Returns the time limit of an attempt that has no other. It is `None` without the production defaults.
+    pub(crate) fn default_job_timeout(&self) -> Option<Duration> {
+        self.config.production.then(|| self.max_pending_time() * 2 / 3)
+    }
+
     /// Returns the time that a delivery has spent in the backlog, from the end of its maximum time there.
     pub(crate) fn waited(&self, overdue_at: Instant, now: Instant) -> Duration {
         self.max_pending_time().saturating_sub(overdue_at.saturating_duration_since(now))
     }
 
-    /// Maps a job's priority to the level that the broker uses: 0 or 1 on a quorum queue, otherwise at most
-    /// `max_priority`.
+    /// Maps a job's priority to the level that the broker uses. A quorum queue has two levels before RabbitMQ 4.3,
+    /// which the production defaults don't assume.
     pub(crate) fn effective_priority(&self, priority: u8) -> u8 {
-        match self.config.kind {
-            QueueKind::Quorum => u8::from(priority >= MIN_HIGH_QUORUM_PRIORITY),
-            _ => priority.min(self.config.max_priority.unwrap_or(0)),
+        match (self.config.highest_priority(), self.config.kind) {
+            (Some(highest), _) => priority.min(highest),
+            (None, QueueKind::Quorum) => u8::from(priority >= MIN_HIGH_QUORUM_PRIORITY),
+            (None, _) => 0,
         }
     }
 }

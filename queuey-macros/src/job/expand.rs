@@ -19,6 +19,7 @@ impl Job<'_> {
         // Copy the type's `#[allow]` attributes, so that they also cover a deprecated queue.
         let allowed = self.item.attrs.iter().filter(|attribute| attribute.path().is_ident("allow"));
         let name = self.expand_name(rt);
+        let name_check = self.expand_name_check(rt);
         let question = self.expand_question(rt);
         let queue = self.queue.value().map(|queue| queue.expand());
         let options = self.expand_options(rt);
@@ -43,6 +44,7 @@ impl Job<'_> {
             const _: () = {
                 #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) }
                 #schedules
+                #name_check
             };
         }
     }
@@ -67,6 +69,18 @@ impl Job<'_> {
                 quote!(#rt::path!(#ident))
             }
         }
+    }
+
+    /// Generates the assertion that the queue set allows a job without a `name`. `None` if the job has one.
+    fn expand_name_check(&self, rt: &RuntimePath) -> Option<TokenStream> {
+        let (ident, span) = (generated_ident(&self.item.ident), generated_span(self.item.ident.span()));
+        let message = format!(
+            "job `{}` needs a name that survives a rename of its type or module: add `name = \"…\"` to `#[job(…)]`",
+            ident.unraw()
+        );
+        let rt = rt.with_span(span);
+        let check = quote_spanned!(span=> #rt::assert!(!#rt::requires_name::<#ident>(), #message););
+        self.name.is_absent().then_some(check)
     }
 
     /// Generates the optional `Job` methods whose keys are set.

@@ -17,7 +17,7 @@ impl QueueSet<'_> {
         self.check_names(errors);
         for queue in &self.queues {
             queue.check_variant(errors);
-            queue.check_kind(errors);
+            queue.check_kind(self.default_kind(), errors);
             queue.check_ttl(errors);
             if queue.rate.is_absent() && !queue.unknown.may_be_misspelled("rate") {
                 errors.push_if(
@@ -30,6 +30,14 @@ impl QueueSet<'_> {
                 retry.value.check(retry.key, errors);
             }
         }
+    }
+
+    /// Returns the kind of a queue without the key, or `None` if `defaults` is invalid or may be misspelled.
+    fn default_kind(&self) -> Option<&'static str> {
+        if self.is_production() {
+            return Some("quorum");
+        }
+        (self.defaults.is_absent() && !self.unknown.may_be_misspelled("defaults")).then_some("classic")
     }
 
     /// Rejects a struct or union, and checks an enum with `check_enum`.
@@ -80,11 +88,12 @@ impl Queue<'_> {
     }
 
     /// Checks the keys that depend on the queue kind. Does nothing if `kind` is invalid or may be misspelled.
-    fn check_kind(&self, errors: &mut Errors) {
+    fn check_kind(&self, default: Option<&'static str>, errors: &mut Errors) {
         let is_default = self.kind.is_absent() && !self.unknown.may_be_misspelled("kind");
-        if self.kind.value() == Some(&"quorum") {
+        let kind = if is_default { default } else { self.kind.value().copied() };
+        if kind == Some("quorum") {
             self.check_quorum(errors);
-        } else if self.kind.value() == Some(&"classic") || is_default {
+        } else if kind == Some("classic") {
             let message = "`ack_timeout` is for quorum queues only: leave it out, or add `kind = \"quorum\"`";
             errors.push_if(self.ack_timeout.key_span(), message);
             errors.push_if(
@@ -98,12 +107,18 @@ impl Queue<'_> {
 
     /// Rejects settings that quorum queues lack: non-durability, `max_priority` and unlimited redeliveries.
     fn check_quorum(&self, errors: &mut Errors) {
+        // Without the key, the user may be unaware of the kind.
+        let queue = if self.kind.is_absent() {
+            "`defaults = \"production\"` makes this a quorum queue, which"
+        } else {
+            "a quorum queue"
+        };
         let transient = self.durable.span_if(|durable| !durable);
-        errors.push_if(transient, "a quorum queue is always durable: leave `durable` out");
-        let message = "a quorum queue has no `max_priority`: leave it out, or use `kind = \"classic\"`";
+        errors.push_if(transient, format!("{queue} is always durable: leave `durable` out"));
+        let message = format!("{queue} has no `max_priority`: leave it out, or use `kind = \"classic\"`");
         errors.push_if(self.max_priority.key_span(), message);
         let unlimited = self.redelivery_limit.span_if(|limit| *limit == 0);
-        errors.push_if(unlimited, "a quorum queue needs a `redelivery_limit` of at least 1");
+        errors.push_if(unlimited, format!("{queue} needs a `redelivery_limit` of at least 1"));
     }
 
     /// Rejects the keys that need `shards` or conflict with it.

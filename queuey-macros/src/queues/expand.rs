@@ -14,8 +14,11 @@ impl QueueSet<'_> {
         let variants: Vec<_> =
             self.queues.iter().map(|queue| generated_ident(&queue.variant.ident)).collect();
         let names: Vec<_> = self.queues.iter().map(|queue| self.broker_name(queue)).collect();
+        let constructor = if self.is_production() { quote!(production) } else { quote!(new) };
+        let requires_names =
+            self.is_production().then(|| quote!(const REQUIRES_JOB_NAMES: #rt::bool = true;));
         let configs = self.queues.iter().zip(&names).map(|(queue, name)| {
-            let config = queue.expand(name, rt);
+            let config = queue.expand(&quote!(#rt::QueueConfig::#constructor(#name)), rt);
             let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
             quote!(#config #drains)
         });
@@ -23,6 +26,7 @@ impl QueueSet<'_> {
         quote! {
             #[automatically_derived]
             impl #rt::QueueSet for #ident #where_clause {
+                #requires_names
                 fn all() -> &'static [Self] {
                     &[#(Self::#variants),*]
                 }
@@ -45,8 +49,8 @@ impl QueueSet<'_> {
 }
 
 impl Queue<'_> {
-    /// Generates the `QueueConfig` expression.
-    fn expand(&self, name: &str, rt: &RuntimePath) -> TokenStream {
+    /// Generates the `QueueConfig` expression, starting from `defaults`.
+    fn expand(&self, defaults: &TokenStream, rt: &RuntimePath) -> TokenStream {
         // `kind` must come first, because it resets the settings that the kind doesn't support.
         let kind =
             self.kind.value().map(|kind| rt.variant("QueueKind", kind)).map(|kind| quote!(.kind(#kind)));
@@ -68,6 +72,8 @@ impl Queue<'_> {
             .map(|over| rt.variant("RateOver", over))
             .map(|over| quote!(.rate_over(#over)));
         let retry = self.retry.value().map(|retry| retry.expand(rt)).map(|policy| quote!(.retry(#policy)));
+        let keeps_priority =
+            self.retry_keeps_priority.value().map(|keeps| quote!(.retry_keeps_priority(#keeps)));
         let shards = self.shards.value().map(|count| quote!(.shards(#count)));
         let drains_shards = self.drains_shards.value().map(|count| quote!(.drains_shards(#count)));
         let on_retry = self
@@ -76,9 +82,9 @@ impl Queue<'_> {
             .map(|word| rt.variant("OnRetry", word))
             .map(|rule| quote!(.on_retry(#rule)));
         quote! {
-            #rt::QueueConfig::new(#name)
+            #defaults
                 #kind #prefetch #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
-                #ack_timeout #max_deferrals #rate #rate_over #retry
+                #ack_timeout #max_deferrals #rate #rate_over #retry #keeps_priority
                 #shards #drains_shards #on_retry
         }
     }

@@ -98,6 +98,15 @@ impl QueueSet<'_> {
         reject_duplicates(&names, errors);
         self.check_drained_names(&names, errors);
         reject_companion_names(&names, errors);
+        if let Some(prefix) = self.prefix.value().filter(|_| self.is_production()) {
+            let control = names.iter().find(|name| name.broker_name == format!("{prefix}.control"));
+            errors.push_if(
+                control.map(|name| name.span),
+                format!(
+                    "queue name \"{prefix}.control\" is used by the control log of the set: choose another with `#[queue(name = \"…\")]`"
+                ),
+            );
+        }
     }
 
     /// Validates the explicit or derived name of `queue`. Returns an error message, or `None` if it is valid.

@@ -18,6 +18,8 @@ pub(super) struct QueueSet<'a> {
     pub(super) item: &'a DeriveInput,
     pub(super) prefix: Key<String>,
     pub(super) drains_prefix: Key<String>,
+    pub(super) defaults: Key<&'static str>,
+    pub(super) unknown: UnknownKeys,
     pub(super) runtime: Key<Path>,
     pub(super) queues: Vec<Queue<'a>>,
 }
@@ -39,6 +41,7 @@ pub(super) struct Queue<'a> {
     pub(super) rate: Key<String>,
     pub(super) rate_over: Key<&'static str>,
     pub(super) retry: Key<Retry>,
+    pub(super) retry_keeps_priority: Key<bool>,
     pub(super) drains: Key<String>,
     pub(super) shards: Key<u16>,
     pub(super) drains_shards: Key<u16>,
@@ -51,13 +54,18 @@ impl<'a> QueueSet<'a> {
         let mut keys = Keys::from_attributes(&item.attrs, "queues", &[], errors);
         let prefix = keys.take("prefix", |value| value.string());
         let drains_prefix = keys.take("drains_prefix", |value| value.string());
+        let defaults = keys.take("defaults", |value| value.one_of(&["production"]));
         let runtime = keys.take("crate", paths::read_crate_path);
-        keys.finish();
+        let unknown = keys.finish();
         let queues = match &item.data {
             Data::Enum(data) => data.variants.iter().map(|variant| Queue::parse(variant, errors)).collect(),
             _ => Vec::new(),
         };
-        QueueSet { item, prefix, drains_prefix, runtime, queues }
+        QueueSet { item, prefix, drains_prefix, defaults, unknown, runtime, queues }
+    }
+
+    pub(super) fn is_production(&self) -> bool {
+        self.defaults.value().is_some()
     }
 }
 
@@ -83,6 +91,7 @@ impl<'a> Queue<'a> {
             rate: keys.take("rate", |value| value.rate()),
             rate_over: keys.take("rate_over", |value| value.one_of(&["each worker", "all workers"])),
             retry: keys.take_list("retry", Retry::parse),
+            retry_keeps_priority: keys.take("retry_keeps_priority", |value| value.boolean()),
             drains: keys.take("drains", |value| value.string()),
             shards: keys.take("shards", |value| value.integer_in(1..=MAX_SHARDS)),
             drains_shards: keys.take("drains_shards", |value| value.integer_in(1..=MAX_SHARDS)),

@@ -42,13 +42,14 @@ pub(crate) const MAX_LEVEL_DELAY: Duration = Duration::from_secs((1 << LEVEL_COU
 
 /// Returns `true` if the queue is configured to use delay levels instead of hold queues.
 pub(crate) fn has_levels(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
-    config.kind == QueueKind::Quorum || options.holds == Holds::Replicated
+    config.kind == QueueKind::Quorum || config.production || options.holds == Holds::Replicated
 }
 
 /// Returns `true` if delayed jobs can use classic hold queues when the broker denies access to delay levels.
 /// Older versions used hold queues for quorum queues too, so a user may have access only to `q.deferred.*`.
+/// The production defaults refuse that, because a broker crash can lose such jobs.
 pub(crate) fn can_fall_back_to_hold_queues(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
-    config.kind == QueueKind::Quorum && options.holds == Holds::AsQueue
+    config.kind == QueueKind::Quorum && !config.production && options.holds == Holds::AsQueue
 }
 
 /// Warns that the jobs of a quorum queue wait in classic queues.

@@ -135,7 +135,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     }
 
     /// Sets the time limit of an attempt, unless the handler or the job sets its own. It must be above zero.
-    /// Default: no limit.
+    /// Default: no limit, or that of the [production defaults](crate::QueueConfig::production()).
     pub fn job_timeout(mut self, limit: Duration) -> Self {
         self.options.job_timeout = Some(limit);
         self
@@ -239,9 +239,17 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     }
 
     /// Makes [`build`](Self::build) fail if a known job of a consumed queue has no handler. By default, it
-    /// logs a warning.
+    /// fails for a queue with the [production defaults](crate::QueueConfig::production()), and otherwise logs a
+    /// warning.
     pub fn require_all_handlers(mut self) -> Self {
-        self.options.require_all_handlers = true;
+        self.options.require_all_handlers = Some(true);
+        self
+    }
+
+    /// Makes [`build`](Self::build) only log a warning for a job without a handler, whatever the defaults of its
+    /// queue. Use it in a test of one handler.
+    pub fn allow_missing_handlers(mut self) -> Self {
+        self.options.require_all_handlers = Some(false);
         self
     }
 

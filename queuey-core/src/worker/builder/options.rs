@@ -100,7 +100,8 @@ pub(super) struct WorkerOptions {
     pub(super) heartbeat_file: Option<PathBuf>,
     pub(super) handler_wait: Duration,
     pub(super) control: bool,
-    pub(super) require_all_handlers: bool,
+    /// `None` if the defaults of each queue decide.
+    pub(super) require_all_handlers: Option<bool>,
 }
 
 impl Default for WorkerOptions {
@@ -125,7 +126,7 @@ impl Default for WorkerOptions {
             heartbeat_file: None,
             handler_wait: DEFAULT_HANDLER_WAIT,
             control: false,
-            require_all_handlers: false,
+            require_all_handlers: None,
         }
     }
 }
@@ -152,9 +153,9 @@ impl WorkerOptions {
             let discoverable =
                 if self.discover_handlers { HashMap::new() } else { discoverable_origins(set.id) };
             let mut unhandled = missing_handlers(set.id, &queues, &registry, &discoverable, &errors);
-            if self.require_all_handlers {
-                errors.append(&mut unhandled);
-            }
+            errors.extend(unhandled.extract_if(.., |missing| {
+                self.require_all_handlers.unwrap_or_else(|| is_of_production_queue(missing, &queues))
+            }));
             let added = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
@@ -203,6 +204,8 @@ impl WorkerOptions {
                 close_backend: self.close_backend,
             };
             warn_of_risky_settings(&settings, &self.queue_overrides);
+            // The default time limit is no sign of long jobs, so the warnings ignore it.
+            apply_default_timeouts(&mut settings);
             // The default concurrency and the warnings count slots, so they use the declared prefetch.
             raise_prefetches(&mut settings);
             Ok(WorkerShared::new(settings, schedules, control, cancellations, probe))
@@ -251,6 +254,18 @@ impl WorkerOptions {
         errors.extend(unused.map(|job| BuildError::UnusedOverride { job }));
         registry
     }
+}
+
+fn apply_default_timeouts(Settings { queues, registry, .. }: &mut Settings) {
+    for handler in registry.iter_mut().filter(|handler| handler.timeout.is_none()) {
+        let queue = queues.iter().find(|queue| queue.name == handler.queue);
+        handler.timeout = queue.and_then(ConsumedQueue::default_job_timeout);
+    }
+}
+
+fn is_of_production_queue(missing: &BuildError, queues: &[ConsumedQueue]) -> bool {
+    let BuildError::MissingHandler { queue: name, .. } = missing else { return false };
+    queues.iter().any(|queue| queue.name == *name && queue.config.production)
 }
 
 /// Time limit of the first write of the heartbeat file.

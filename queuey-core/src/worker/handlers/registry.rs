@@ -99,6 +99,10 @@ impl Registry {
         self.handlers.iter()
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut RegisteredHandler> {
+        self.handlers.iter_mut()
+    }
+
     pub(crate) fn limits(&self) -> &[usize] {
         &self.limits
     }

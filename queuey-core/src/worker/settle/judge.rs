@@ -100,6 +100,17 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
     }
 }
 
+/// Gives a retry the priority with which `job` was enqueued, and records that priority in any other successor.
+pub(crate) fn keep_priority(job: &Envelope, settlement: &mut Settlement) {
+    match settlement {
+        Settlement::Retry { next, .. } => next.priority = job.own_priority(),
+        Settlement::Defer { next, .. } | Settlement::Rejoin { next } => {
+            next.remember_priority(job.own_priority());
+        }
+        _ => {}
+    }
+}
+
 /// Retries the job, or dead-letters it if the policy gives up. `own_delay` overrides the policy's delay.
 fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String) -> Verdict {
     let attempt = case.envelope.attempt;

@@ -19,7 +19,7 @@ use crate::{
         settle::{
             chain::continue_chain,
             context::DeliveryContext,
-            judge::Verdict,
+            judge::{Verdict, keep_priority},
             reply::{failure_reply, outlasts_question, reply_to, success_reply},
         },
         shared::WorkerShared,
@@ -88,6 +88,9 @@ pub(crate) async fn apply_verdict(
     // The question would block its key during the delay, and never run again.
     if context.queue.config.shards.is_some() && outlasts_question(delivery.envelope(), &verdict.settlement) {
         verdict = Verdict::discard(format!("its next run would be after the time limit: {}", verdict.reason));
+    }
+    if context.queue.config.retry_keeps_priority {
+        keep_priority(delivery.envelope(), &mut verdict.settlement);
     }
     let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
     let Some((error, delivery)) = try_settle(context, delivery, verdict).await else { return };
