@@ -50,7 +50,7 @@ pub use handler::layer::{Layer, Next};
 pub use handler::next_job::NextJob;
 pub use handler::required_layers::require_layer;
 pub use handler::{FnHandler, JobHandler};
-pub use job::{Job, Question, SameSet};
+pub use job::{Job, Question, SameSet, on_queue::OnQueue};
 pub use memory::{AckKind, MemoryBackend};
 pub use monitoring::health::{BackendProbe, Check, CheckState, WorkerHealth};
 #[doc(hidden)]

@@ -2,7 +2,15 @@
 //! release.
 
 pub use core::{
-    assert, column, concat, file, line, module_path,
+    assert,
+    clone::Clone,
+    cmp::{Eq, PartialEq},
+    column, concat, file,
+    fmt::Debug,
+    hash::Hash,
+    line,
+    marker::Copy,
+    module_path,
     option::Option,
     primitive::{bool, f64, str, u8, u16, u32, u64, usize},
 };
@@ -21,7 +29,12 @@ pub use crate::{
         extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
         job_error::{JobResult, requeue_after},
     },
-    job::{Job, JobRegistration, Question, unraw::Unraw},
+    job::{
+        Job, JobRegistration, Question, is_name_of,
+        on_queue::{OnQueue, on_queue},
+        queues_of,
+        unraw::Unraw,
+    },
     monitoring::health::CheckReporter,
     outbox::row::{readdress, sql_millis},
     queue::{
@@ -32,9 +45,9 @@ pub use crate::{
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 
-/// Returns the queue of each derived job in this program.
+/// Returns the queues of each derived job in this program.
 pub fn registered_queues() -> Vec<QueueConfig> {
-    inventory::iter::<JobRegistration>().map(|job| (job.queue_config)()).collect()
+    inventory::iter::<JobRegistration>().flat_map(|job| (job.queues)()).map(|(_, config)| config).collect()
 }
 
 /// Gives the context of a unit test the payload of its job.

@@ -341,7 +341,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         }
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
         "concurrency" | "batch" | "within" => "`#[handler(…)]`",
-        "queue" | "every" | "cron" | "zone" | "missed" | "catch_up" | "rate_by" => "`#[job(…)]`",
+        "queue" | "alias" | "every" | "cron" | "zone" | "missed" | "catch_up" | "rate_by" => "`#[job(…)]`",
         _ => return None,
     })
 }

@@ -153,6 +153,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// |---|---|---|
 /// | `queue = AppQueues::Emails` | required | the queue set and its variant |
 /// | `name = "emails.send"` | `module::path::Type` | job name in the message; selects the handler |
+/// | `alias = "send_email"` | none | former name, or a list of them; workers also run the jobs with those names |
 /// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
@@ -163,6 +164,12 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// See [`Queues`] for the syntax of durations and for details of the generated code.
+///
+/// # Several queues
+///
+/// With `queue = [AppQueues::Arm, AppQueues::X86]` on a job `Build`, the macro also generates the enum `BuildQueue`
+/// with these variants, and the method `on`: `producer.enqueue(&build.on(BuildQueue::X86))`. A job without `on`
+/// goes to the first queue. One handler serves all of them, with the settings of each queue.
 ///
 /// # Recurring jobs
 ///

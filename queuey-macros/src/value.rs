@@ -145,6 +145,15 @@ impl<'a> Value<'a> {
         }
     }
 
+    pub(crate) fn is_list(&self) -> bool {
+        matches!(self.expr, Some(Expr::Array(_)))
+    }
+
+    /// Reads a non-empty array like [`elements`](Self::elements), or any other value as an array of one.
+    pub(crate) fn one_or_more(&self, expected: impl Display) -> syn::Result<Vec<Value<'a>>> {
+        if self.is_list() { self.elements(expected) } else { Ok(vec![*self]) }
+    }
+
     /// Reads a literal of any type.
     pub(crate) fn literal(&self, expected: impl Display) -> syn::Result<&'a Lit> {
         match self.expr {

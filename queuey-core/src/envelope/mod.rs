@@ -114,7 +114,12 @@ impl Envelope {
     /// [JSON round-trip check](Job#json-round-trip-check). [`Error::InvalidOption`] if the job has a key and
     /// its queue has no shards.
     pub fn new<J: Job>(job: &J) -> Result<Self> {
-        let mut envelope = Self::raw(J::NAME, J::QUEUE.name(), round_trip::serialize(job)?);
+        let queue = J::queue_of(job);
+        if queue != J::QUEUE && !J::OTHER_QUEUES.contains(&queue) {
+            let why = format!("its `queue_of` returns `{}`; add that queue to `OTHER_QUEUES`", queue.name());
+            return Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
+        }
+        let mut envelope = Self::raw(J::NAME, queue.name(), round_trip::serialize(job)?);
         envelope.set_order_key_of(job)?;
         Ok(envelope)
     }

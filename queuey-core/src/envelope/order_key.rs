@@ -39,7 +39,7 @@ impl Envelope {
     /// Stores the key of `job`, if it has one. Fails if the job's queue has no shards.
     pub(crate) fn set_order_key_of<J: Job>(&mut self, job: &J) -> Result<()> {
         let Some(key) = J::order_key(job) else { return Ok(()) };
-        let Some(shards) = J::QUEUE.config().shards else {
+        let Some(shards) = J::queue_of(job).config().shards else {
             let why = format!("it has a `key`, so queue `{}` needs `shards`", self.queue);
             return Err(Error::InvalidOption { job_type: self.job_type.clone(), why });
         };

@@ -2,7 +2,7 @@
 
 use std::{fmt, marker::PhantomData};
 
-use crate::{Envelope, Fatal, Job, JobContext, envelope::Link, handler::context::RunOutput};
+use crate::{Envelope, Fatal, Job, JobContext, envelope::Link, handler::context::RunOutput, job::is_name_of};
 
 /// The job that follows the running job in its [`Chain`](crate::Chain).
 ///
@@ -48,7 +48,7 @@ impl<J: Job> NextJob<J> {
             _ => running.rest_of_chain().map(|rest| rest.into_iter().next()),
         });
         match next.ok_or_else(|| Fatal::new("the attempt has ended"))?.map_err(Fatal::new)? {
-            Some(next) if next.job_type != J::NAME => Err(Fatal::new(format!(
+            Some(next) if !is_name_of::<J>(&next.job_type) => Err(Fatal::new(format!(
                 "the next job of the chain is `{}`, but the handler expects `{}`",
                 next.job_type,
                 J::NAME

@@ -2,13 +2,15 @@
 
 use std::{
     any::{TypeId, type_name},
+    iter,
     time::Duration,
 };
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{Place, QueueSet, Rate, RetryPolicy};
+use crate::{Place, QueueConfig, QueueSet, Rate, RetryPolicy};
 
+pub(crate) mod on_queue;
 pub(crate) mod unraw;
 
 /// A serializable unit of work with a name and a queue. Usually implemented with `#[derive(Job)]`.
@@ -82,12 +84,25 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The name by which workers find the job's handler. Keep it stable, because enqueued jobs contain it.
     const NAME: &'static str;
 
-    /// The queue the job is enqueued to.
+    /// Former names. Workers run the jobs with these names as this type, too. Default: none.
+    const ALIASES: &'static [&'static str] = &[];
+
+    /// The queue the job is enqueued to, unless [`queue_of`](Self::queue_of) chooses another.
     const QUEUE: Self::Queue;
+
+    /// Further queues that [`queue_of`](Self::queue_of) may choose. Default: none.
+    const OTHER_QUEUES: &'static [Self::Queue] = &[];
 
     /// `true` if [`order_key`](Self::order_key) returns a key for every job. A queue without shards is then
     /// reported at the start. Default: `false`.
     const HAS_ORDER_KEY: bool = false;
+
+    /// Returns the queue of a job: [`QUEUE`](Self::QUEUE), which is the default, or one of
+    /// [`OTHER_QUEUES`](Self::OTHER_QUEUES).
+    fn queue_of(job: &Self) -> Self::Queue {
+        let _ = job;
+        Self::QUEUE
+    }
 
     /// Returns the retry policy of this job type. Default: `None`, which uses the queue's policy.
     fn retry_policy() -> Option<RetryPolicy> {
@@ -152,8 +167,8 @@ impl<Q: QueueSet> SameSet<Q> for Q {}
 pub struct JobRegistration {
     set: fn() -> TypeId,
     pub(crate) name: &'static str,
-    queue: fn() -> &'static str,
-    pub(crate) queue_config: fn() -> crate::queue::QueueConfig,
+    pub(crate) aliases: &'static [&'static str],
+    pub(crate) queues: fn() -> Vec<NamedQueue>,
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
     pub(crate) place: Place,
@@ -189,16 +204,17 @@ impl JobRegistration {
         JobRegistration {
             set: TypeId::of::<J::Queue>,
             name: J::NAME,
-            queue: queue_of::<J>,
-            queue_config: || J::QUEUE.config(),
+            aliases: J::ALIASES,
+            queues: named_queues::<J>,
             job_type: JobType::of::<J>(),
             has_order_key: J::HAS_ORDER_KEY,
             place: Place { file, line },
         }
     }
 
-    pub(crate) fn queue(&self) -> &'static str {
-        (self.queue)()
+    /// Returns the first of the job's queues whose name `matches`.
+    pub(crate) fn find_queue(&self, matches: impl Fn(&str) -> bool) -> Option<&'static str> {
+        (self.queues)().into_iter().map(|(name, _)| name).find(|name| matches(name))
     }
 
     /// Returns the derived jobs in this program that belong to the queue set `set`.
@@ -212,8 +228,21 @@ impl JobRegistration {
     }
 }
 
-fn queue_of<J: Job>() -> &'static str {
-    J::QUEUE.name()
+/// The result of `QueueSet::name`, and the configuration of that queue.
+pub(crate) type NamedQueue = (&'static str, QueueConfig);
+
+/// Returns all queues of a job type, the default first.
+pub fn queues_of<J: Job>() -> impl Iterator<Item = J::Queue> {
+    iter::once(J::QUEUE).chain(J::OTHER_QUEUES.iter().copied().filter(|queue| *queue != J::QUEUE))
+}
+
+pub(crate) fn named_queues<J: Job>() -> Vec<NamedQueue> {
+    queues_of::<J>().map(|queue| (queue.name(), queue.config())).collect()
+}
+
+/// Returns `true` if `name` is the name of `J` or one of its aliases.
+pub fn is_name_of<J: Job>(name: &str) -> bool {
+    name == J::NAME || J::ALIASES.contains(&name)
 }
 
 inventory::collect!(JobRegistration);

@@ -57,11 +57,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Question,
         J::Queue: SameSet<Q>,
     {
+        let queue = J::queue_of(job).name();
         let (publisher, (envelope, mode)) = (self.publisher.clone(), options.apply(job));
         Box::pin(async move {
             let envelope = envelope?;
             let job_id = envelope.job_id;
-            let mut guard = AbandonGuard { publisher: &publisher, queue: Some(J::QUEUE.name()) };
+            let mut guard = AbandonGuard { publisher: &publisher, queue: Some(queue) };
             let reply = request(&publisher, envelope, mode, limit).await;
             guard.disarm();
             decode(&reply?).map_err(|why| Error::Unanswered { job_id, why })

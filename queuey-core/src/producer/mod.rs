@@ -259,14 +259,14 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
 
 /// Warns of the jobs of a queue set whose enqueue will fail. The program may never enqueue them.
 fn warn_of_keys_without_shards(set: TypeId) {
-    for job in
-        JobRegistration::all(set).filter(|job| job.has_order_key && (job.queue_config)().shards.is_none())
-    {
-        tracing::warn!(
-            job = job.name,
-            queue = job.queue(),
-            "the job has a `key` and its queue has no `shards`, so each enqueue will fail: add them, or remove the key"
-        );
+    for job in JobRegistration::all(set).filter(|job| job.has_order_key) {
+        for (queue, _) in (job.queues)().into_iter().filter(|(_, config)| config.shards.is_none()) {
+            tracing::warn!(
+                job = job.name,
+                queue,
+                "the job has a `key` and its queue has no `shards`, so each enqueue will fail: add them, or remove the key"
+            );
+        }
     }
 }
 

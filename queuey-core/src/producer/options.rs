@@ -133,7 +133,7 @@ impl EnqueueOptions {
     fn envelope<J: Job>(self, job: &J, when: PublishMode) -> Result<Envelope> {
         let mut envelope = Envelope::new(job)?;
         if self.priority.is_some() || matches!(when, PublishMode::Deferred(_)) {
-            self.set_priority(&mut envelope, &J::QUEUE.config(), when)?;
+            self.set_priority(&mut envelope, &J::queue_of(job).config(), when)?;
         }
         envelope.due_at_ms = when.due_at_ms();
         envelope.job_id = self.job_id.unwrap_or(envelope.job_id);

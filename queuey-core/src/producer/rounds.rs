@@ -30,7 +30,7 @@ pub(super) struct Prepared {
 
 impl Prepared {
     pub(super) fn new<J: Job>(job: &J, envelope: Result<Envelope>) -> Self {
-        Prepared { envelope, key: J::order_key(job).map(|key| (J::QUEUE.name().to_owned(), key)) }
+        Prepared { envelope, key: J::order_key(job).map(|key| (J::queue_of(job).name().to_owned(), key)) }
     }
 }
 

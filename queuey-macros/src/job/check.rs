@@ -18,6 +18,7 @@ impl Job<'_> {
             self.check_queue(errors);
         }
         self.check_name(errors);
+        self.check_aliases(errors);
         self.check_field("key", &self.key, errors);
         self.check_field("rate_by", &self.rate_by, errors);
         if self.rate.is_absent() && !self.unknown.may_be_misspelled("rate") {
@@ -65,9 +66,11 @@ impl Job<'_> {
         reject_attribute(&inner, "job", "`#[job(…)]` belongs on the type, above `struct` or `enum`", errors)
     }
 
-    /// Reports a missing `queue` key, unless it may have been misspelled.
+    /// Reports the mistakes in a list of queues, or a missing `queue` key unless it may have been misspelled.
     fn check_queue(&self, errors: &mut Errors) {
-        if self.queue.is_absent() && !self.unknown.may_be_misspelled("queue") {
+        if let Some(queues) = self.queue.value() {
+            queues.check(&self.item.ident, errors);
+        } else if self.queue.is_absent() && !self.unknown.may_be_misspelled("queue") {
             let (ident, name) = (&self.item.ident, self.item.ident.unraw());
             errors.push_at(
                 ident.span(),
@@ -87,6 +90,23 @@ impl Job<'_> {
         };
         if data.fields.members().all(|field| field != key.value) {
             errors.push_at(key.span, format!("`{name}`: `{}` has no such field", self.item.ident.unraw()));
+        }
+    }
+
+    /// Rejects an alias that is no valid name, or that the job already has.
+    fn check_aliases(&self, errors: &mut Errors) {
+        let aliases = self.aliases.value().map_or(&[][..], Vec::as_slice);
+        for (index, (alias, span)) in aliases.iter().enumerate() {
+            if alias.trim().is_empty() || alias.chars().any(char::is_control) {
+                errors.push_at(
+                    *span,
+                    "`alias` is blank or has a control character: give the job's former name",
+                );
+            } else if self.name.value() == Some(alias) {
+                errors.push_at(*span, "`alias` equals `name`: give the job's former name, or leave it out");
+            } else if aliases[..index].iter().any(|(earlier, _)| earlier == alias) {
+                errors.push_at(*span, "`alias`: this name is listed twice: give it once");
+            }
         }
     }
 

@@ -2,14 +2,14 @@
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
-use syn::{ext::IdentExt, spanned::Spanned};
+use syn::ext::IdentExt;
 
 use crate::{
     fallback,
     paths::{RuntimePath, generated_ident, generated_span},
 };
 
-use super::parse::{Job, QueuePath};
+use super::parse::Job;
 
 impl Job<'_> {
     /// Generates the `Job` impl, and registers the job and its schedules with `inventory`.
@@ -22,6 +22,11 @@ impl Job<'_> {
         let name_check = self.expand_name_check(rt);
         let question = self.expand_question(rt);
         let queue = self.queue.value().map(|queue| queue.expand());
+        let choice = self.queue.value().and_then(|queue| queue.expand_choice(self.item, rt));
+        let aliases = self.aliases.value().map(|aliases| {
+            let names = aliases.iter().map(|(name, _)| name);
+            quote!(const ALIASES: &'static [&'static #rt::str] = &[#(#names),*];)
+        });
         let options = self.expand_options(rt);
         let location = rt.location(self.item.ident.span());
         let schedules = (!self.schedules.is_empty()).then(|| {
@@ -38,9 +43,11 @@ impl Job<'_> {
             impl #rt::Job for #ident #where_clause {
                 #queue
                 const NAME: &'static #rt::str = #name;
+                #aliases
                 #options
             }
             #question
+            #choice
             const _: () = {
                 #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) }
                 #schedules
@@ -113,7 +120,8 @@ impl Job<'_> {
         if let Some(queue) = self.queue.value() {
             let stub = fallback::job(self.item, &queue.expand(), rt);
             let question = stub.as_ref().and_then(|_| self.expand_question(rt));
-            return quote!(#errors #stub #question);
+            let choice = stub.as_ref().and_then(|_| queue.expand_choice(self.item, rt));
+            return quote!(#errors #stub #question #choice);
         }
         // The errors are part of the type, so the compiler accepts the job for each queue set.
         let unknown = quote! {
@@ -121,22 +129,5 @@ impl Job<'_> {
             const QUEUE: Self::Queue = #rt::UnknownSet;
         };
         fallback::job(self.item, &unknown, rt).unwrap_or(errors)
-    }
-}
-
-impl QueuePath {
-    /// Generates the associated items `Queue` and `QUEUE`.
-    ///
-    /// The set always appears as a type, so that an unknown set causes only one error. The path has the span
-    /// of the user's variant, so that a deprecated variant causes a warning.
-    fn expand(&self) -> TokenStream {
-        let QueuePath { set, variant } = self;
-        let queue = quote_spanned!(variant.ident.span()=> <#set>::#variant);
-        // If the set is less visible than the job, rustc reports the error at the span of this whole item.
-        let item = quote_spanned!(generated_span(set.span())=> type Queue = #set;);
-        quote! {
-            #item
-            const QUEUE: #set = #queue;
-        }
     }
 }

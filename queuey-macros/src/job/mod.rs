@@ -3,6 +3,7 @@
 mod check;
 mod expand;
 mod parse;
+mod queues;
 mod schedule;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,12 @@
 //! Parsing of `#[job(…)]` attributes.
 
-use proc_macro2::TokenStream;
-use syn::{DeriveInput, Member, Path, PathSegment};
+use proc_macro2::{Span, TokenStream};
+use syn::{DeriveInput, Member, Path};
 
-use super::schedule::{self, Schedule};
+use super::{
+    queues::Queues,
+    schedule::{self, Schedule},
+};
 use crate::{
     duration::{self, Millis},
     errors::Errors,
@@ -16,8 +19,9 @@ use crate::{
 /// A type that derives `Job`, with its parsed keys.
 pub(super) struct Job<'a> {
     pub(super) item: &'a DeriveInput,
-    pub(super) queue: Key<QueuePath>,
+    pub(super) queue: Key<Queues>,
     pub(super) name: Key<String>,
+    pub(super) aliases: Key<Vec<(String, Span)>>,
     pub(super) answer: Key<TokenStream>,
     pub(super) retry: Key<Retry>,
     pub(super) timeout: Key<Millis>,
@@ -30,19 +34,14 @@ pub(super) struct Job<'a> {
     pub(super) unknown: UnknownKeys,
 }
 
-/// The value of `queue = Set::Variant`, with the original spans.
-pub(super) struct QueuePath {
-    pub(super) set: Path,
-    pub(super) variant: PathSegment,
-}
-
 impl<'a> Job<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
         let mut keys = Keys::from_attributes(&item.attrs, "job", &schedule::KEYS, errors);
         Job {
             item,
-            queue: keys.take("queue", read_queue),
+            queue: keys.take("queue", Queues::read),
             name: keys.take("name", |value| value.string()),
+            aliases: keys.take("alias", read_aliases),
             answer: keys.take("answer", |value| value.type_tokens()),
             retry: keys.take_list("retry", Retry::parse),
             timeout: keys.take("timeout", duration::read),
@@ -57,14 +56,10 @@ impl<'a> Job<'a> {
     }
 }
 
-fn read_queue(value: &Value<'_>) -> syn::Result<QueuePath> {
-    let mut set = value.path("a queue set and its variant such as `AppQueues::Emails`")?.path.clone();
-    let variant = set.segments.pop();
-    set.segments.pop_punct();
-    // `crate::Emails` is an imported variant, so the path lacks the queue set.
-    let keyword = |segment: &PathSegment| ["crate", "self", "super"].iter().any(|word| segment.ident == word);
-    match (variant, set.segments.last()) {
-        (Some(variant), Some(last)) if !keyword(last) => Ok(QueuePath { set, variant }),
-        _ => Err(value.expected_error("the queue set before the variant, as in `AppQueues::Emails`")),
-    }
+/// Reads one name or a list of names, each with its span.
+fn read_aliases(value: &Value<'_>) -> syn::Result<Vec<(String, Span)>> {
+    let values = value.one_or_more("a former name such as \"emails.send\", or a list of them")?;
+    let read =
+        |value: &Value<'_>| Ok((value.text("a former name such as \"emails.send\"", Some)?, value.span()));
+    values.iter().map(read).collect()
 }

@@ -2,7 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{AckKind, Envelope, Job, MemoryBackend};
+use crate::{
+    __private::{is_name_of, queues_of},
+    AckKind, Envelope, Job, MemoryBackend,
+};
 
 /// The outcome of a delivery, for [`assert_settled!`](crate::assert_settled).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +30,11 @@ pub enum Settled {
 /// Panics if the job's queue was never declared on this backend.
 #[track_caller]
 pub fn enqueued<J: Job>(backend: &MemoryBackend) -> Vec<J> {
-    decode_jobs(backend.pending(J::QUEUE).into_iter().chain(backend.deferred(J::QUEUE)))
+    let mut jobs = Vec::new();
+    for queue in queues_of::<J>() {
+        jobs.extend(backend.pending(queue).into_iter().chain(backend.deferred(queue)));
+    }
+    decode_jobs(jobs)
 }
 
 /// Returns the jobs of type `J` with the outcome `how`, oldest first.
@@ -43,7 +50,11 @@ pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
         Settled::Deferred => AckKind::Deferred,
         Settled::Discarded => AckKind::Discarded,
         Settled::Dead => {
-            return decode_jobs(backend.dead_letters(J::QUEUE).into_iter().map(|(dead, _)| dead));
+            let mut jobs = Vec::new();
+            for queue in queues_of::<J>() {
+                jobs.extend(backend.dead_letters(queue).into_iter().map(|(dead, _)| dead));
+            }
+            return decode_jobs(jobs);
         }
     };
     // Called only to panic on an undeclared queue, which the history of all queues can't detect.
@@ -54,9 +65,10 @@ pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
 }
 
 /// Decodes the envelopes of type `J`, skipping undecodable payloads.
-fn decode_jobs<J: Job>(envelopes: impl Iterator<Item = Envelope>) -> Vec<J> {
+fn decode_jobs<J: Job>(envelopes: impl IntoIterator<Item = Envelope>) -> Vec<J> {
     envelopes
-        .filter(|envelope| envelope.job_type == J::NAME)
+        .into_iter()
+        .filter(|envelope| is_name_of::<J>(&envelope.job_type))
         .filter_map(|envelope| envelope.decode().ok())
         .collect()
 }

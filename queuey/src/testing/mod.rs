@@ -71,7 +71,7 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// # }
 /// ```
 pub async fn run_one<H: Runs<Args>, Args>(handler: &H, job: &H::Job) -> JobResult {
-    let queue_policy = || H::Job::QUEUE.config().retry;
+    let queue_policy = || H::Job::queue_of(job).config().retry;
     let policy: RetryPolicy =
         handler.retry_policy(job).or_else(H::Job::retry_policy).unwrap_or_else(queue_policy);
     run_one_with(handler, job, JobContext::new::<H::Job>(1, policy.max_attempts)).await

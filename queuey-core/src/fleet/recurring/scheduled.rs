@@ -14,7 +14,7 @@ use super::{
     firing::Firing,
     schedule::{Schedule, Tick},
 };
-use crate::{Envelope, Error, Job, Place, QueueSet, Result};
+use crate::{Envelope, Error, Job, Place, QueueSet, Result, clock};
 
 /// UUIDv5 namespace for scheduled jobs. A run has the same job id on every worker.
 const JOB_ID_NAMESPACE: Uuid = Uuid::from_u128(0x6f1c_98d2_3c6e_5b0a_9d61_2f5f_0c3a_71e4);
@@ -36,6 +36,7 @@ pub struct JobSchedule<J> {
 
 impl Schedule {
     /// Sets the function that creates the job for each run. The leader calls it inline, so it must not block.
+    /// It must choose the same [queue](crate::OnQueue) each time.
     pub fn job<J: Job>(self, make: impl Fn(Tick) -> J + Send + Sync + 'static) -> JobSchedule<J> {
         let make: EnvelopeFactory = Arc::new(move |tick| Envelope::new(&make(tick)));
         JobSchedule { schedule: self, make, job: PhantomData }
@@ -61,7 +62,10 @@ pub(crate) struct ScheduledJob {
 impl ScheduledJob {
     pub(crate) fn new<J: Job>(schedule: JobSchedule<J>, place: Place) -> Self {
         let JobSchedule { schedule, make, .. } = schedule;
-        ScheduledJob { job: J::NAME, queue: J::QUEUE.name(), schedule, place, make }
+        // The record of a run is published together with its job, so a schedule belongs to one queue.
+        let sample = (!J::OTHER_QUEUES.is_empty()).then(|| call(&make, clock::now_ms())).and_then(Result::ok);
+        let queue = sample.and_then(|job| J::Queue::from_name(&job.queue)).unwrap_or(J::QUEUE);
+        ScheduledJob { job: J::NAME, queue: queue.name(), schedule, place, make }
     }
 
     /// Creates the job for a firing. The job id is derived from the queue, schedule name and due time.
@@ -70,9 +74,12 @@ impl ScheduledJob {
     ///
     /// Fails if `make` panics, or the job can't be serialized, is invalid or is too large.
     pub(crate) fn envelope(&self, firing: &Firing) -> Result<Envelope> {
-        let made = catch_unwind(AssertUnwindSafe(|| (self.make)(Tick::new(firing.tick))));
-        let mut envelope =
-            made.unwrap_or_else(|_| Err(Error::backend("the function that creates the job panicked")))?;
+        let mut envelope = call(&self.make, firing.tick)?;
+        if envelope.queue != self.queue {
+            let why =
+                format!("its schedule belongs to queue `{}`; give each queue its own schedule", self.queue);
+            return Err(Error::InvalidOption { job_type: envelope.job_type, why });
+        }
         envelope.job_id = firing.job_id(self.queue);
         envelope.due_at_ms = Some(firing.tick);
         envelope.check()?;
@@ -81,6 +88,11 @@ impl ScheduledJob {
             _ => Ok(envelope),
         }
     }
+}
+
+fn call(make: &EnvelopeFactory, tick: u64) -> Result<Envelope> {
+    let made = catch_unwind(AssertUnwindSafe(|| make(Tick::new(tick))));
+    made.unwrap_or_else(|_| Err(Error::backend("the function that creates the job panicked")))
 }
 
 impl Firing {

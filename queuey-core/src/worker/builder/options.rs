@@ -161,7 +161,7 @@ impl WorkerOptions {
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
             for handler in registry.iter().filter(|handler| names.contains(&handler.queue)) {
                 let layers = self.layers.iter().filter_map(|layer| layer.name()).collect();
-                errors.extend(register_layers(handler.queue, handler.job, layers));
+                errors.extend(register_layers(handler.queues[0].0, handler.job, layers));
             }
             check_retry_delays(&queues, &registry, &mut errors);
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
@@ -229,11 +229,12 @@ impl WorkerOptions {
     /// Registers the handlers, and applies the overrides to their retry policies and timeouts.
     fn registry(&mut self, set: TypeId, queues: &[ConsumedQueue], errors: &mut Vec<BuildError>) -> Registry {
         let mut handlers = std::mem::take(&mut self.handlers);
+        let is_consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
         if self.discover_handlers {
-            let is_consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
             handlers.extend(discover(set, &handlers, &self.states, &is_consumed, errors));
         }
-        for handler in &mut handlers {
+        let mut registry = Registry::collect(handlers, &is_consumed, errors);
+        for handler in registry.iter_mut() {
             if let Some(policy) = self.queue_overrides.get(handler.queue) {
                 handler.policy = policy.clone();
             }
@@ -244,12 +245,11 @@ impl WorkerOptions {
             handler.timeout = handler.timeout.or(self.job_timeout.filter(|limit| !limit.is_zero()));
         }
         if !self.observers.is_empty() {
-            for handler in &mut handlers {
+            for handler in registry.iter_mut() {
                 let scope = Scope::Job { queue: handler.queue, job_type: handler.job };
                 handler.observers = self.observers.within(scope);
             }
         }
-        let registry = Registry::collect(handlers, errors);
         let unused = self.job_overrides.keys().filter(|job| registry.find(job).is_none());
         errors.extend(unused.map(|job| BuildError::UnusedOverride { job }));
         registry
@@ -300,18 +300,15 @@ fn missing_handlers(
     discoverable: &HashMap<&'static str, Origin>,
     errors: &[BuildError],
 ) -> Vec<BuildError> {
-    let consumed = |name| queues.iter().any(|queue| queue.name == name);
+    let consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
     let is_incomplete = |name| {
         errors.iter().any(|error| matches!(error, BuildError::MissingState { job, .. } if *job == name))
     };
     JobRegistration::all(set)
-        .filter(|job| consumed(job.queue()) && registry.find(job.name).is_none())
-        .filter(|job| !is_incomplete(job.name))
-        .map(|job| BuildError::MissingHandler {
-            job: job.name,
-            queue: job.queue(),
-            place: job.place,
-            undiscovered: discoverable.get(job.name).copied(),
+        .filter(|job| registry.find(job.name).is_none() && !is_incomplete(job.name))
+        .filter_map(|job| {
+            let (queue, undiscovered) = (job.find_queue(consumed)?, discoverable.get(job.name).copied());
+            Some(BuildError::MissingHandler { job: job.name, queue, place: job.place, undiscovered })
         })
         .collect()
 }

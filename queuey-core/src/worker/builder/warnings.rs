@@ -28,7 +28,9 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
 /// Warns of handlers and retry overrides for queues that this worker does not consume.
 fn warn_of_unused_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     let consumed = |name: &str| settings.queues.iter().any(|queue| queue.name == name);
-    for handler in settings.registry.iter().filter(|handler| !consumed(handler.queue)) {
+    // Discovery finds the handlers of all queues.
+    let added = settings.registry.iter().filter(|handler| handler.origin.function.is_none());
+    for handler in added.filter(|handler| !consumed(handler.queue)) {
         warn!(
             job = handler.job,
             queue = handler.queue,

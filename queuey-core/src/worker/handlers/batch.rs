@@ -49,7 +49,7 @@ impl RegisteredHandler {
     pub(crate) fn for_batches<H: BatchHandler>(handler: H, origin: Origin) -> Self {
         let (size, within, handler) = (handler.size(), handler.within(), Arc::new(handler));
         let single = RegisteredHandler::new(BatchOfOne(handler.clone()), origin);
-        let call: BatchCall = Box::new(move |jobs: JobBatch<Box<dyn DecodedJob>>| {
+        let call: BatchCall = Arc::new(move |jobs: JobBatch<Box<dyn DecodedJob>>| {
             let (handler, jobs) = (handler.clone(), jobs.map(downcast::<H>));
             Box::pin(async move { handler.handle(jobs).await })
         });

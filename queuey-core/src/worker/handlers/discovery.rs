@@ -206,7 +206,8 @@ fn one_handler_per_job(
     for Candidate { handler, missing } in candidates {
         let (job, second) = (handler.job, handler.origin);
         let is_complete = missing.is_empty();
-        errors.extend(missing.into_iter().filter(|_| is_consumed(handler.queue)));
+        errors
+            .extend(missing.into_iter().filter(|_| handler.queues.iter().any(|(name, _)| is_consumed(name))));
         match first_origins.entry(job) {
             Entry::Vacant(entry) => {
                 entry.insert(second);

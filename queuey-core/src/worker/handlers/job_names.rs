@@ -18,7 +18,7 @@ struct KnownJob {
     place: Place,
 }
 
-/// Adds an error for each name that two job types of the set share, even on different queues.
+/// Adds an error for each name or alias that two job types of the set share, even on different queues.
 ///
 /// Another set may use the same name. That causes a warning if the sets also share the queue.
 pub(crate) fn check_job_names(
@@ -27,21 +27,25 @@ pub(crate) fn check_job_names(
     registry: &Registry,
     errors: &mut Vec<BuildError>,
 ) {
-    let declared = JobRegistration::all(set).map(|job| KnownJob {
-        job: job.name,
-        job_type: job.job_type,
-        place: job.place,
-    });
-    let handled = registry.iter().map(|handler| KnownJob {
-        job: handler.job,
-        job_type: handler.job_type,
-        place: handler.origin.place,
-    });
+    let declared =
+        JobRegistration::all(set).flat_map(|job| names(job.name, job.aliases, job.job_type, job.place));
+    let handled = registry
+        .iter()
+        .flat_map(|handler| names(handler.job, handler.aliases, handler.job_type, handler.origin.place));
     let mut known: Vec<KnownJob> = declared.chain(handled).collect();
     // Sort, because the order of registrations depends on the linker.
     known.sort_by_key(|known| (known.job, known.place.file, known.place.line));
     errors.extend(name_conflicts(&known));
     warn_of_shared_queues(set, has_queue, &known);
+}
+
+fn names(
+    name: &'static str,
+    aliases: &'static [&'static str],
+    job_type: JobType,
+    place: Place,
+) -> impl Iterator<Item = KnownJob> {
+    aliases.iter().copied().chain([name]).map(move |job| KnownJob { job, job_type, place })
 }
 
 /// Returns one error for each name with several types. The error names the first two types.
@@ -63,11 +67,13 @@ fn name_conflicts(known: &[KnownJob]) -> Vec<BuildError> {
 
 /// Warns of each job of another queue set that uses both a queue and a job name of this set.
 fn warn_of_shared_queues(set: TypeId, has_queue: &dyn Fn(&str) -> bool, known: &[KnownJob]) {
-    for other in JobRegistration::all_others(set).filter(|other| has_queue(other.queue())) {
-        if let Some(own) = known.iter().find(|own| own.job == other.name) {
+    for other in JobRegistration::all_others(set) {
+        if let Some(own) = known.iter().find(|own| own.job == other.name)
+            && let Some(queue) = other.find_queue(has_queue)
+        {
             warn!(
                 job = own.job,
-                queue = other.queue(),
+                queue,
                 "two queue sets share this queue and this job name: payloads of `{}` ({}) are read as `{}` ({}) here",
                 other.job_type.path(),
                 other.place,

@@ -1,29 +1,38 @@
 //! Maps job names to their handlers and settings.
 
-use std::{any::Any, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeMap, iter, sync::Arc, time::Duration};
 
 use serde_json::value::RawValue;
 
 use crate::{
-    BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueSet, Rate,
-    RetryPolicy, job::JobType, observe::Observers,
+    BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueConfig, QueueSet,
+    Rate, RetryPolicy,
+    job::{JobType, NamedQueue, named_queues},
+    observe::Observers,
 };
 
 /// The handlers of a worker.
 #[derive(Default)]
 pub(crate) struct Registry {
+    /// A job type with several queues has adjacent entries, one for each consumed queue.
     handlers: Vec<RegisteredHandler>,
-    /// Index into `handlers`, by job name. Comparing a few names is faster than hashing one.
+    /// Index of a job's first entry, by its name and its aliases. Comparing a few names is faster than hashing one.
     by_job: BTreeMap<&'static str, usize>,
     /// Concurrency limits of the handlers that have one.
     limits: Vec<usize>,
 }
 
-/// A type-erased handler with the settings of its job type.
+/// A type-erased handler with the settings of its job type on one queue.
+#[derive(Clone)]
 pub(crate) struct RegisteredHandler {
     pub(crate) job: &'static str,
-    /// The queue the job is enqueued to.
+    pub(crate) aliases: &'static [&'static str],
+    /// The queue that the settings are for.
     pub(crate) queue: &'static str,
+    /// All queues of the job type, the default first.
+    pub(crate) queues: Arc<[NamedQueue]>,
+    /// Returns the retry policy and the limit of deferrals on a queue.
+    pub(super) settings_on: fn(&QueueConfig) -> (RetryPolicy, Option<u32>),
     pub(crate) origin: Origin,
     /// Rust type that payloads are decoded to.
     pub(crate) job_type: JobType,
@@ -40,7 +49,7 @@ pub(crate) struct RegisteredHandler {
     pub(crate) concurrency: Option<usize>,
     /// Index of `concurrency` in [`Registry::limits`].
     pub(crate) limit_index: Option<usize>,
-    pub(crate) handler: Box<dyn ErasedHandler>,
+    pub(crate) handler: Arc<dyn ErasedHandler>,
     /// `None` for a handler of single jobs.
     pub(crate) batch: Option<RegisteredBatch>,
     /// Observers scoped to this job type. They are resolved in `build()`, so that metrics need no lookup per
@@ -49,6 +58,7 @@ pub(crate) struct RegisteredHandler {
 }
 
 /// Settings and type-erased call of a batch handler.
+#[derive(Clone)]
 pub(crate) struct RegisteredBatch {
     pub(crate) size: usize,
     pub(crate) within: Duration,
@@ -57,17 +67,21 @@ pub(crate) struct RegisteredBatch {
 
 /// Function that calls a batch handler with jobs that the same handler has decoded.
 pub(crate) type BatchCall =
-    Box<dyn Fn(JobBatch<Box<dyn DecodedJob>>) -> BoxFuture<'static, JobResult> + Send + Sync>;
+    Arc<dyn Fn(JobBatch<Box<dyn DecodedJob>>) -> BoxFuture<'static, JobResult> + Send + Sync>;
 
 /// Function that decodes a payload and returns its [`Job::job_rate_key`].
 pub(crate) type ReadRateKey = fn(&RawValue) -> serde_json::Result<Option<String>>;
 
 impl Registry {
     /// Builds the registry. A second handler for a job is skipped and reported in `errors`.
-    pub(crate) fn collect(handlers: Vec<RegisteredHandler>, errors: &mut Vec<BuildError>) -> Self {
+    pub(crate) fn collect(
+        handlers: Vec<RegisteredHandler>,
+        is_consumed: &dyn Fn(&str) -> bool,
+        errors: &mut Vec<BuildError>,
+    ) -> Self {
         let mut registry = Registry::default();
         for mut handler in handlers {
-            if let Some(first) = registry.find(handler.job) {
+            if let Some(first) = registry.iter().find(|first| first.job == handler.job) {
                 let (first, second) = (first.origin, handler.origin);
                 errors.push(BuildError::DuplicateHandler { job: handler.job, first, second });
                 continue;
@@ -76,19 +90,28 @@ impl Registry {
                 handler.limit_index = Some(registry.limits.len());
                 registry.limits.push(max);
             }
-            registry.by_job.insert(handler.job, registry.handlers.len());
-            registry.handlers.push(handler);
+            for name in iter::once(&handler.job).chain(handler.aliases) {
+                registry.by_job.insert(name, registry.handlers.len());
+            }
+            let consumed = handler.queues.iter().filter(|(name, _)| is_consumed(name));
+            let entries: Vec<_> = consumed.map(|queue| handler.on_queue(queue)).collect();
+            registry.handlers.extend(if entries.is_empty() { vec![handler] } else { entries });
         }
         registry
     }
 
+    /// Returns the job's handler with the settings of its first consumed queue.
     pub(crate) fn find(&self, job: &str) -> Option<&RegisteredHandler> {
-        self.index_of(job).map(|index| self.get(index))
+        self.by_job.get(job).map(|index| self.get(*index))
     }
 
-    /// Returns the handler's index for [`get`](Self::get), or `None` if the job has no handler.
-    pub(crate) fn index_of(&self, job: &str) -> Option<usize> {
-        self.by_job.get(job).copied()
+    /// Returns the index for [`get`](Self::get) of the handler of a job from `queue`, or `None` if it has none.
+    pub(crate) fn index_of(&self, job: &str, queue: &str) -> Option<usize> {
+        let first = *self.by_job.get(job)?;
+        let entries = &self.handlers[first..];
+        let mut others = entries.iter().skip(1).take(entries[0].queues.len() - 1);
+        let own = others.position(|other| other.queue == queue && other.job == entries[0].job);
+        Some(own.map_or(first, |position| first + 1 + position))
     }
 
     pub(crate) fn get(&self, index: usize) -> &RegisteredHandler {
@@ -112,25 +135,38 @@ impl RegisteredHandler {
     /// Wraps a handler with the settings from the handler, its job and its queue. `build()` applies overrides
     /// later.
     pub(crate) fn new<H: JobHandler>(handler: H, origin: Origin) -> Self {
-        let queue = H::Job::QUEUE.config();
+        let settings_on: fn(&QueueConfig) -> _ = |queue| {
+            let policy = H::Job::retry_policy().unwrap_or_else(|| queue.retry.clone());
+            (policy, H::Job::max_deferrals().or(queue.max_deferrals))
+        };
+        let queues = named_queues::<H::Job>();
+        let (policy, max_deferrals) = settings_on(&queues[0].1);
         let read_key: ReadRateKey = |payload| Ok(H::Job::job_rate_key(&serde_json::from_str(payload.get())?));
         RegisteredHandler {
             job: H::Job::NAME,
+            aliases: H::Job::ALIASES,
             queue: H::Job::QUEUE.name(),
+            queues: queues.into(),
+            settings_on,
             origin,
             job_type: JobType::of::<H::Job>(),
             has_order_key: H::Job::HAS_ORDER_KEY,
-            policy: H::Job::retry_policy().unwrap_or(queue.retry),
+            policy,
             timeout: handler.timeout().or_else(H::Job::timeout),
-            max_deferrals: H::Job::max_deferrals().or(queue.max_deferrals),
+            max_deferrals,
             rate: H::Job::job_rate().map(|rate| (rate, read_key)),
             read_order_key: |payload| H::Job::order_key(&serde_json::from_str(payload.get()).ok()?),
             concurrency: handler.concurrency(),
             limit_index: None,
             batch: None,
-            handler: Box::new(TypedHandler(Arc::new(handler))),
+            handler: Arc::new(TypedHandler(Arc::new(handler))),
             observers: Observers::default(),
         }
+    }
+
+    fn on_queue(&self, (queue, config): &NamedQueue) -> Self {
+        let (policy, max_deferrals) = (self.settings_on)(config);
+        RegisteredHandler { queue, policy, max_deferrals, ..self.clone() }
     }
 }
 

@@ -96,7 +96,9 @@ impl<'a> DeliveryContext<'a> {
         job_type: &'a str,
         delivery: &dyn Delivery,
     ) -> Self {
-        Self::new(shared, queue, shared.settings.registry.find(job_type), job_type, delivery)
+        let registry = &shared.settings.registry;
+        let handler = registry.index_of(job_type, shared.settings.queues[queue].name);
+        Self::new(shared, queue, handler.map(|handler| registry.get(handler)), job_type, delivery)
     }
 
     /// Reports an event to the queue's counters, then to the observers.
