@@ -171,7 +171,13 @@ impl<'e> Keys<'e> {
         let is_same =
             |entry: &Entry| entry.key.unraw() == key.unraw() && (entry.attribute == attribute || !may_repeat);
         if self.entries.iter().any(is_same) {
-            self.errors.push_at(key.span(), format!("duplicate key `{}`: give it once", key.unraw()));
+            let name = key.unraw();
+            let list = if name == "alias" || name == "queue" {
+                format!(", with a list for several: `{name} = […, …]`")
+            } else {
+                String::new()
+            };
+            self.errors.push_at(key.span(), format!("duplicate key `{name}`: give it once{list}"));
         } else {
             self.entries.push(Entry { key, body, attribute });
         }
@@ -333,15 +339,16 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         | "dead_letter_expired"
         | "ack_timeout"
         | "rate_over"
-        | "retry_keeps_priority"
         | "drains" => "`#[queue(…)]`",
+        "retry_keeps_priority" => "`#[queue(…)]`, beside `retry(…)`",
         "retry" | "max_deferrals" | "rate" => "`#[job(…)]` or `#[queue(…)]`",
         "max_attempts" | "backoff" | "delay" | "delays" | "base" | "factor" | "jitter" | "give_up_after" => {
             "`retry(…)`"
         }
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
         "concurrency" | "batch" | "within" => "`#[handler(…)]`",
-        "queue" | "alias" | "every" | "cron" | "zone" | "missed" | "catch_up" | "rate_by" => "`#[job(…)]`",
+        "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
+        | "catch_up" | "rate_by" => "`#[job(…)]`",
         _ => return None,
     })
 }

@@ -156,6 +156,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `alias = "send_email"` | none | former name, or a list of them; workers also run the jobs with those names |
 /// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
+/// | `expires_after = "1m"` | none | time after which a due job that has yet to start is dropped |
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
 /// | `rate = "10/m"` | no limit | limit on starts of this job type, over all workers |
 /// | `rate_by = customer` | none | field with `Display`; `rate` applies to each of its values |
@@ -183,6 +184,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `zone = "Europe/Berlin"` | `"UTC"` | time zone of `cron` |
 /// | `missed = "skip"` | `"latest"` | missed runs to catch up: `"skip"` (none), `"latest"` or `"all"` |
 /// | `catch_up = "1h"` | no limit | maximum age of a missed run that is caught up |
+/// | `overlap = false` | `true` | skips a run while an earlier run of the job is running in any worker |
 ///
 /// # Compile errors
 ///

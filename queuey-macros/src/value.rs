@@ -44,7 +44,7 @@ impl<'a> Value<'a> {
             "delay" | "delays" | "base" => "`backoff = \"none\"` retries at once",
             "message_ttl" => "every job would expire immediately",
             "ack_timeout" => "leave it out to use the default",
-            "timeout" | "give_up_after" | "concurrency" => "leave it out for no limit",
+            "timeout" | "expires_after" | "give_up_after" | "concurrency" => "leave it out for no limit",
             _ => return self.expected_error(expected),
         };
         self.expected_error(format!("{expected} ({hint})"))

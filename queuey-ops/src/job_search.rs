@@ -236,6 +236,7 @@ impl Whereabouts {
         let (state, summary) = match &*job.reason {
             "succeeded" => ("succeeded", format!("succeeded on {place}")),
             "discarded" => ("discarded", format!("was discarded on {place}")),
+            "expired" => ("discarded", format!("expired before it started, and was discarded on {place}")),
             "cancelled" => ("cancelled", format!("was cancelled, and discarded on {place}")),
             "dead" => (
                 "dead",

@@ -19,6 +19,8 @@ pub(crate) enum QueueRole {
     ShardCounts,
     /// Acts as a lock, so that only one scan reads a queue at a time: `q.scan`, and `q.next.scan` for a waiting scan.
     Scan,
+    /// Acts as a lock, so that the runs of a schedule don't overlap: `q.run-{hash}.lock`.
+    RunLock,
     /// Belongs to the control log of a prefix, for workers on slow links: `prefix.control.slow`.
     Control,
 }
@@ -37,6 +39,9 @@ pub(crate) fn owner_and_role<'a>(name: &'a str, dead_suffix: &str) -> Option<(&'
         if let Some(owner) = name.strip_suffix(suffix).filter(|owner| !owner.is_empty()) {
             return Some((owner, role));
         }
+    }
+    if let Some((owner, _)) = name.strip_suffix(".lock").and_then(|rest| rest.rsplit_once(".run-")) {
+        return Some((owner, QueueRole::RunLock));
     }
     Some((delay_queue_owner(name)?, QueueRole::Hold))
 }

@@ -244,7 +244,7 @@ impl<DB: Database> Once<DB> {
         released.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
     }
 
-    /// Releases the unique key of a dead letter or a cancelled job, if the job has one.
+    /// Releases the unique key of a dead letter, or of a cancelled or expired job, if the job has one.
     async fn release_unique(&self, job: &Envelope) {
         if let Some(name) = job.metadata.get(UNIQUE_METADATA) {
             let _ = self.releaser.spawn_release(name.clone(), job.job_id).await;

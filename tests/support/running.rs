@@ -31,7 +31,7 @@ impl Running {
     /// Returns the number of succeeded, discarded, cancelled and dead-lettered jobs.
     pub fn ended(&self) -> u64 {
         let stats = self.stats();
-        stats.succeeded + stats.discarded + stats.cancelled + stats.dead_total()
+        stats.succeeded + stats.discarded + stats.cancelled + stats.expired + stats.dead_total()
     }
 
     /// Waits until [`ended`](Self::ended) reaches `jobs`.

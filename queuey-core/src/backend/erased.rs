@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, Result,
-    backend::{Inbox, ShardTransport},
+    backend::{Inbox, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     permits::PermitTransport,
@@ -71,6 +71,7 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
         fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a>;
         fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>>;
+        fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>>;
         fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>>;
         fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a>;
         fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>>;

@@ -31,6 +31,7 @@ use crate::{
 mod address;
 mod delivery;
 mod inbox;
+mod lock;
 mod erased;
 mod retry_pause;
 mod shards;
@@ -45,6 +46,7 @@ pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settleme
 pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;
 pub(crate) use inbox::{Reply, Unexpectable};
+pub use lock::{LocalLocks, Lock};
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
 pub use shards::{LoadedState, ShardConsumer, ShardMessage, ShardTransport};
@@ -221,6 +223,17 @@ pub trait Backend: Send + Sync + 'static {
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
         let _ = queue;
         Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
+    }
+
+    /// Takes the lock `name` of a queue, for all clients of the broker. Returns `None` if the lock is taken. The
+    /// broker must release the lock of a client that has lost its connection.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::AccessRefused`], or a connection error. The default always fails.
+    fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>> {
+        let _ = (queue, name);
+        Box::pin(async { Err(Error::backend("this backend does not support `overlap = false`")) })
     }
 
     /// Declares the [control log](crate::control) named `log`. Idempotent.

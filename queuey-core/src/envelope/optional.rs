@@ -1,12 +1,18 @@
 //! The envelope fields of optional features. They are stored with the unknown fields, so that other jobs pay
 //! nothing for them.
 
+use std::time::Duration;
+
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::value::to_raw_value;
 
 use super::Envelope;
+use crate::clock;
 
 const OWN_PRIORITY: &str = "own_priority";
+const EXPIRES_AFTER_MS: &str = "expires_after_ms";
+const RUN_LOCK: &str = "run_lock";
+const STARTED: &str = "started";
 
 impl Envelope {
     /// Returns the priority with which the job was enqueued, also after a deferral has changed `priority`.
@@ -19,6 +25,35 @@ impl Envelope {
         if self.own_priority() != own {
             self.set_field(OWN_PRIORITY, own);
         }
+    }
+
+    /// Returns the age at which the unstarted job expires. `of_type` applies unless the enqueue has set one.
+    #[inline]
+    pub(crate) fn expires_after(&self, of_type: Option<Duration>) -> Option<Duration> {
+        self.field(EXPIRES_AFTER_MS).map(Duration::from_millis).or(of_type)
+    }
+
+    pub(crate) fn set_expires_after(&mut self, age: Duration) {
+        self.set_field(EXPIRES_AFTER_MS, clock::millis(age));
+    }
+
+    /// Records that the job has started, for a requeue, whose counters don't show that.
+    pub(crate) fn mark_started(&mut self) {
+        self.set_field(STARTED, true);
+    }
+
+    pub(crate) fn has_started(&self) -> bool {
+        self.attempt > 1 || self.deferrals > 0 || self.field(STARTED) == Some(true)
+    }
+
+    /// Returns the name of the lock that the job must hold while it runs, if it has one.
+    #[inline]
+    pub(crate) fn run_lock(&self) -> Option<String> {
+        self.field(RUN_LOCK)
+    }
+
+    pub(crate) fn set_run_lock(&mut self, name: &str) {
+        self.set_field(RUN_LOCK, name);
     }
 
     /// Returns the value of a field, or `None` if it is missing or invalid.

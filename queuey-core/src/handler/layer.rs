@@ -41,8 +41,9 @@ pub trait Layer: Send + Sync + 'static {
         async {}
     }
 
-    /// Runs before the worker discards a [cancelled](crate::Producer::cancel) job, even if the job never
-    /// reached [`call`](Self::call). It has a time limit of 30 s. Does nothing by default.
+    /// Runs before the worker discards a [cancelled](crate::Producer::cancel) or
+    /// [expired](crate::EnqueueOptions::expires_after) job, even if the job never reached [`call`](Self::call).
+    /// It has a time limit of 30 s. Does nothing by default.
     fn before_cancel(&self, job: &Envelope) -> impl Future<Output = ()> + Send {
         let _ = job;
         async {}

@@ -114,6 +114,11 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
         None
     }
 
+    /// Returns the time after which a due job that has yet to start is dropped. Default: `None`, no limit.
+    fn expires_after() -> Option<Duration> {
+        None
+    }
+
     /// Returns the maximum number of deferrals of a job. Default: `None`, which uses the queue's limit.
     fn max_deferrals() -> Option<u32> {
         None

@@ -63,6 +63,10 @@ impl<J: Job> Job for OnQueue<J> {
         J::timeout()
     }
 
+    fn expires_after() -> Option<Duration> {
+        J::expires_after()
+    }
+
     fn max_deferrals() -> Option<u32> {
         J::max_deferrals()
     }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, QueueName, Result,
-    backend::{Inbox, ShardTransport},
+    backend::{Inbox, LocalLocks, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     operate::Operate,
@@ -101,6 +101,7 @@ struct Shared {
     control: control::ControlLogs,
     cancel_streams: cancel::StreamMap,
     permits: permits::PermitQueues,
+    locks: LocalLocks,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Signal>,
 }
@@ -340,6 +341,10 @@ impl Backend for MemoryBackend {
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
         Box::pin(async move { Ok(schedules::listing(&*self.0.get_queue(queue)?)) })
+    }
+
+    fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>> {
+        Box::pin(async { self.0.ensure_open().map(|()| self.0.locks.try_lock(queue, name)) })
     }
 
     fn prepare_control<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<()>> {

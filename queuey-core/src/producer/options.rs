@@ -28,6 +28,7 @@ pub struct EnqueueOptions {
     correlation_id: Option<String>,
     metadata: Vec<(String, String)>,
     job_id: Option<Uuid>,
+    expires_after: Option<Duration>,
 }
 
 /// Time at which a job is to enter its queue, as the caller specified it.
@@ -102,6 +103,12 @@ impl EnqueueOptions {
         Self { job_id: Some(id), ..self }
     }
 
+    /// Drops the job if it has yet to start this long after it was due. A job that has started keeps its retries.
+    /// At least 1 ms. Default: the [limit of the job's type](Job::expires_after).
+    pub fn expires_after(self, limit: Duration) -> Self {
+        Self { expires_after: Some(limit), ..self }
+    }
+
     /// Returns the checked envelope of a job and its delay, for storing the job and publishing it later.
     ///
     /// # Errors
@@ -134,6 +141,13 @@ impl EnqueueOptions {
         let mut envelope = Envelope::new(job)?;
         if self.priority.is_some() || matches!(when, PublishMode::Deferred(_)) {
             self.set_priority(&mut envelope, &J::queue_of(job).config(), when)?;
+        }
+        if let Some(limit) = self.expires_after {
+            if limit < Duration::from_millis(1) {
+                let why = "with an `expires_after` below 1 ms it could never start".to_owned();
+                return Err(Error::InvalidOption { job_type: envelope.job_type, why });
+            }
+            envelope.set_expires_after(limit);
         }
         envelope.due_at_ms = when.due_at_ms();
         envelope.job_id = self.job_id.unwrap_or(envelope.job_id);

@@ -51,6 +51,8 @@ pub struct Counts {
     pub discarded: u64,
     /// Jobs that were discarded because they were cancelled.
     pub cancelled: u64,
+    /// Jobs that were discarded because they didn't start within their `expires_after`.
+    pub expired: u64,
     /// Dead letters, by cause.
     pub dead: BTreeMap<&'static str, u64>,
     /// Messages that could not be parsed as a job.
@@ -85,6 +87,7 @@ impl Counts {
         self.deferred += other.deferred;
         self.discarded += other.discarded;
         self.cancelled += other.cancelled;
+        self.expired += other.expired;
         self.malformed += other.malformed;
         self.requeued += other.requeued;
         self.redelivered += other.redelivered;
@@ -107,6 +110,7 @@ pub(crate) struct Counters {
     deferred: AtomicU64,
     discarded: AtomicU64,
     cancelled: AtomicU64,
+    expired: AtomicU64,
     malformed: AtomicU64,
     requeued: AtomicU64,
     redelivered: AtomicU64,
@@ -141,6 +145,7 @@ impl Counters {
             JobOutcome::Deferred => &self.deferred,
             JobOutcome::Discarded => &self.discarded,
             JobOutcome::Cancelled => &self.cancelled,
+            JobOutcome::Expired => &self.expired,
             JobOutcome::Dead(cause) => &self.dead[cause as usize],
             JobOutcome::Requeued | JobOutcome::Aborted => &self.requeued,
             JobOutcome::Redelivered => &self.redelivered,
@@ -162,6 +167,7 @@ impl Counters {
             deferred: self.deferred.load(Relaxed),
             discarded: self.discarded.load(Relaxed),
             cancelled: self.cancelled.load(Relaxed),
+            expired: self.expired.load(Relaxed),
             dead: dead.filter(|(_, count)| *count > 0).collect(),
             malformed: self.malformed.load(Relaxed),
             requeued: self.requeued.load(Relaxed),

@@ -95,6 +95,11 @@ impl Job<'_> {
         let methods = [
             (quote!(retry_policy), quote!(RetryPolicy), self.retry.value().map(|retry| retry.expand(rt))),
             (quote!(timeout), quote!(Duration), self.timeout.value().map(|limit| rt.duration_expr(*limit))),
+            (
+                quote!(expires_after),
+                quote!(Duration),
+                self.expires_after.value().map(|limit| rt.duration_expr(*limit)),
+            ),
             (quote!(max_deferrals), quote!(u32), self.max_deferrals.value().map(|limit| quote!(#limit))),
             (quote!(job_rate), quote!(Rate), self.rate.value().map(|rate| quote!(#rt::rate(#rate)))),
         ];

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Schedule keys, which may appear once in each `#[job(…)]`.
-pub(super) const KEYS: [&str; 5] = ["every", "cron", "zone", "missed", "catch_up"];
+pub(super) const KEYS: [&str; 6] = ["every", "cron", "zone", "missed", "catch_up", "overlap"];
 
 /// The parsed schedule keys of one attribute.
 pub(super) struct Schedule {
@@ -25,6 +25,7 @@ pub(super) struct Schedule {
     zone: Key<String>,
     missed: Key<&'static str>,
     catch_up: Key<Millis>,
+    overlap: Key<bool>,
 }
 
 impl Schedule {
@@ -35,6 +36,7 @@ impl Schedule {
             zone: keys.take("zone", read_zone),
             missed: keys.take("missed", |value| value.one_of(&["skip", "latest", "all"])),
             catch_up: keys.take("catch_up", duration::read),
+            overlap: keys.take("overlap", |value| value.boolean()),
         }
     }
 
@@ -51,13 +53,19 @@ impl Schedule {
             }
             (Some(_), None) => errors.push_if(zone, "`zone` is for `cron`: `every` is the same in all zones"),
             (None, None) => errors.push_if(
-                zone.or(self.missed.key_span()).or(catch_up),
+                zone.or(self.missed.key_span()).or(catch_up).or(self.overlap.key_span()),
                 "there is no schedule here: add `every = \"15m\"` or `cron = \"0 3 * * *\"`",
             ),
             (None, Some(_)) => {}
         }
         if self.missed.value() == Some(&"skip") {
             errors.push_if(catch_up, "skipped runs are never caught up: leave out `catch_up`");
+        }
+        if self.missed.value() == Some(&"all") {
+            errors.push_if(
+                self.overlap.span_if(|overlap| !overlap),
+                "`overlap = false` would skip the runs that `missed = \"all\"` catches up: leave out one of them",
+            );
         }
     }
 
@@ -74,7 +82,8 @@ impl Schedule {
         let missed =
             self.missed.value().map(|word| rt.variant("Missed", word)).map(|missed| quote!(.missed(#missed)));
         let catch_up = rt.duration_call("catch_up", &self.catch_up);
-        quote!(#when #zone #missed #catch_up)
+        let overlap = self.overlap.value().map(|overlap| quote!(.overlap(#overlap)));
+        quote!(#when #zone #missed #catch_up #overlap)
     }
 }
 

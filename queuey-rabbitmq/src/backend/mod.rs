@@ -10,8 +10,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
-    backend::Inbox,
-    backend::ShardTransport,
+    backend::{Inbox, LocalLocks, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     operate::Operate,
@@ -26,6 +25,7 @@ mod declare;
 mod batch;
 mod health;
 mod cancel;
+mod locks;
 mod operate;
 mod partitions;
 mod permits;
@@ -89,6 +89,8 @@ struct Shared {
     /// Connection for streams that have no replica on the node of the consume connection.
     other_node: SideConnection,
     shard_counts: shard_counts::ShardCounts,
+    /// The locks of this backend. The broker would grant each of them again to the same connection.
+    locks: LocalLocks,
     watched_queues: partitions::WatchedQueues,
     /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
@@ -155,6 +157,7 @@ impl RabbitMqBackend {
             consume_connect_failure: Mutex::default(),
             consumers,
             shard_counts: Default::default(),
+            locks: LocalLocks::default(),
             watched_queues: Arc::default(),
             _close_guard: close_guard,
         })))
@@ -349,6 +352,10 @@ impl Backend for RabbitMqBackend {
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
         Box::pin(self.with_timeout(schedules(&self.0.services.connection, queue)))
+    }
+
+    fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>> {
+        Box::pin(self.with_timeout(self.0.try_lock(queue, name)))
     }
 
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {

@@ -297,7 +297,8 @@ impl OrderedDeferrals {
     fn are_endless(&mut self, backend: &MemoryBackend, stats: &Stats) -> bool {
         self.marks.iter_mut().any(|(queue, mark)| {
             let Some(counts) = stats.queues.get(queue) else { return false };
-            let ended = counts.succeeded + counts.discarded + counts.cancelled + counts.dead_total();
+            let ended =
+                counts.succeeded + counts.discarded + counts.cancelled + counts.expired + counts.dead_total();
             if mark.0 != ended {
                 *mark = (ended, counts.deferred);
             }

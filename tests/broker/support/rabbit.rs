@@ -133,6 +133,14 @@ impl Backend for Recorded {
         self.backend.may_have_idle_consumer(queue)
     }
 
+    fn try_lock<'a>(
+        &'a self,
+        queue: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<queuey::backend::Lock>>> {
+        self.backend.try_lock(queue, name)
+    }
+
     fn shard_transport(&self) -> Option<Arc<dyn queuey::ShardTransport>> {
         self.backend.shard_transport()
     }

@@ -193,6 +193,13 @@ impl Backend for Link {
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.call(self.broker.may_have_idle_consumer(queue)))
     }
+    fn try_lock<'a>(
+        &'a self,
+        queue: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<queuey::backend::Lock>>> {
+        Box::pin(self.call(self.broker.try_lock(queue, name)))
+    }
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         self.broker.prepare_schedules(queues)
     }

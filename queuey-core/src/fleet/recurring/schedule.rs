@@ -37,6 +37,7 @@ pub struct Schedule {
     missed: Missed,
     catch_up: Option<Duration>,
     name: Option<String>,
+    overlap: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -77,7 +78,7 @@ impl Schedule {
     }
 
     fn new(when: Trigger) -> Self {
-        Schedule { when, zone: None, missed: Missed::default(), catch_up: None, name: None }
+        Schedule { when, zone: None, missed: Missed::default(), catch_up: None, name: None, overlap: true }
     }
 
     /// Sets the time zone of a cron expression, as an IANA name such as `Europe/Berlin`. Default: UTC.
@@ -103,6 +104,18 @@ impl Schedule {
         Schedule { name: Some(name.into()), ..self }
     }
 
+    /// Sets whether a run may start while an earlier run is running in any worker. With `false`, such a run is
+    /// skipped, and a retry waits. The unnamed schedules of a job count as one. Default: `true`. `false` is invalid
+    /// with [`Missed::All`].
+    pub fn overlap(self, overlap: bool) -> Self {
+        Schedule { overlap, ..self }
+    }
+
+    /// Returns the name of the lock that each run of `job` holds, or `None` if runs may overlap.
+    pub(crate) fn run_lock<'a>(&'a self, job: &'a str) -> Option<&'a str> {
+        (!self.overlap).then(|| self.name.as_deref().unwrap_or(job))
+    }
+
     /// Validates the schedule and returns its rule. The default name comes from `job` and from `index`, the
     /// position among that job's schedules.
     ///
@@ -122,6 +135,9 @@ impl Schedule {
         };
         if self.missed == Missed::Skip && self.catch_up.is_some() {
             return Err("skipped runs are never caught up: leave out `catch_up`".to_owned());
+        }
+        if self.missed == Missed::All && !self.overlap {
+            return Err("`overlap(false)` would skip the runs that `Missed::All` catches up".to_owned());
         }
         if self.name.iter().any(|name| name.trim().is_empty() || name.len() > MAX_NAME_BYTES) {
             return Err(format!("its name must have 1 to {MAX_NAME_BYTES} bytes"));

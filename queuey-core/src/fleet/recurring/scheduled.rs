@@ -82,6 +82,9 @@ impl ScheduledJob {
         }
         envelope.job_id = firing.job_id(self.queue);
         envelope.due_at_ms = Some(firing.tick);
+        if let Some(lock) = self.schedule.run_lock(self.job) {
+            envelope.set_run_lock(lock);
+        }
         envelope.check()?;
         match envelope.to_bytes().len() {
             size if size > MAX_JOB_BYTES => Err(Error::TooLarge { size, limit: MAX_JOB_BYTES }),

@@ -26,6 +26,8 @@ pub enum JobOutcome {
     Aborted,
     /// The job was discarded because it was [cancelled](crate::Producer::cancel).
     Cancelled,
+    /// The job was discarded because it didn't start within its [`expires_after`](crate::EnqueueOptions::expires_after).
+    Expired,
 }
 
 impl JobOutcome {
@@ -42,12 +44,13 @@ impl JobOutcome {
             Self::Lost => "lost",
             Self::Aborted => "aborted",
             Self::Cancelled => "cancelled",
+            Self::Expired => "expired",
         }
     }
 
     /// Returns true if the job will not run again.
     pub const fn is_final(self) -> bool {
-        matches!(self, Self::Succeeded | Self::Discarded | Self::Cancelled | Self::Dead(_))
+        matches!(self, Self::Succeeded | Self::Discarded | Self::Cancelled | Self::Expired | Self::Dead(_))
     }
 }
 

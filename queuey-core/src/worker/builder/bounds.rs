@@ -57,6 +57,9 @@ pub(crate) fn check_nonzero_limits(
         if handler.concurrency == Some(0) {
             errors.push(BuildError::NoRoom { what: format!("the concurrency of job `{}`", handler.job) });
         }
+        if handler.expires_after == Some(Duration::ZERO) {
+            errors.push(BuildError::NoRoom { what: format!("the `expires_after` of job `{}`", handler.job) });
+        }
         if handler.timeout.is_some_and(|limit| limit.is_zero()) {
             errors.push(BuildError::NoRoom { what: format!("the timeout of job `{}`", handler.job) });
         }

@@ -40,6 +40,12 @@ pub(super) async fn prepare_broker(
         let scheduled: Vec<_> = schedules.iter().map(|one| configs[one.queue].clone()).collect();
         backend.prepare_schedules(&scheduled).await?;
     }
+    for one in schedules {
+        if one.scheduled.iter().any(|entry| entry.schedule.run_lock(entry.job).is_some()) {
+            // Checks the permission, with a name that no run has.
+            backend.try_lock(queues[one.queue].name, "").await?;
+        }
+    }
     // Any handler can delay its job, whatever the retry policy. A queue without handlers needs no delays,
     // because all its jobs become dead letters.
     configs.retain(|config| registry.iter().any(|handler| handler.queue == config.name));

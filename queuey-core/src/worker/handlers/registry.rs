@@ -40,6 +40,7 @@ pub(crate) struct RegisteredHandler {
     /// Retry policy, unless the handler returns one for an individual job.
     pub(crate) policy: RetryPolicy,
     pub(crate) timeout: Option<Duration>,
+    pub(crate) expires_after: Option<Duration>,
     pub(crate) max_deferrals: Option<u32>,
     /// Rate of the job type over all workers. `None` if the job type has no rate.
     pub(crate) rate: Option<(Rate, ReadRateKey)>,
@@ -153,6 +154,7 @@ impl RegisteredHandler {
             has_order_key: H::Job::HAS_ORDER_KEY,
             policy,
             timeout: handler.timeout().or_else(H::Job::timeout),
+            expires_after: H::Job::expires_after(),
             max_deferrals,
             rate: H::Job::job_rate().map(|rate| (rate, read_key)),
             read_order_key: |payload| H::Job::order_key(&serde_json::from_str(payload.get()).ok()?),

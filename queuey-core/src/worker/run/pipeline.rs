@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
-    JobErrorKind, clock,
+    JobErrorKind, Settlement, clock,
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
@@ -24,7 +24,8 @@ use crate::{
         },
         shared::WorkerShared,
         start::{
-            decide::{Facts, Skip, StartDecision, decide},
+            decide::{Facts, Skip, StartDecision, decide, may_have_started},
+            run_lock::take_run_lock,
             skip::{Skipped, settle_skipped},
         },
     },
@@ -92,11 +93,23 @@ impl Pipeline {
             Box::pin(shared.pass_gate(gate)).await;
         }
 
-        // 2. Decide again, because a shutdown or a cancellation may have come in between.
-        while let Some(obstacle) = self.find_obstacle(&job, skip.take()) {
-            match Box::pin(self.hold_back(job, obstacle)).await {
-                Ok(undecided) => job = undecided,
-                Err(disposition) => return disposition,
+        // 2. Decide again, because a shutdown or a cancellation may have come in between. A job with a lock
+        // takes it last.
+        let mut lock = None;
+        loop {
+            if let Some(obstacle) = self.find_obstacle(&job, skip.take()) {
+                match Box::pin(self.hold_back(job, obstacle)).await {
+                    Ok(undecided) => job = undecided,
+                    Err(disposition) => return disposition,
+                }
+            } else if let Some(name) = job.delivery.envelope().run_lock().filter(|_| lock.is_none()) {
+                match Box::pin(take_run_lock(shared, job.queue, name, may_have_started(&*job.delivery))).await
+                {
+                    Ok(taken) => lock = Some(taken),
+                    Err(reason) => skip = Some(reason),
+                }
+            } else {
+                break;
             }
         }
 
@@ -107,6 +120,7 @@ impl Pipeline {
         let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery).await else {
             return Disposition::Aborted;
         };
+        drop(lock);
         if let Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } = &attempt.outcome {
             shared.pauses.pause_for_rate_limit(queue, *delay, reason);
         }
@@ -219,7 +233,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
             () = tokio::time::sleep(pause) => {}
         }
     }
-    let verdict = judge(outcome, || Case {
+    let mut verdict = judge(outcome, || Case {
         envelope: delivery.envelope(),
         redeliveries: redelivery_count(&*delivery),
         policy: own_policy.as_deref().unwrap_or(&registered.policy),
@@ -230,5 +244,11 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         now_ms: clock::now_ms(),
         random: fastrand::f64(),
     });
+    // Only a job that has yet to start may expire, or be skipped for its lock.
+    if let Settlement::Redeliver { next } | Settlement::Rejoin { next } = &mut verdict.settlement
+        && (next.expires_after(registered.expires_after).is_some() || next.run_lock().is_some())
+    {
+        next.mark_started();
+    }
     apply_unless_cancelled(context, delivery, verdict).await;
 }

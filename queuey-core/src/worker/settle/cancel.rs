@@ -2,12 +2,13 @@
 
 use crate::{
     Delivery, Settlement,
+    observe::JobOutcome,
     worker::settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
 };
 
 /// Returns the verdict on a cancelled job, and makes its outcome `cancelled`.
 pub(crate) fn discard_cancelled(context: &mut DeliveryContext<'_>) -> Verdict {
-    context.is_cancelled = true;
+    context.discard_outcome = JobOutcome::Cancelled;
     Verdict::discard("the job was cancelled")
 }
 

@@ -37,10 +37,10 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) ran: Option<Duration>,
     /// Kind of failure, if the attempt failed.
     pub(crate) failure: Option<Failure>,
-    /// True if a discard has the outcome `cancelled`.
-    pub(crate) is_cancelled: bool,
+    /// Outcome of a discard: `Cancelled` or `Expired` unless the job has discarded itself.
+    pub(crate) discard_outcome: JobOutcome,
     /// True for a question that is skipped for lack of time. Its asker gets no reply, and times out.
-    pub(crate) is_expired: bool,
+    pub(crate) is_too_late: bool,
 }
 
 /// Guard that reports the result of a settlement. If it is dropped before `finish`, it reports the job as
@@ -84,8 +84,8 @@ impl<'a> DeliveryContext<'a> {
             observers: own.map_or(&queue.observers, |registered| &registered.observers),
             ran: None,
             failure: None,
-            is_cancelled: false,
-            is_expired: false,
+            discard_outcome: JobOutcome::Discarded,
+            is_too_late: false,
         }
     }
 

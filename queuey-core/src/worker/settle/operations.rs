@@ -237,8 +237,7 @@ async fn try_settle(
     }
     log_verdict(context.job, &verdict);
     let (outcome, operation) = outcome_and_operation(&verdict.settlement);
-    let is_cancelled = context.is_cancelled && outcome == JobOutcome::Discarded;
-    let outcome = if is_cancelled { JobOutcome::Cancelled } else { outcome };
+    let outcome = if outcome == JobOutcome::Discarded { context.discard_outcome } else { outcome };
     let mut settling = context.begin_settling(&*delivery, outcome, operation);
     if let Settlement::DeadLetter { cause, reason } = &verdict.settlement {
         let dead = DeadLetter {
@@ -249,7 +248,7 @@ async fn try_settle(
         };
         call_dead_letter_hook(context, dead).await;
     }
-    if is_cancelled {
+    if matches!(outcome, JobOutcome::Cancelled | JobOutcome::Expired) {
         Box::pin(call_cancel_hooks(context, delivery.envelope())).await;
     }
     settling.on_backend_call(&verdict.settlement);
@@ -261,7 +260,7 @@ async fn try_settle(
     }
     settling.finish(&settled);
     // The asker learns of a failure only after the settlement has made the failure final.
-    if let Some(reply) = reply.filter(|_| settled.is_ok() && !context.is_expired) {
+    if let Some(reply) = reply.filter(|_| settled.is_ok() && !context.is_too_late) {
         Box::pin(reply_to(context, &reply.0, &reply.1)).await;
     }
     into_retriable(context, settled)

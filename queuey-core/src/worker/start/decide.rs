@@ -4,10 +4,13 @@
 use std::time::Duration;
 
 use crate::{
-    clock,
+    Delivery, clock,
     observe::StallReason,
     worker::{
-        backlog::{blocks::Block, redelivery::Admission},
+        backlog::{
+            blocks::Block,
+            redelivery::{Admission, redelivery_count},
+        },
         delivery::Execution,
         shared::WorkerShared,
     },
@@ -29,6 +32,8 @@ pub(crate) enum StartDecision {
 pub(crate) enum Skip {
     Cancelled,
     /// The job is a question that can't be answered in time.
+    TooLate,
+    /// The job has waited longer than its `expires_after`.
     Expired,
     /// This worker has no handler for the job.
     Unhandled,
@@ -40,6 +45,10 @@ pub(crate) enum Skip {
     },
     /// The leader has deferred the job by this time, because its key is at its rate.
     OverRate(Duration),
+    /// An earlier run of the job's schedule is running.
+    Overlap,
+    /// The job must wait for the lock of its schedule, because it may have started or the broker didn't answer.
+    Locked,
 }
 
 impl StartDecision {
@@ -56,6 +65,7 @@ pub(crate) struct Facts {
     missing_lease: Option<StallReason>,
     is_cancelled: bool,
     is_too_late: bool,
+    is_expired: bool,
     has_handler: bool,
     admission: Admission,
 }
@@ -73,10 +83,24 @@ impl Facts {
             is_too_late: envelope
                 .asker()
                 .is_some_and(|asker| asker.time_left(clock::now_ms()) <= Some(needed)),
+            is_expired: is_expired(job, shared),
             has_handler: job.handler.is_some(),
             admission: job.admission,
         }
     }
+}
+
+/// Returns `true` if a job is older than its `expires_after`. A job that may have started is half done, and must end.
+#[inline]
+fn is_expired(job: &Execution, shared: &WorkerShared) -> bool {
+    let (delivery, envelope) = (&*job.delivery, job.delivery.envelope());
+    let of_type = job.handler.and_then(|handler| shared.settings.registry.get(handler).expires_after);
+    envelope.expires_after(of_type).is_some_and(|limit| !may_have_started(delivery) && envelope.age() > limit)
+}
+
+/// Returns `true` if a job has had an attempt, or was in a worker that may have started one.
+pub(crate) fn may_have_started(delivery: &dyn Delivery) -> bool {
+    delivery.envelope().has_started() || delivery.redelivered() || redelivery_count(delivery) > 0
 }
 
 /// Decides by the first rule that applies.
@@ -85,7 +109,8 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
     StartDecision::Skip(match facts {
         Facts { missing_lease: Some(reason), .. } => return StartDecision::Wait(Block::Lease(reason)),
         Facts { is_cancelled: true, .. } => Skip::Cancelled,
-        Facts { is_too_late: true, .. } => Skip::Expired,
+        Facts { is_too_late: true, .. } => Skip::TooLate,
+        Facts { is_expired: true, .. } => Skip::Expired,
         Facts { has_handler: false, .. } => Skip::Unhandled,
         Facts { admission: Admission::Republish, .. } => Skip::CountRedelivery,
         Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
@@ -103,15 +128,17 @@ mod tests {
             missing_lease: None,
             is_cancelled: false,
             is_too_late: false,
+            is_expired: false,
             has_handler: true,
             admission: Admission::Run,
         };
         assert_eq!(decide(facts), StartDecision::Run);
-        let rules: [(fn(&mut Facts), _); 5] = [
+        let rules: [(fn(&mut Facts), _); 6] = [
             (|facts| facts.admission = Admission::Republish, Skip::CountRedelivery),
             (|facts| facts.admission = Admission::GiveUp { count: 9 }, Skip::GiveUp { count: 9 }),
             (|facts| facts.has_handler = false, Skip::Unhandled),
-            (|facts| facts.is_too_late = true, Skip::Expired),
+            (|facts| facts.is_expired = true, Skip::Expired),
+            (|facts| facts.is_too_late = true, Skip::TooLate),
             (|facts| facts.is_cancelled = true, Skip::Cancelled),
         ];
         for (add_reason, skip) in rules {

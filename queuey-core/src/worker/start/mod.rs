@@ -4,6 +4,7 @@
 pub(crate) mod decide;
 mod unhandled;
 pub(crate) mod skip;
+pub(crate) mod run_lock;
 mod timer;
 mod permit_task;
 mod claims;

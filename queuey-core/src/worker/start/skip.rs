@@ -1,5 +1,7 @@
 //! Settles the deliveries whose jobs are skipped.
 
+use std::time::Duration;
+
 use crate::{
     DeadLetterCause, Delivery, SettleError, Settlement,
     error::format_error_chain,
@@ -17,6 +19,9 @@ use crate::{
         start::{decide::Skip, unhandled::judge_unhandled},
     },
 };
+
+/// Delay before a job tries again to take the lock of its schedule.
+const LOCKED_DELAY: Duration = Duration::from_secs(2);
 
 /// Result of [`settle_skipped`].
 pub(crate) enum Skipped {
@@ -38,10 +43,15 @@ pub(crate) async fn settle_skipped(
 ) -> Skipped {
     let verdict = match skip {
         Skip::Cancelled => discard_cancelled(context),
-        Skip::Expired => {
+        Skip::TooLate => {
             report_question(context, QuestionOutcome::Expired);
-            context.is_expired = true;
+            context.is_too_late = true;
             Verdict::discard("the question can't be answered within its time limit")
+        }
+        Skip::Expired => {
+            log!(warn, context.job, age = ?delivery.envelope().age(), "job expired before it started");
+            context.discard_outcome = JobOutcome::Expired;
+            Verdict::discard("the job didn't start within its `expires_after`")
         }
         Skip::Unhandled => judge_unhandled(context, &*delivery),
         Skip::CountRedelivery => return count_redelivery(context, delivery).await,
@@ -49,18 +59,22 @@ pub(crate) async fn settle_skipped(
             DeadLetterCause::Redelivered,
             format!("delivered {count} times without being settled"),
         ),
-        Skip::OverRate(delay) => {
-            // The job keeps its counters and its priority.
-            let mut next = delivery.envelope().clone();
-            (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(&*delivery), None);
-            Verdict {
-                settlement: Settlement::Defer { next, delay },
-                reason: "its rate is used up".to_owned(),
-            }
+        Skip::OverRate(delay) => postpone(&*delivery, delay, "its rate is used up"),
+        Skip::Overlap => {
+            log!(warn, context.job, "run skipped, because an earlier run of its schedule is still running");
+            Verdict::discard("an earlier run of its schedule is still running")
         }
+        Skip::Locked => postpone(&*delivery, LOCKED_DELAY, "it waits for the lock of its schedule"),
     };
     apply_verdict(context, delivery, verdict).await;
     Skipped::Settled
+}
+
+/// Defers a job with unchanged counters and priority.
+fn postpone(delivery: &dyn Delivery, delay: Duration, reason: &str) -> Verdict {
+    let mut next = delivery.envelope().clone();
+    (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(delivery), None);
+    Verdict { settlement: Settlement::Defer { next, delay }, reason: reason.to_owned() }
 }
 
 /// Republishes a redelivered job with a higher redelivery count.

@@ -1,0 +1,47 @@
+//! Locks that keep the runs of a schedule apart.
+
+use std::{collections::HashSet, fmt, sync::Arc};
+
+use parking_lot::Mutex;
+
+/// A lock from [`Backend::try_lock`](crate::Backend::try_lock). Dropping it releases the lock.
+pub struct Lock {
+    _guard: Box<dyn Send>,
+}
+
+impl Lock {
+    /// Wraps a value whose drop releases the lock.
+    pub fn new(guard: impl Send + 'static) -> Self {
+        Lock { _guard: Box::new(guard) }
+    }
+}
+
+impl fmt::Debug for Lock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Lock")
+    }
+}
+
+/// Locks within one process. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct LocalLocks(Arc<Mutex<HashSet<(String, String)>>>);
+
+impl LocalLocks {
+    /// Takes the lock `name` of a queue. Returns `None` if the lock is taken.
+    pub fn try_lock(&self, queue: &str, name: &str) -> Option<Lock> {
+        let key = (queue.to_owned(), name.to_owned());
+        let is_free = self.0.lock().insert(key.clone());
+        is_free.then(|| Lock::new(LocalGuard { locks: self.clone(), key }))
+    }
+}
+
+struct LocalGuard {
+    locks: LocalLocks,
+    key: (String, String),
+}
+
+impl Drop for LocalGuard {
+    fn drop(&mut self) {
+        self.locks.0.lock().remove(&self.key);
+    }
+}

@@ -1,0 +1,86 @@
+//! Locks as exclusive queues. They are on the consume connection, so a worker loses a lock together with its job.
+
+use std::sync::Arc;
+
+use lapin::{
+    options::{QueueDeclareOptions, QueueDeleteOptions},
+    types::{FieldTable, ShortString},
+};
+use queuey_core::{Result, backend::Lock};
+use tokio::runtime::Handle;
+use tracing::warn;
+use uuid::Uuid;
+
+use super::Shared;
+use crate::{
+    amqp::{connection::LiveConnection, message::short_name},
+    error::{RESOURCE_LOCKED, Refusal, describe, failure, has_code},
+};
+
+/// Guard that deletes an exclusive queue.
+struct ExclusiveQueue {
+    name: ShortString,
+    live: Arc<LiveConnection>,
+    /// The lock within this process, which must outlast the queue. `None` if the broker has refused the queue.
+    local: Option<Lock>,
+    runtime: Handle,
+}
+
+impl Shared {
+    pub(super) async fn try_lock(&self, queue: &str, lock: &str) -> Result<Option<Lock>> {
+        let name = short_name(&lock_queue_name(queue, lock))?;
+        let Some(local) = self.locks.try_lock(queue, lock) else { return Ok(None) };
+        let live = self.consume_connection().await?.live().await?;
+        let failed = |error: &lapin::Error| match Refusal::of(error) {
+            Some(refusal) => refusal.declare_error(name.as_str()),
+            None => failure(format!("cannot declare queue `{name}`: {}", describe(error))),
+        };
+        let channel = live.reuse_channel(live.channels.take_spare()).await.map_err(|error| failed(&error))?;
+        // The guard precedes the declare, because the caller may give up before the reply.
+        let mut guard =
+            ExclusiveQueue { name: name.clone(), live, local: Some(local), runtime: Handle::current() };
+        let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
+        match channel.queue_declare(name.clone(), options, FieldTable::default()).await {
+            Ok(_) => {
+                guard.live.channels.keep_spare(Some(channel));
+                Ok(Some(Lock::new(guard)))
+            }
+            Err(error) => {
+                guard.local = None;
+                if has_code(&error, RESOURCE_LOCKED) { Ok(None) } else { Err(failed(&error)) }
+            }
+        }
+    }
+}
+
+impl Drop for ExclusiveQueue {
+    fn drop(&mut self) {
+        let Some(local) = self.local.take() else { return };
+        let (name, live) = (self.name.clone(), self.live.clone());
+        self.runtime.spawn(async move {
+            let deleting = async {
+                let channel = live.reuse_channel(live.channels.take_spare()).await?;
+                channel.queue_delete(name.clone(), QueueDeleteOptions::default()).await?;
+                live.channels.keep_spare(Some(channel));
+                Ok(())
+            };
+            if let Some(Err(error)) = live.lost.run_until_cancelled(deleting).await
+                && live.is_connected()
+                && !has_code(&error, RESOURCE_LOCKED)
+            {
+                let error = describe(&error);
+                warn!(
+                    queue = name.as_str(),
+                    error, "cannot release a lock; other workers skip its runs until this worker has had one"
+                );
+            }
+            drop(local);
+        });
+    }
+}
+
+/// Returns a name that is at most as long as that of a hold queue.
+fn lock_queue_name(queue: &str, lock: &str) -> String {
+    let hash = Uuid::new_v5(&Uuid::nil(), lock.as_bytes()).simple().to_string();
+    format!("{queue}.run-{}.lock", &hash[..10])
+}
