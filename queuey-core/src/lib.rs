@@ -56,7 +56,7 @@ pub use monitoring::health::{BackendProbe, Check, CheckState, WorkerHealth};
 #[doc(hidden)]
 pub use monitoring::metrics;
 pub use monitoring::{observe, propagator};
-pub use producer::{Batch, Chain, EnqueueOptions, Producer};
+pub use producer::{Batch, Chain, EnqueueOptions, NewJob, Producer};
 pub use queue::pause::Pause;
 pub use queue::rate::{Rate, RateOver};
 pub use queue::{

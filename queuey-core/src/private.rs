@@ -37,6 +37,7 @@ pub use crate::{
     },
     monitoring::health::CheckReporter,
     outbox::row::{readdress, sql_millis},
+    producer::Hooks,
     queue::{
         OnRetry, QueueConfig, QueueKind, QueueSet,
         rate::{Rate, RateLimiter, RateOver},

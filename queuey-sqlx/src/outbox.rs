@@ -9,8 +9,8 @@ use std::{
 };
 
 use queuey_core::{
-    Chain, EnqueueOptions, Envelope, Job, QueueSet, SameSet, outbox::OutboxRow, propagator::Propagator,
-    require_layer,
+    __private::Hooks, BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
+    outbox::OutboxRow, propagator::Propagator, require_layer,
 };
 use sqlx::Transaction;
 use tracing::{Instrument, Span, error, warn};
@@ -32,7 +32,8 @@ use crate::{
 /// # Errors
 ///
 /// All methods return [`Error::Database`] if a statement fails. An enqueue returns [`Error::Queue`], and
-/// writes nothing, if the job or an option is invalid. A scope or a debounce on tables of version 1 causes
+/// writes nothing, if the job or an option is invalid, or if a hook refuses the job.
+/// A scope or a debounce on tables of version 1 causes
 /// [`Error::NotMigrated`].
 ///
 /// # Cancel safety
@@ -42,6 +43,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Outbox<Q> {
     propagator: Option<Arc<dyn Propagator>>,
+    hooks: Hooks,
     scope: Option<Arc<str>>,
     max_job_size: usize,
     set: PhantomData<fn() -> Q>,
@@ -50,7 +52,13 @@ pub struct Outbox<Q> {
 impl<Q: QueueSet> Outbox<Q> {
     /// Creates an outbox.
     pub const fn new() -> Self {
-        Outbox { propagator: None, scope: None, max_job_size: OutboxRow::MAX_JOB_SIZE, set: PhantomData }
+        Outbox {
+            propagator: None,
+            hooks: Hooks::new(),
+            scope: None,
+            max_job_size: OutboxRow::MAX_JOB_SIZE,
+            set: PhantomData,
+        }
     }
 
     /// Separates the rows and keys of this application from those of others in the same tables. Give the
@@ -73,6 +81,17 @@ impl<Q: QueueSet> Outbox<Q> {
         Outbox { propagator: Some(Arc::new(propagator)), ..self }
     }
 
+    /// Adds a function that can change the metadata of each job or refuse the job, like
+    /// [`Producer::with_hook`](queuey_core::Producer::with_hook). Default: none.
+    #[must_use]
+    pub fn with_hook(
+        mut self,
+        hook: impl Fn(&mut NewJob<'_>) -> Result<(), BoxError> + Send + Sync + 'static,
+    ) -> Self {
+        self.hooks.add(hook);
+        self
+    }
+
     /// Adds a job to the transaction, and returns the job's id.
     pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(
         &self,
@@ -89,7 +108,7 @@ impl<Q: QueueSet> Outbox<Q> {
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        let (envelope, delay) = options.into_envelope(job)?;
+        let (envelope, delay) = self.prepare(job, options)?;
         let job_id = envelope.job_id;
         self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| job_id)
     }
@@ -101,10 +120,22 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut Transaction<'_, impl Database>,
         jobs: &[J],
     ) -> Result<Vec<Uuid>> {
-        let prepare = |job| EnqueueOptions::now().into_envelope(job).map(|(envelope, _)| envelope);
-        let envelopes = jobs.iter().map(prepare).collect::<Result<Vec<_>, _>>()?;
+        self.enqueue_many_with(tx, jobs, EnqueueOptions::now()).await
+    }
+
+    /// Adds jobs like [`enqueue_many`](Self::enqueue_many), [each with these options](EnqueueOptions::for_each_job).
+    pub async fn enqueue_many_with<J: Job<Queue: SameSet<Q>>>(
+        &self,
+        tx: &mut Transaction<'_, impl Database>,
+        jobs: &[J],
+        options: EnqueueOptions,
+    ) -> Result<Vec<Uuid>> {
+        let prepared =
+            jobs.iter().zip(options.for_each_job()).map(|(job, options)| self.prepare(job, options));
+        let (envelopes, delays): (Vec<Envelope>, Vec<Duration>) = prepared.collect::<Result<_>>()?;
         let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
-        self.insert(tx, envelopes, Duration::ZERO, self.max_job_size).await.map(|()| ids)
+        let delay = delays.into_iter().max().unwrap_or_default();
+        self.insert(tx, envelopes, delay, self.max_job_size).await.map(|()| ids)
     }
 
     /// Adds a chain as one row, and returns the ids of its jobs in order.
@@ -114,6 +145,7 @@ impl<Q: QueueSet> Outbox<Q> {
         chain: Chain<Q>,
     ) -> Result<Vec<Uuid>> {
         let (first, delay) = chain.into_envelope()?;
+        let first = self.hooks.apply(Ok(first))?;
         let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
         let ids = [&first].into_iter().chain(&rest).map(|job| job.job_id).collect();
         self.insert(tx, vec![first], delay, self.max_job_size).await.map(|()| ids)
@@ -142,7 +174,7 @@ impl<Q: QueueSet> Outbox<Q> {
         unique: Unique,
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
-        let (mut envelope, mut delay) = options.into_envelope(job)?;
+        let (mut envelope, mut delay) = self.prepare(job, options)?;
         if let Some(debounce) = unique.debounce {
             if debounce.quiet > debounce.at_most {
                 let why = "the quiet time of its debounce is longer than the upper bound".to_owned();
@@ -188,6 +220,10 @@ impl<Q: QueueSet> Outbox<Q> {
         let request = OwnedKey { lifetime: Duration::ZERO, debounce: None, ..request };
         let (name, Some(job_id)) = request.acquire::<DB>(tx).await? else { return Ok(false) };
         keys::release_for_job::<DB>(tx, &name, job_id).await.map(|()| true)
+    }
+
+    fn prepare<J: Job>(&self, job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {
+        Ok(options.into_hooked_envelope(job, &self.hooks)?)
     }
 
     fn scope_name(&self) -> &str {

@@ -82,7 +82,7 @@ pub use queuey_core::{
     WorkerBuilder, WorkerHandle, WorkerHealth,
 };
 pub use queuey_core::{
-    AttemptError, Chain, NextJob, OnQueue, Question, Unanswered,
+    AttemptError, Chain, NewJob, NextJob, OnQueue, Question, Unanswered,
     backend::{Continuation, Inbox},
 };
 pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};

@@ -11,6 +11,7 @@ impl Error {
             Error::Backend(_) => "backend",
             Error::InvalidAddress { .. } => "invalid_address",
             Error::InvalidOption { .. } => "invalid_option",
+            Error::Vetoed { .. } => "vetoed",
             Error::UnknownQueue(_) => "unknown_queue",
             Error::NoHandler => "no_handler",
             Error::Build(_) => "build",

@@ -73,6 +73,14 @@ pub enum Error {
         /// The invalid option and its allowed values.
         why: String,
     },
+    /// A [hook](crate::Producer::with_hook) has refused a job.
+    #[error("job `{job_type}` was refused by a hook")]
+    Vetoed {
+        /// The job's name.
+        job_type: String,
+        /// The hook's error.
+        source: BoxError,
+    },
     /// A delayed job or a consumer needs a queue that was not declared on this backend.
     #[error(
         "queue `{0}` was not declared by this backend: declare it first (`Producer::new` and `WorkerBuilder::build` do)"

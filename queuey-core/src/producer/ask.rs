@@ -58,7 +58,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J::Queue: SameSet<Q>,
     {
         let queue = J::queue_of(job).name();
-        let (publisher, (envelope, mode)) = (self.publisher.clone(), options.apply(job));
+        let (publisher, (envelope, mode)) = (self.publisher.clone(), self.publisher.prepare(job, options));
         Box::pin(async move {
             let envelope = envelope?;
             let job_id = envelope.job_id;

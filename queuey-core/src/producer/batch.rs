@@ -6,7 +6,7 @@ use futures_util::future::{join, join_all};
 use uuid::Uuid;
 
 use crate::{
-    BoxFuture, EnqueueOptions, Job, Result, SameSet,
+    BoxFuture, Chain, EnqueueOptions, Job, QueueSet, Result, SameSet,
     producer::{options::PublishMode, publisher::Publisher, rounds::Prepared},
 };
 
@@ -39,8 +39,20 @@ impl<Q: 'static> Batch<Q> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        let (envelope, mode) = options.apply(job);
+        let (envelope, mode) = self.publisher.prepare(job, options);
         self.jobs.push((Prepared::new(job, envelope), mode));
+        self
+    }
+
+    /// Adds a chain. Its result is the id of its first job.
+    pub fn chain(mut self, chain: Chain<Q>) -> Self
+    where
+        Q: QueueSet,
+    {
+        let (first, mode, _) = chain.assemble();
+        let envelope = self.publisher.hooks.apply(first);
+        let key = envelope.as_ref().ok().and_then(|job| Some((job.queue.clone(), job.order_key()?)));
+        self.jobs.push((Prepared { envelope, key }, mode));
         self
     }
 

@@ -1,12 +1,15 @@
 //! Jobs that run one after the other.
 
-use std::{fmt, iter, marker::PhantomData, time::Duration};
+use std::{fmt, iter, marker::PhantomData, mem::take, time::Duration};
 
 use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    cancel::log::record::TAG_PREFIX, clock, envelope::ChainStep, producer::options::PublishMode,
+    cancel::log::record::TAG_PREFIX,
+    clock,
+    envelope::ChainStep,
+    producer::options::{PublishMode, id_at},
 };
 
 /// Jobs of a queue set, each of which is enqueued when the previous job has succeeded:
@@ -19,7 +22,10 @@ use crate::{
 pub struct Chain<Q> {
     first: (Result<Envelope>, PublishMode),
     rest: Vec<Result<ChainStep>>,
-    tags: Vec<String>,
+    /// Metadata of all jobs, with the tags.
+    metadata: Vec<(String, String)>,
+    correlation_id: Option<String>,
+    id: Option<Uuid>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -31,7 +37,14 @@ impl<Q: QueueSet> Chain<Q> {
 
     /// Starts a chain with its first job and that job's options.
     pub fn of_with<J: Job<Queue = Q>>(job: &J, options: EnqueueOptions) -> Self {
-        Chain { first: options.apply(job), rest: Vec::new(), tags: Vec::new(), set: PhantomData }
+        Chain {
+            first: options.apply(job),
+            rest: Vec::new(),
+            metadata: Vec::new(),
+            correlation_id: None,
+            id: None,
+            set: PhantomData,
+        }
     }
 
     /// Appends a job.
@@ -58,9 +71,25 @@ impl<Q: QueueSet> Chain<Q> {
 
     /// Adds a [tag](EnqueueOptions::tag) to all jobs, including those appended later.
     /// [`Producer::cancel_tag`] then stops the chain at any step.
-    pub fn tag(mut self, tag: impl AsRef<str>) -> Self {
-        self.tags.push(format!("{TAG_PREFIX}{}", tag.as_ref()));
+    pub fn tag(self, tag: impl AsRef<str>) -> Self {
+        self.metadata(format!("{TAG_PREFIX}{}", tag.as_ref()), "")
+    }
+
+    /// Adds an entry to the metadata of all jobs that lack its key, including those appended later.
+    pub fn metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.metadata.push((key.into(), value.into()));
         self
+    }
+
+    /// Sets the [correlation id](EnqueueOptions::correlation_id) of all jobs that have none.
+    pub fn correlation_id(self, id: impl Into<String>) -> Self {
+        Chain { correlation_id: Some(id.into()), ..self }
+    }
+
+    /// Sets the ids of all jobs, to repeat an enqueue whose outcome is unknown. The first job has this id, and the
+    /// other ids follow from it. Default: each job's [own id](EnqueueOptions::job_id).
+    pub fn id(self, id: Uuid) -> Self {
+        Chain { id: Some(id), ..self }
     }
 
     /// Enqueues the chain as one message, and returns the ids of its jobs in order.
@@ -77,10 +106,10 @@ impl<Q: QueueSet> Chain<Q> {
         self,
         producer: &Producer<Q, B>,
     ) -> BoxFuture<'static, Result<Vec<Uuid>>> {
-        let (assembled, publisher) = (self.assemble(), producer.publisher.clone());
+        let (first, mode, ids) = self.assemble();
+        let (first, publisher) = (producer.publisher.hooks.apply(first), producer.publisher.clone());
         Box::pin(async move {
-            let (first, mode, ids) = assembled?;
-            match publisher.publish(Ok(first), mode).await {
+            match publisher.publish(first, mode).await {
                 Err(Error::TooLarge { size, limit }) => Err(Error::ChainTooLarge { size, limit }),
                 published => published.map(|_| ids),
             }
@@ -94,21 +123,30 @@ impl<Q: QueueSet> Chain<Q> {
     /// The errors of [`EnqueueOptions::into_envelope`] for any of the jobs, and [`Error::DelayTooLong`] above
     /// [`MAX_DELAY`].
     pub fn into_envelope(self) -> Result<(Envelope, Duration)> {
-        let (first, mode, _) = self.assemble()?;
+        let (first, mode, _) = self.assemble();
+        let first = first?;
         first.check()?;
         Ok((first, checked_delay(mode)?))
     }
 
     /// Returns the first job with the rest of the chain, its timing, and the ids of all jobs.
-    fn assemble(self) -> Result<(Envelope, PublishMode, Vec<Uuid>)> {
-        let Chain { first: (first, mode), rest, tags, .. } = self;
-        let (mut first, mut rest) = (first?, rest.into_iter().collect::<Result<Vec<_>>>()?);
-        for job in iter::once(&mut first).chain(rest.iter_mut().map(|step| &mut step.job)) {
-            job.metadata.extend(tags.iter().map(|tag| (tag.clone(), String::new())));
-        }
-        let ids = iter::once(first.job_id).chain(rest.iter().map(|step| step.job.job_id)).collect();
-        first.set_chain(&rest);
-        Ok((first, mode, ids))
+    pub(super) fn assemble(self) -> (Result<Envelope>, PublishMode, Vec<Uuid>) {
+        let (Chain { first: (first, mode), rest, metadata, correlation_id, id, .. }, mut ids) =
+            (self, Vec::new());
+        let first = first.and_then(|mut first| {
+            let mut rest = rest.into_iter().collect::<Result<Vec<_>>>()?;
+            let jobs = iter::once(&mut first).chain(rest.iter_mut().map(|step| &mut step.job));
+            for (job, position) in jobs.zip(0..) {
+                job.metadata = metadata.iter().cloned().chain(take(&mut job.metadata)).collect();
+                job.correlation_id = job.correlation_id.take().or_else(|| correlation_id.clone());
+                job.job_id = id.map_or(job.job_id, |id| id_at(id, position));
+                job.check()?;
+                ids.push(job.job_id);
+            }
+            first.set_chain(&rest);
+            Ok(first)
+        });
+        (first, mode, ids)
     }
 }
 

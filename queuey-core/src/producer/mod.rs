@@ -5,22 +5,25 @@ use std::{any::TypeId, fmt, marker::PhantomData, sync::Arc, time::Duration};
 use uuid::Uuid;
 
 use crate::{
-    Backend, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
+    Backend, BoxError, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
     backend::erase,
     job::JobRegistration,
     monitoring::{observe::Observer, propagator::Propagator},
 };
 
 mod options;
+mod hooks;
 mod rounds;
 mod publisher;
 mod batch;
 mod cancel;
 mod chain;
 mod ask;
+mod schedule;
 
 pub use batch::Batch;
 pub use chain::Chain;
+pub use hooks::{Hooks, NewJob};
 pub use options::EnqueueOptions;
 
 use options::PublishMode;
@@ -69,6 +72,7 @@ use rounds::Prepared;
 /// - [`Error::Serde`](crate::Error::Serde) if the job fails the
 ///   [JSON round-trip check](Job#json-round-trip-check)
 /// - [`Error::InvalidOption`](crate::Error::InvalidOption) if an option is invalid
+/// - [`Error::Vetoed`](crate::Error::Vetoed) if a [hook](Self::with_hook) refuses the job
 /// - the errors of [`Backend::publish`]
 ///
 /// After some errors the job [may still be enqueued](crate::Error#after-a-failed-enqueue).
@@ -128,6 +132,19 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         observed
     }
 
+    /// Adds a function that can change the metadata of each job, or refuse the job with an error. It applies to this
+    /// producer and its future clones, and to each job of a chain. Default: none.
+    ///
+    /// The function runs inside the call that enqueues, so it sees the caller's task-local values.
+    #[must_use]
+    pub fn with_hook(
+        mut self,
+        hook: impl Fn(&mut NewJob<'_>) -> Result<(), BoxError> + Send + Sync + 'static,
+    ) -> Self {
+        Arc::make_mut(&mut self.publisher).hooks.add(hook);
+        self
+    }
+
     /// Enqueues a job, and returns its id after the broker has confirmed it.
     ///
     /// # Errors
@@ -138,7 +155,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.publisher.clone().publish(Envelope::new(job), PublishMode::Now)
+        self.publisher.clone().publish(self.publisher.hooks.apply(Envelope::new(job)), PublishMode::Now)
     }
 
     /// Enqueues a job that joins the back of its queue after `delay`, and returns its id. A zero delay
@@ -182,7 +199,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        let (envelope, when) = options.apply(job);
+        let (envelope, when) = self.publisher.prepare(job, options);
         self.publisher.clone().publish(envelope, when)
     }
 
@@ -200,9 +217,27 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        self.publisher
-            .clone()
-            .publish_many(&mut jobs.iter().map(|job| Prepared::new(job, Envelope::new(job))))
+        let prepare = |job| Prepared::new(job, self.publisher.hooks.apply(Envelope::new(job)));
+        self.publisher.clone().publish_many(&mut jobs.iter().map(prepare))
+    }
+
+    /// Enqueues several jobs like [`enqueue_many`](Self::enqueue_many), each with these options. With a
+    /// [`job_id`](EnqueueOptions::job_id), the first job has that id, and the other ids follow from it.
+    ///
+    /// # Errors
+    ///
+    /// See [`enqueue_many`](Self::enqueue_many) and [`enqueue_with`](Self::enqueue_with).
+    pub fn enqueue_many_with<J>(
+        &self,
+        jobs: &[J],
+        options: EnqueueOptions,
+    ) -> BoxFuture<'static, Vec<Result<Uuid>>>
+    where
+        J: Job,
+        J::Queue: SameSet<Q>,
+    {
+        let each = jobs.iter().zip(options.for_each_job());
+        each.fold(self.batch(), |batch, (job, options)| batch.job_with(job, options)).enqueue()
     }
 
     /// Starts a batch: jobs of different types that are enqueued together.

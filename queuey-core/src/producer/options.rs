@@ -9,6 +9,7 @@ use crate::{
     cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
     monitoring::observe::Operation,
+    producer::hooks::Hooks,
 };
 
 /// Delay, priority, id and metadata of a job, for [`Producer::enqueue_with`](crate::Producer::enqueue_with).
@@ -109,16 +110,30 @@ impl EnqueueOptions {
         Self { expires_after: Some(limit), ..self }
     }
 
+    /// Returns these options for each job of one call. The first job has the [`job_id`](Self::job_id), if there is
+    /// one, and the other ids follow from it.
+    pub fn for_each_job(self) -> impl Iterator<Item = Self> {
+        (0..).map(move |position| Self { job_id: self.job_id.map(|id| id_at(id, position)), ..self.clone() })
+    }
+
     /// Returns the checked envelope of a job and its delay, for storing the job and publishing it later.
     ///
     /// # Errors
     ///
     /// The errors of [`Envelope::new`], and [`Error::InvalidOption`].
     pub fn into_envelope<J: Job>(self, job: &J) -> Result<(Envelope, Duration)> {
+        self.into_hooked_envelope(job, &Hooks::new())
+    }
+
+    /// Calls `hooks` before the checks of [`into_envelope`](Self::into_envelope).
+    #[doc(hidden)]
+    pub fn into_hooked_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let own_id = self.job_id;
-        let (mut envelope, delay) = match self.apply(job) {
-            (envelope, PublishMode::Now) => (envelope?, Duration::ZERO),
-            (envelope, PublishMode::After(delay) | PublishMode::Deferred(delay)) => (envelope?, delay),
+        let (envelope, mode) = self.apply(job);
+        let mut envelope = hooks.apply(envelope)?;
+        let delay = match mode {
+            PublishMode::Now => Duration::ZERO,
+            PublishMode::After(delay) | PublishMode::Deferred(delay) => delay,
         };
         envelope.check()?;
         if let Some(due_at_ms) = envelope.due_at_ms.filter(|_| delay > MAX_CANCEL_DELAY) {
@@ -154,6 +169,10 @@ impl EnqueueOptions {
         envelope.correlation_id = self.correlation_id;
         envelope.metadata.extend(self.metadata);
         Ok(envelope)
+    }
+
+    pub(super) fn has_time_or_id(&self) -> bool {
+        self.job_id.is_some() || !matches!(self.when, RequestedTime::Now)
     }
 
     /// Returns `true` if the job is due at a point in time, and `false` if it has a delay or none.
@@ -198,6 +217,12 @@ impl EnqueueOptions {
         }
         Ok(())
     }
+}
+
+/// Returns the id of the job at `position` among jobs whose first has the id `first`. Repeating an enqueue gives the
+/// same ids.
+pub(super) fn id_at(first: Uuid, position: u64) -> Uuid {
+    if position == 0 { first } else { Uuid::new_v5(&first, position.to_string().as_bytes()) }
 }
 
 impl RequestedTime {

@@ -14,12 +14,13 @@ use tracing::{Instrument, warn};
 use uuid::Uuid;
 
 use crate::{
-    Backend, BoxFuture, Envelope, Error, Result,
+    Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, Result,
     monitoring::{
         observe::{Observation, Observer, Observers, Operation, Scope},
         propagator::{Propagation, Propagator},
     },
     producer::{
+        hooks::Hooks,
         options::PublishMode,
         rounds::{Member, Prepared, Rounds},
     },
@@ -34,6 +35,7 @@ pub(super) struct Publisher {
     pub(super) backend: Arc<dyn Backend>,
     /// Observers by queue name. Empty if the producer has no observers.
     pub(super) observers: BTreeMap<&'static str, Observers>,
+    pub(super) hooks: Hooks,
     propagation: Propagation,
     /// Time of the latest refusal of a job with a key, by queue.
     refused_at: Arc<Mutex<BTreeMap<String, Instant>>>,
@@ -44,6 +46,7 @@ impl Publisher {
         Arc::new(Publisher {
             backend,
             observers: BTreeMap::new(),
+            hooks: Hooks::new(),
             propagation: Propagation::default(),
             refused_at: Arc::default(),
         })
@@ -64,6 +67,16 @@ impl Publisher {
 
     pub(super) fn set_propagator(&mut self, propagator: Arc<impl Propagator>) {
         self.propagation = Propagation::new(propagator);
+    }
+
+    /// Returns the envelope of a job after its options and the hooks, and the delay to publish it with.
+    pub(super) fn prepare<J: Job>(
+        &self,
+        job: &J,
+        options: EnqueueOptions,
+    ) -> (Result<Envelope>, PublishMode) {
+        let (envelope, mode) = options.apply(job);
+        (self.hooks.apply(envelope), mode)
     }
 
     pub(super) fn publish(

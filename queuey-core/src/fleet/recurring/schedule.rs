@@ -38,6 +38,8 @@ pub struct Schedule {
     catch_up: Option<Duration>,
     name: Option<String>,
     overlap: bool,
+    /// Reason why the options of its jobs are invalid, if they are.
+    conflict: Option<&'static str>,
 }
 
 #[derive(Debug, Clone)]
@@ -78,7 +80,15 @@ impl Schedule {
     }
 
     fn new(when: Trigger) -> Self {
-        Schedule { when, zone: None, missed: Missed::default(), catch_up: None, name: None, overlap: true }
+        Schedule {
+            when,
+            zone: None,
+            missed: Missed::default(),
+            catch_up: None,
+            name: None,
+            overlap: true,
+            conflict: None,
+        }
     }
 
     /// Sets the time zone of a cron expression, as an IANA name such as `Europe/Berlin`. Default: UTC.
@@ -111,6 +121,10 @@ impl Schedule {
         Schedule { overlap, ..self }
     }
 
+    pub(crate) fn with_conflict(self, conflict: Option<&'static str>) -> Self {
+        Schedule { conflict, ..self }
+    }
+
     /// Returns the name of the lock that each run of `job` holds, or `None` if runs may overlap.
     pub(crate) fn run_lock<'a>(&'a self, job: &'a str) -> Option<&'a str> {
         (!self.overlap).then(|| self.name.as_deref().unwrap_or(job))
@@ -123,6 +137,9 @@ impl Schedule {
     ///
     /// A message for the user that describes the invalid setting.
     pub(crate) fn resolve(&self, job: &str, index: usize) -> Result<ScheduleRule, String> {
+        if let Some(conflict) = self.conflict {
+            return Err(conflict.to_owned());
+        }
         let recurrence = match (&self.when, &self.zone) {
             (Trigger::Cron(expression), zone) => {
                 Recurrence::cron(expression, zone.as_deref().unwrap_or("UTC"))?

@@ -23,7 +23,7 @@ const JOB_ID_NAMESPACE: Uuid = Uuid::from_u128(0x6f1c_98d2_3c6e_5b0a_9d61_2f5f_0
 /// subscription.
 const MAX_JOB_BYTES: usize = 1024 * 1024;
 
-type EnvelopeFactory = Arc<dyn Fn(Tick) -> Result<Envelope> + Send + Sync>;
+pub(crate) type EnvelopeFactory = Arc<dyn Fn(Tick) -> Result<Envelope> + Send + Sync>;
 
 /// A schedule with the function that creates its jobs. Pass it to
 /// [`WorkerBuilder::schedule`](crate::WorkerBuilder::schedule).
@@ -38,7 +38,10 @@ impl Schedule {
     /// Sets the function that creates the job for each run. The leader calls it inline, so it must not block.
     /// It must choose the same [queue](crate::OnQueue) each time.
     pub fn job<J: Job>(self, make: impl Fn(Tick) -> J + Send + Sync + 'static) -> JobSchedule<J> {
-        let make: EnvelopeFactory = Arc::new(move |tick| Envelope::new(&make(tick)));
+        self.envelopes(Arc::new(move |tick| Envelope::new(&make(tick))))
+    }
+
+    pub(crate) fn envelopes<J>(self, make: EnvelopeFactory) -> JobSchedule<J> {
         JobSchedule { schedule: self, make, job: PhantomData }
     }
 }
