@@ -21,7 +21,10 @@ pub use inventory;
 pub use crate::{
     __path as path,
     clock::now_ms,
-    envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
+    envelope::{
+        attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
+        payload::read_payload,
+    },
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},

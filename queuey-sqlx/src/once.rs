@@ -3,8 +3,8 @@
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    __private::requeue_after, DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult,
-    Layer, Next,
+    __private::{read_payload, requeue_after},
+    DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
 };
 use sqlx::{Pool, Transaction};
 use tokio::time::timeout;
@@ -110,7 +110,7 @@ impl<DB: Database> Once<DB> {
     /// Identifies jobs of type `J` by their fields instead: `.key(|job: &Charge| job.order)`.
     #[must_use]
     pub fn key<J: Job, K: fmt::Display>(mut self, key: impl Fn(&J) -> K + Send + Sync + 'static) -> Self {
-        let read = move |payload: &str| Some(key(&serde_json::from_str(payload).ok()?).to_string());
+        let read = move |payload: &str| Some(key(&read_payload(payload).ok()?).to_string());
         Arc::make_mut(&mut self.keys).entry(J::NAME).or_default().push((Owner::of::<J>(), Arc::new(read)));
         self
     }

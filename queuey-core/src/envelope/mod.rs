@@ -10,6 +10,7 @@ use crate::{Error, Job, QueueSet, Result, TraceContext, clock, error::redact_val
 pub(crate) mod trace_context;
 mod wire;
 mod round_trip;
+pub(crate) mod payload;
 mod optional;
 mod order_key;
 mod link;
@@ -147,13 +148,13 @@ impl Envelope {
         }
     }
 
-    /// Deserializes the payload into `J`, without checking `job_type`.
+    /// Deserializes the payload into `J`, without checking `job_type`. A `null` also counts as `{}`.
     ///
     /// # Errors
     ///
     /// Fails if the payload doesn't match `J`.
     pub fn decode<J: Job>(&self) -> Result<J, serde_json::Error> {
-        serde_json::from_str(self.payload.get())
+        payload::read_payload(self.payload.get())
     }
 
     /// Returns the envelope for a retry: increments `attempt`, and resets priority and redeliveries to 0.

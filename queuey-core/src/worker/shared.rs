@@ -16,7 +16,7 @@ use crate::{
         cancel::state::Cancellations,
         control::{control_log::ControlLog, state::Control},
         delivery::IsolationGate,
-        handlers::unhandled::UnhandledWarnings,
+        handlers::warned::Warned,
         health::monitor::HealthMonitor,
         inquiry::Inquiries,
         pause::state::Pauses,
@@ -52,7 +52,7 @@ pub(crate) struct WorkerShared {
     /// `None` if the worker ignores control messages.
     pub(crate) control: Option<Arc<Control>>,
     pub(crate) health: Arc<HealthMonitor>,
-    pub(crate) unhandled_warnings: UnhandledWarnings,
+    pub(crate) unhandled_warnings: Warned,
     /// Signal that begins the graceful shutdown.
     pub(crate) shutdown: Arc<Signal>,
     /// Signal that ends the shutdown without waiting for running jobs.
@@ -112,7 +112,7 @@ impl WorkerShared {
             schedules,
             control,
             health,
-            unhandled_warnings: UnhandledWarnings::default(),
+            unhandled_warnings: Warned::default(),
             shutdown,
             stop_now: Signal::default(),
             report: OnceLock::new(),

@@ -1,6 +1,6 @@
 //! Assertions on a memory backend, and their failure messages.
 
-use std::{fmt, sync::Arc};
+use std::{any::type_name, fmt, sync::Arc};
 
 use crate::{
     __private::{is_name_of, queues_of},
@@ -27,7 +27,7 @@ pub enum Settled {
 ///
 /// # Panics
 ///
-/// Panics if the job's queue was never declared on this backend.
+/// Panics if the job's queue was never declared on this backend, or if a payload doesn't fit `J`.
 #[track_caller]
 pub fn enqueued<J: Job>(backend: &MemoryBackend) -> Vec<J> {
     let mut jobs = Vec::new();
@@ -41,7 +41,7 @@ pub fn enqueued<J: Job>(backend: &MemoryBackend) -> Vec<J> {
 ///
 /// # Panics
 ///
-/// Panics if the job's queue was never declared on this backend.
+/// Panics if the job's queue was never declared on this backend, or if a payload doesn't fit `J`.
 #[track_caller]
 pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
     let kind = match how {
@@ -64,13 +64,22 @@ pub fn settled<J: Job>(backend: &MemoryBackend, how: Settled) -> Vec<J> {
     )
 }
 
-/// Decodes the envelopes of type `J`, skipping undecodable payloads.
+/// Decodes the envelopes of type `J`. Panics if a payload doesn't fit.
+#[track_caller]
 fn decode_jobs<J: Job>(envelopes: impl IntoIterator<Item = Envelope>) -> Vec<J> {
-    envelopes
-        .into_iter()
-        .filter(|envelope| is_name_of::<J>(&envelope.job_type))
-        .filter_map(|envelope| envelope.decode().ok())
-        .collect()
+    let mut jobs = Vec::new();
+    for envelope in envelopes.into_iter().filter(|envelope| is_name_of::<J>(&envelope.job_type)) {
+        match envelope.decode() {
+            Ok(job) => jobs.push(job),
+            Err(error) => panic!(
+                "cannot decode a job `{}` as `{}`: {error}; its payload is {}",
+                envelope.job_type,
+                type_name::<J>(),
+                envelope.payload
+            ),
+        }
+    }
+    jobs
 }
 
 /// Panics with the backend's contents unless `found` satisfies `wanted`.

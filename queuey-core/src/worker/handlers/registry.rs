@@ -3,12 +3,16 @@
 use std::{any::Any, collections::BTreeMap, iter, sync::Arc, time::Duration};
 
 use serde_json::value::RawValue;
+use tracing::warn;
 
 use crate::{
     BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueConfig, QueueSet,
     Rate, RetryPolicy,
+    envelope::payload::{is_dropped, read_payload, read_with_ignored},
+    error::truncate_for_log,
     job::{JobType, NamedQueue, named_queues},
     observe::Observers,
+    worker::handlers::warned::Warned,
 };
 
 /// The handlers of a worker.
@@ -142,7 +146,7 @@ impl RegisteredHandler {
         };
         let queues = named_queues::<H::Job>();
         let (policy, max_deferrals) = settings_on(&queues[0].1);
-        let read_key: ReadRateKey = |payload| Ok(H::Job::job_rate_key(&serde_json::from_str(payload.get())?));
+        let read_key: ReadRateKey = |payload| Ok(H::Job::job_rate_key(&read_payload(payload.get())?));
         RegisteredHandler {
             job: H::Job::NAME,
             aliases: H::Job::ALIASES,
@@ -157,11 +161,11 @@ impl RegisteredHandler {
             expires_after: H::Job::expires_after(),
             max_deferrals,
             rate: H::Job::job_rate().map(|rate| (rate, read_key)),
-            read_order_key: |payload| H::Job::order_key(&serde_json::from_str(payload.get()).ok()?),
+            read_order_key: |payload| H::Job::order_key(&read_payload(payload.get()).ok()?),
             concurrency: handler.concurrency(),
             limit_index: None,
             batch: None,
-            handler: Arc::new(TypedHandler(Arc::new(handler))),
+            handler: Arc::new(TypedHandler { handler: Arc::new(handler), ignored_fields: Warned::default() }),
             observers: Observers::default(),
         }
     }
@@ -186,12 +190,36 @@ pub(crate) trait DecodedJob: Any + Send {
     fn run(self: Box<Self>, ctx: JobContext) -> BoxFuture<'static, JobResult>;
 }
 
-struct TypedHandler<H>(Arc<H>);
+struct TypedHandler<H> {
+    handler: Arc<H>,
+    ignored_fields: Warned,
+}
 
 impl<H: JobHandler> ErasedHandler for TypedHandler<H> {
     fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error> {
-        let job: H::Job = serde_json::from_str(payload.get())?;
-        Ok(Box::new(TypedJob { handler: self.0.clone(), job }))
+        let (job, ignored) = read_with_ignored::<H::Job>(payload.get())?;
+        for field in ignored {
+            if self.ignored_fields.should_warn(&truncate_for_log(&field)) {
+                warn_of_ignored(
+                    H::Job::NAME,
+                    &field,
+                    payload,
+                    &serde_json::to_string(&job).unwrap_or_default(),
+                );
+            }
+        }
+        Ok(Box::new(TypedJob { handler: self.handler.clone(), job }))
+    }
+}
+
+/// Warns of a field in `payload`, unless the decoded job has it in its `own` JSON.
+fn warn_of_ignored(job_type: &str, field: &str, payload: &RawValue, own: &str) {
+    if is_dropped(field, payload.get(), own) {
+        warn!(
+            job_type,
+            field = ?truncate_for_log(field),
+            "the payload has a field that its job type ignores; if the field was renamed, add `#[serde(alias)]`"
+        );
     }
 }
 
