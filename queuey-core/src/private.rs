@@ -75,8 +75,19 @@ pub fn schedules<const COUNT: usize>(schedules: [Schedule; COUNT]) -> Vec<Schedu
     schedules.into()
 }
 
+/// A type that the field in `key` or `rate_by` can have.
+#[diagnostic::on_unimplemented(
+    message = "the field in `key` or `rate_by` has the type `{Self}`, which lacks `Display`",
+    label = "expected a field such as a `String`, a number or a `Uuid`",
+    note = "for an optional or compound key, give the field a type of your own that implements `Display`"
+)]
+pub trait KeyField: std::fmt::Display {}
+
+#[diagnostic::do_not_recommend]
+impl<T: std::fmt::Display + ?Sized> KeyField for T {}
+
 /// Formats the field that is a job's key.
-pub fn order_key(field: &impl std::fmt::Display) -> Option<String> {
+pub fn order_key(field: &impl KeyField) -> Option<String> {
     Some(field.to_string())
 }
 

@@ -67,7 +67,7 @@ use syn::DeriveInput;
 /// | `shards = 8` | no order | number of shards of a quorum queue whose jobs run in order per `key` |
 /// | `on_retry = "overtake"` | `"wait"` | lets later jobs of a key run while a job waits for its retry |
 /// | `drains_shards = 4` | none | former number of shards, whose jobs run first |
-/// | `rate = "100/s"` | no limit | limit on job starts: `/s`, `/m` or `/h` |
+/// | `rate = "100/s"` | no limit | limit on job starts in a period of up to a day: `/s`, `/m`, `/15m`, `/h` or `/d` |
 /// | `rate_over = "all workers"` | `"each worker"` | the workers whose starts count towards `rate` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
@@ -168,8 +168,8 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// # Several queues
 ///
-/// With `queue = [AppQueues::Arm, AppQueues::X86]` on a job `Build`, the macro also generates the enum `BuildQueue`
-/// with these variants, and the method `on`: `producer.enqueue(&build.on(BuildQueue::X86))`. A job without `on`
+/// With `queue = [AppQueues::Arm, AppQueues::Mips]` on a job `Build`, the macro also generates the enum `BuildQueue`
+/// with these variants, and the method `on`: `producer.enqueue(&build.on(BuildQueue::Mips))`. A job without `on`
 /// goes to the first queue. One handler serves all of them, with the settings of each queue.
 ///
 /// # Recurring jobs

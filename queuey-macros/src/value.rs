@@ -70,7 +70,7 @@ impl<'a> Value<'a> {
 
     /// Reads the text of a valid rate.
     pub(crate) fn rate(&self) -> syn::Result<String> {
-        let expected = "a rate such as \"100/s\", \"100/m\" or \"10/h\"";
+        let expected = "a rate such as \"100/s\" or \"100/15m\", with a period of at most a day";
         self.text(expected, |text| queuey_syntax::rate::parse(&text).and(Some(text)))
     }
 
@@ -126,8 +126,13 @@ impl<'a> Value<'a> {
 
     /// Reads the name of a field, or the index of a tuple field.
     pub(crate) fn member(&self) -> syn::Result<syn::Member> {
-        syn::parse2(self.expr.to_token_stream())
-            .map_err(|_| self.expected_error("a field such as `customer`"))
+        let expected = match self.expr {
+            Some(Expr::Tuple(_) | Expr::Array(_)) => {
+                "one field (put the parts of a compound key into a type that implements `Display`)"
+            }
+            _ => "a field such as `customer`",
+        };
+        syn::parse2(self.expr.to_token_stream()).map_err(|_| self.expected_error(expected))
     }
 
     /// Reads the tokens of a type.
@@ -143,6 +148,10 @@ impl<'a> Value<'a> {
             }
             _ => Err(self.expected_error(expected)),
         }
+    }
+
+    pub(crate) fn is_tuple(&self) -> bool {
+        matches!(self.expr, Some(Expr::Tuple(_)))
     }
 
     pub(crate) fn is_list(&self) -> bool {
@@ -175,9 +184,10 @@ fn ungrouped(mut expr: &Expr) -> &Expr {
 fn describe(expr: &Expr) -> String {
     const MAX_DISPLAY_CHARS: usize = 60;
     let text = match expr {
-        // Token streams would print `-1` as `- 1`.
+        // Token streams would print `-1` as `- 1`, and `A::B` as `A :: B`.
         Expr::Unary(ExprUnary { op: UnOp::Neg(_), expr, .. }) => format!("-{}", expr.to_token_stream()),
-        other => other.to_token_stream().to_string(),
+        Expr::Lit(literal) => literal.to_token_stream().to_string(),
+        other => other.to_token_stream().to_string().replace(" :: ", "::"),
     };
     if text.chars().count() <= MAX_DISPLAY_CHARS { format!("`{text}`") } else { "something else".to_owned() }
 }

@@ -143,7 +143,8 @@ fn is_similar(given: &str, wanted: &str) -> bool {
 /// A type that a `#[handler]` function can return.
 #[diagnostic::on_unimplemented(
     message = "a handler can't return `{Self}`",
-    label = "expected `()`, `Result<(), JobError>` or `Result<(), E>`, where `E` is an error or can be boxed as one"
+    label = "expected `()`, `Result<(), JobError>` or `Result<(), E>`, where `E` is an error or can be boxed as one",
+    note = "to return a value to `Producer::ask`, name its type on the job: `#[job(answer = ...)]`"
 )]
 pub trait IntoJobResult {
     /// Converts the handler's return value.

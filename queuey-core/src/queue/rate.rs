@@ -5,11 +5,11 @@
 
 use std::{fmt, num::NonZeroU32, str::FromStr, time::Duration};
 
-use queuey_syntax::rate::{UNITS, parse};
+use queuey_syntax::rate::{format_period, parse};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tokio::time::Instant;
 
-/// A number of jobs per second, minute or hour: `50/s`, `100/m` or `10/h`.
+/// A number of jobs in a period of up to a day: `50/s`, `100/m`, `100/15m`, `10/h` or `10000/d`.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -69,8 +69,7 @@ impl FromStr for Rate {
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let unit = UNITS.iter().find(|(_, seconds)| *seconds == self.seconds).map_or("s", |(unit, _)| unit);
-        write!(f, "{}/{unit}", self.count)
+        write!(f, "{}/{}", self.count, format_period(self.seconds))
     }
 }
 
@@ -126,6 +125,15 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
+    fn a_period_of_up_to_a_day_is_printed_in_its_longest_unit() {
+        for (text, printed) in
+            [("10000/d", "10000/d"), ("100 / 15 min", "100/15m"), ("5/60s", "5/m"), ("5/90s", "5/90s")]
+        {
+            assert_eq!(text.parse::<Rate>().unwrap().to_string(), printed);
+        }
+    }
+
+    #[test]
     fn a_rate_is_parsed_or_rejected_with_an_example() {
         for (text, batch, of_ten, written) in [
             ("50/s", 5, 200, "50/s"),
@@ -137,7 +145,7 @@ mod tests {
             assert_eq!((rate.batch(256), rate.duration_of(10).as_millis()), (batch, of_ten), "{text}");
             assert_eq!(rate.to_string(), written);
         }
-        for text in ["", "50", "0/s", "-1/s", "1/d", "x/s"] {
+        for text in ["", "50", "0/s", "-1/s", "1/w", "1/2d", "1/0s", "1/5", "x/s"] {
             assert!(text.parse::<Rate>().unwrap_err().contains("`50/s`"), "{text}");
         }
     }

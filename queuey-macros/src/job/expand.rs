@@ -2,10 +2,11 @@
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
-use syn::ext::IdentExt;
+use syn::{Index, Member, ext::IdentExt};
 
 use crate::{
     fallback,
+    keys::Given,
     paths::{RuntimePath, generated_ident, generated_span},
 };
 
@@ -82,7 +83,8 @@ impl Job<'_> {
     fn expand_name_check(&self, rt: &RuntimePath) -> Option<TokenStream> {
         let (ident, span) = (generated_ident(&self.item.ident), generated_span(self.item.ident.span()));
         let message = format!(
-            "job `{}` needs a name that survives a rename of its type or module: add `name = \"…\"` to `#[job(…)]`",
+            "job `{}` needs a name, because its queue set has `defaults = \"production\"`: add `name = \"…\"` to \
+             `#[job(…)]`, with its former name (module path and type) if such jobs are waiting",
             ident.unraw()
         );
         let rt = rt.with_span(span);
@@ -106,16 +108,18 @@ impl Job<'_> {
         let methods = methods.into_iter().filter_map(|(name, output, value)| {
             value.map(|value| quote!(fn #name() -> #rt::Option<#rt::#output> { #rt::Option::Some(#value) }))
         });
-        let key = self.key.value().map(|field| {
+        let read = |field| expand_key(field, rt);
+        let key = self.key.given().map(read).map(|key| {
             quote! {
                 const HAS_ORDER_KEY: #rt::bool = true;
-                fn order_key(__job: &Self) -> #rt::Option<#rt::String> { #rt::order_key(&__job.#field) }
+                fn order_key(__job: &Self) -> #rt::Option<#rt::String> { #key }
             }
         });
-        let rate_key = self.rate_by.value().map(|field| {
-            let key = quote!(#rt::order_key(&__job.#field));
-            quote!(fn job_rate_key(__job: &Self) -> #rt::Option<#rt::String> { #key })
-        });
+        let rate_key = self
+            .rate_by
+            .given()
+            .map(read)
+            .map(|key| quote!(fn job_rate_key(__job: &Self) -> #rt::Option<#rt::String> { #key }));
         methods.chain(key).chain(rate_key).collect()
     }
 
@@ -135,4 +139,16 @@ impl Job<'_> {
         };
         fallback::job(self.item, &unknown, rt).unwrap_or(errors)
     }
+}
+
+/// Generates the expression that formats a field of `__job`. All tokens share the span of the attribute's value,
+/// so that an error about the field's type points only there.
+fn expand_key(field: &Given<Member>, rt: &RuntimePath) -> TokenStream {
+    let span = generated_span(field.span);
+    let field = match &field.value {
+        Member::Named(name) => Member::Named(generated_ident(name)),
+        Member::Unnamed(index) => Member::Unnamed(Index { index: index.index, span }),
+    };
+    let rt = rt.with_span(span);
+    quote_spanned!(span=> #rt::order_key(&__job.#field))
 }

@@ -196,6 +196,11 @@ fn with_foreign(mut properties: BasicProperties, foreign: Properties) -> BasicPr
     if let Some(Ok(encoding)) = foreign.content_encoding.map(|name| ShortString::try_new(name.0)) {
         properties = properties.with_content_encoding(encoding);
     }
+    if let Some(MessageId::String(id)) = foreign.message_id
+        && let Ok(id) = ShortString::try_new(id)
+    {
+        properties = properties.with_message_id(id);
+    }
     if let Some(MessageId::String(id)) = foreign.correlation_id
         && let Ok(id) = ShortString::try_new(id)
     {

@@ -55,7 +55,7 @@ fn death_by_worker(headers: &FieldTable) -> Option<Death> {
         (text(headers, HEADER_DEATH_CAUSE)?, text(headers, HEADER_ORIGINAL_QUEUE).unwrap_or_default());
     let mut reason = text(headers, HEADER_DEATH_REASON).unwrap_or_default();
     if let Some(detail) = text(headers, HEADER_DEATH_DETAIL) {
-        reason = format!("{reason}: {detail}");
+        reason = if detail.starts_with(&reason) { detail } else { format!("{reason}: {detail}") };
     }
     let attempts = headers.inner().get(HEADER_ATTEMPTS).and_then(count);
     let at = headers.inner().get(HEADER_DEAD_AT).and_then(time);

@@ -27,8 +27,8 @@ use crate::{
     topology::headers::{
         HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
         HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_NONCE, HEADER_NOT_BEFORE_MS,
-        HEADER_ORIGINAL_QUEUE, HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM, HEADER_TRACEPARENT,
-        HEADER_TRACESTATE,
+        HEADER_ORIGINAL_MESSAGE_ID, HEADER_ORIGINAL_QUEUE, HEADER_REPLAYED_AT, HEADER_REPLAYED_FROM,
+        HEADER_TRACEPARENT, HEADER_TRACESTATE,
     },
 };
 use foreign::kept_properties;
@@ -132,7 +132,10 @@ impl Message {
             .with_priority(DEAD_LETTER_PRIORITY);
         let message =
             Message { id: Uuid::nil(), ..Message::raw(death.dead_queue, properties, foreign.body)? };
-        Ok(message.with_death(death))
+        let former_id = foreign.properties.message_id().iter();
+        Ok(former_id.fold(message.with_death(death), |message, id| {
+            message.with_header(HEADER_ORIGINAL_MESSAGE_ID, text(id.as_str()))
+        }))
     }
 
     /// Adds the headers that mark a job as replayed from the dead-letter queue `from`.

@@ -5,7 +5,8 @@ use queuey_core::{Envelope, EnvelopeError};
 
 use super::counters::Counters;
 use crate::topology::headers::{
-    HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS, HEADER_DELIVERY_COUNT, HEADER_NONCE, HEADER_NOT_BEFORE_MS,
+    HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS, HEADER_DELIVERY_COUNT, HEADER_EXCHANGE, HEADER_NONCE,
+    HEADER_NOT_BEFORE_MS, HEADER_ROUTING_KEY,
 };
 
 /// A decoded delivery.
@@ -57,9 +58,19 @@ impl Received {
 }
 
 impl From<Delivery> for Received {
-    fn from(Delivery { delivery_tag, redelivered, properties, data, .. }: Delivery) -> Self {
+    fn from(
+        Delivery { delivery_tag, redelivered, properties, data, exchange, routing_key, .. }: Delivery,
+    ) -> Self {
         let headers = ReceivedHeaders { redelivered, ..ReceivedHeaders::of(&properties) };
-        Received::new(delivery_tag, headers, &data, || ForeignMessage { properties, body: data.clone() })
+        Received::new(delivery_tag, headers, &data, || {
+            let mut table = properties.headers().clone().unwrap_or_default();
+            // The default exchange leads to the queue itself.
+            if !exchange.as_str().is_empty() {
+                table.insert(HEADER_EXCHANGE.into(), AMQPValue::LongString(exchange.as_str().into()));
+                table.insert(HEADER_ROUTING_KEY.into(), AMQPValue::LongString(routing_key.as_str().into()));
+            }
+            ForeignMessage { properties: properties.with_headers(table), body: data.clone() }
+        })
     }
 }
 

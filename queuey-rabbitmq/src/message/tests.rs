@@ -143,8 +143,15 @@ fn a_malformed_copy_keeps_the_body_and_little_else() {
     assert_eq!(*properties.delivery_mode(), Some(2));
     assert_ne!(properties.message_id().as_ref().map(ShortString::as_str), Some("theirs"));
     let found: Vec<String> = headers(&message).into_iter().map(|(name, _)| name).collect();
-    let expected =
-        ["keep", "x-dead-at", "x-death-cause", "x-death-detail", "x-death-reason", "x-original-queue"];
+    let expected = [
+        "keep",
+        "x-dead-at",
+        "x-death-cause",
+        "x-death-detail",
+        "x-death-reason",
+        "x-original-message-id",
+        "x-original-queue",
+    ];
     assert_eq!(found, expected);
 }
 

@@ -284,7 +284,7 @@ pub(crate) fn shard_counts_spec(queue: &str) -> Result<QueueSpec> {
         .with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(i32::MAX.into())))
 }
 
-/// Time without consumers after which the broker deletes a permit queue: twice the longest period of a rate.
+/// Time without consumers after which the broker deletes a permit queue. The broker refuses a change of it.
 const PERMIT_QUEUE_EXPIRY: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Warning for a classic permit queue although `replicated_permits` is set.

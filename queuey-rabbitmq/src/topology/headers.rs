@@ -18,6 +18,12 @@ pub const HEADER_DEATH_CAUSE: &str = "x-death-cause";
 pub const HEADER_DEATH_DETAIL: &str = "x-death-detail";
 /// The queue a dead letter was consumed from.
 pub const HEADER_ORIGINAL_QUEUE: &str = "x-original-queue";
+/// The `message-id` that a malformed message had. Its dead letter has a unique one.
+pub const HEADER_ORIGINAL_MESSAGE_ID: &str = "x-original-message-id";
+/// The exchange that a malformed message was published to. The broker uses the same name over AMQP 1.0.
+pub const HEADER_EXCHANGE: &str = "x-exchange";
+/// The routing key that a malformed message was published with. The broker uses the same name over AMQP 1.0.
+pub const HEADER_ROUTING_KEY: &str = "x-routing-key";
 /// Number of the last attempt of a dead letter.
 pub const HEADER_ATTEMPTS: &str = "x-attempts";
 /// Time at which the job was dead-lettered, in seconds since the Unix epoch.

@@ -13,6 +13,12 @@ use crate::Rate;
 /// Longest deferral, as a power of two in seconds. Delays are powers of two, because each needs a delay queue.
 const MAX_DELAY_EXPONENT: u32 = 12;
 
+/// Longest deferral in seconds, unless a key has very many jobs. A higher rate applies to them within this time.
+const USUAL_MAX_DELAY: u64 = 256;
+
+/// Number of a key's jobs per second that may return only to be deferred again, before the delays grow further.
+const MAX_RETURNS_PER_SECOND: u64 = 10;
+
 /// Maximum time for which a queue's unused rate accumulates. It makes up for late requests.
 pub(super) const MAX_CATCH_UP: Duration = Duration::from_millis(100);
 
@@ -91,7 +97,7 @@ impl Window {
     /// Chooses the delay in seconds for a job that finds the window full. `second` is `now` in whole seconds.
     ///
     /// A job gets a delay if, with twice that delay, a permit would be free before a job returns for it. The
-    /// number of a job's deferrals therefore grows only with the logarithm of its wait.
+    /// number of a job's deferrals therefore grows only with the logarithm of its wait, up to [`USUAL_MAX_DELAY`].
     pub(super) fn defer(&mut self, quota: Quota, priority: u8, now: Instant, second: u64) -> u64 {
         self.review(quota, now);
         let is_needed = |delay: &u64| {
@@ -100,10 +106,11 @@ impl Window {
                 returning.filter(|((_, other), _)| *other >= priority).map(|(_, jobs)| jobs).sum();
             let (horizon, period) = (2 * delay - 1, quota.period.as_secs());
             let rest = Duration::from_secs(horizon % period) + Duration::from_millis(999);
-            jobs < quota
+            let permits = quota
                 .count
                 .saturating_mul((horizon / period) as usize)
-                .saturating_add(self.freed_by(now + rest))
+                .saturating_add(self.freed_by(now + rest));
+            jobs < permits || *delay >= USUAL_MAX_DELAY && (jobs as u64) < delay * MAX_RETURNS_PER_SECOND
         };
         let delay = (0..MAX_DELAY_EXPONENT).map(|exponent| 1 << exponent).find(is_needed);
         let delay = delay.unwrap_or(1 << MAX_DELAY_EXPONENT);
@@ -132,5 +139,19 @@ impl Window {
 
     fn freed_by(&self, time: Instant) -> usize {
         self.used.partition_point(|at| *at <= time)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_very_long_backlog_is_deferred_for_more_than_five_minutes() {
+        let (mut window, now) = (Window::default(), Instant::now());
+        let quota = Quota::whole("10/m".parse().unwrap());
+        let delays: Vec<u64> = (0..50_000).map(|_| window.defer(quota, 0, now, 0)).collect();
+        assert_eq!(delays[..1_000].iter().max(), Some(&256));
+        assert_eq!(delays.last(), Some(&4_096));
     }
 }

@@ -22,6 +22,7 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
     warn_of_missing_retries(settings);
     for queue in &settings.queues {
         warn_of_limited_handlers(settings, queue);
+        warn_of_shards_without_keys(settings, queue);
     }
 }
 
@@ -123,6 +124,17 @@ fn warn_of_limited_handlers(settings: &Settings, queue: &ConsumedQueue) {
                 "jobs at the limit of their handler can fill the prefetch, and then hold up all other jobs of the queue: give this job a queue of its own"
             );
         }
+    }
+}
+
+/// Warns of an ordered queue whose handled jobs all lack a key.
+fn warn_of_shards_without_keys(settings: &Settings, queue: &ConsumedQueue) {
+    let mut keyed = handlers(settings, queue).map(|handler| handler.has_order_key).peekable();
+    if queue.config.shards.is_some() && keyed.peek().is_some() && !keyed.any(|has_key| has_key) {
+        warn!(
+            queue = queue.name,
+            "the queue has `shards`, but none of its jobs has a `key`, so they run in any order: add `#[job(key = ...)]`, or `HAS_ORDER_KEY` to an implementation by hand"
+        );
     }
 }
 
