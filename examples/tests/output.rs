@@ -41,11 +41,12 @@ fn quickstart_adds_up() {
 }
 
 #[test]
-fn quickstart_warns_only_of_the_attempts_that_fail_on_purpose() {
+fn quickstart_warns_only_of_memory_and_the_attempts_that_fail_on_purpose() {
     let output = Command::new(program("quickstart")).env_remove("AMQP_URL").output().unwrap();
     let log = String::from_utf8_lossy(&output.stderr);
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("WARN")).collect();
-    assert!(warnings.len() == 2 && warnings.iter().all(|line| line.contains("mail server is down")), "{log}");
+    assert!(warnings.len() == 3 && warnings[0].contains("the backend is in memory"), "{log}");
+    assert!(warnings[1..].iter().all(|line| line.contains("mail server is down")), "{log}");
 }
 
 #[test]

@@ -1,11 +1,18 @@
-//! Strict parser for `amqp://user:password@host:port/vhost`. Unencoded special characters are errors.
+//! Strict parser for `amqp://user:password@host:port/vhost?parameters`. Unencoded special characters are errors.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
-use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo};
-use queuey_core::{Error, Result, backend::trim_address};
+use lapin::{
+    tcp::{OwnedIdentity, OwnedTLSConfig},
+    uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo, SASLMechanism},
+};
+use percent_encoding::percent_decode_str;
+use queuey_core::{
+    Error, Result,
+    backend::{CertificateFiles, trim_address},
+};
 
-use crate::credentials::Credentials;
+use crate::{credentials::Credentials, error::failure};
 
 /// Description of the address format, appended to every parse error.
 const FORMAT_HINT: &str = "it must look like `amqp://user:password@host:5672/vhost`, with special characters in user, password and virtual host percent-encoded (`@` is `%40`, `/` is `%2f`)";
@@ -19,6 +26,17 @@ pub(crate) struct Address {
     host: String,
     port: u16,
     pub(crate) vhost: String,
+    pub(crate) parameters: Parameters,
+}
+
+/// The settings after the `?`, with the names that RabbitMQ documents.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Parameters {
+    pub(crate) heartbeat: Option<Duration>,
+    pub(crate) connect_timeout: Option<Duration>,
+    /// True if the client's certificate replaces user and password.
+    pub(crate) is_external: bool,
+    files: CertificateFiles,
 }
 
 impl fmt::Debug for Address {
@@ -64,6 +82,25 @@ impl Address {
         self.tls
     }
 
+    /// Returns the address with the parameters of `main`, unless it has its own.
+    pub(crate) fn or_parameters_of(self, main: &Address) -> Self {
+        let inherits = self.parameters == Parameters::default() && self.tls == main.tls;
+        if inherits { Address { parameters: main.parameters.clone(), ..self } } else { self }
+    }
+
+    /// Reads the files of the certificates, if the address names any.
+    pub(crate) async fn read_tls_config(&self) -> Result<OwnedTLSConfig> {
+        if self.parameters.files.is_empty() {
+            return Ok(OwnedTLSConfig::default());
+        }
+        let files = self.parameters.files.clone();
+        let read = tokio::task::spawn_blocking(move || files.read()).await;
+        let read = read.unwrap_or_else(|error| Err(error.to_string())).map_err(failure)?;
+        let identity =
+            read.identity.map(|(pem, key)| OwnedIdentity::PKCS8 { pem: pem.into(), key: key.into() });
+        Ok(OwnedTLSConfig { identity, cert_chain: read.authority })
+    }
+
     /// Returns the host and the port for name resolution.
     pub(crate) fn host_and_port(&self) -> (&str, u16) {
         (&self.host, self.port)
@@ -79,7 +116,11 @@ impl Address {
                 port: self.port,
             },
             vhost: self.vhost.clone(),
-            query: AMQPQueryString { heartbeat: Some(heartbeat), ..AMQPQueryString::default() },
+            query: AMQPQueryString {
+                heartbeat: Some(heartbeat),
+                auth_mechanism: self.parameters.is_external.then_some(SASLMechanism::External),
+                ..AMQPQueryString::default()
+            },
         }
     }
 }
@@ -90,6 +131,7 @@ struct Parts<'a> {
     login: Option<&'a str>,
     host: &'a str,
     path: Option<&'a str>,
+    query: &'a str,
 }
 
 impl<'a> Parts<'a> {
@@ -103,12 +145,10 @@ impl<'a> Parts<'a> {
         if rest.contains('#') {
             return Err("`#` is not allowed unless encoded");
         }
-        if rest.contains('?') {
-            return Err(
-                "`?` is not allowed unless encoded, and query parameters are not supported: use `RabbitMqOptions`",
-            );
-        }
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = match rest.split_once('/') {
+            // Other clients write the default virtual host as `/` or `//`.
+            Some((authority, "" | "/")) => (authority, None),
             Some((authority, path)) => (authority, Some(path)),
             None => (rest, None),
         };
@@ -119,11 +159,12 @@ impl<'a> Parts<'a> {
             Some((login, host)) => (Some(login), host),
             None => (None, authority),
         };
-        Ok(Parts { tls, login, host, path })
+        Ok(Parts { tls, login, host, path, query })
     }
 
     /// Decodes and validates the components, and fills in the defaults.
     fn parse(&self) -> Result<Address, &'static str> {
+        let parameters = self.parameters()?;
         let (user, password) = match self.login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
             Some((user, password)) => (decode(user)?, decode(password)?),
             None => ("guest".to_owned(), "guest".to_owned()),
@@ -133,7 +174,41 @@ impl<'a> Parts<'a> {
         if vhost.len() > u8::MAX.into() {
             return Err("its virtual host has more than 255 bytes");
         }
-        Ok(Address { tls: self.tls, user, password, host, port, vhost })
+        Ok(Address { tls: self.tls, user, password, host, port, vhost, parameters })
+    }
+
+    fn parameters(&self) -> Result<Parameters, &'static str> {
+        const UNKNOWN: &str = "`?` is not allowed unless encoded, or before the parameters `heartbeat`, `connection_timeout`, `certfile`, `keyfile`, `cacertfile`, `verify=verify_peer` and `auth_mechanism=external`";
+        let mut read = Parameters::default();
+        for parameter in self.query.split('&').filter(|parameter| !parameter.is_empty()) {
+            let (name, value) = parameter.split_once('=').ok_or(UNKNOWN)?;
+            let value =
+                percent_decode_str(value).decode_utf8().map_err(|_| "its percent-encoding is not UTF-8")?;
+            let number = value.parse().ok().filter(|number| *number > 0);
+            match (name, &*value.to_ascii_lowercase()) {
+                ("heartbeat", _) => {
+                    read.heartbeat = Some(Duration::from_secs(
+                        number.ok_or("its `heartbeat` is not a number of seconds above zero")?,
+                    ));
+                }
+                ("connection_timeout", _) => {
+                    let millis = number
+                        .ok_or("its `connection_timeout` is not a number of milliseconds above zero")?;
+                    read.connect_timeout = Some(Duration::from_millis(millis));
+                }
+                ("auth_mechanism", "external") => read.is_external = true,
+                ("auth_mechanism", "plain") | ("verify", "verify_peer") => {}
+                _ if read.files.set(name, &value) => {}
+                _ => return Err(UNKNOWN),
+            }
+        }
+        if !read.files.is_empty() && !self.tls {
+            return Err("its certificates need `amqps://`");
+        }
+        if read.is_external && !read.files.has_identity() {
+            return Err("`auth_mechanism=external` needs a `certfile`");
+        }
+        Ok(read)
     }
 
     fn host_and_port(&self) -> Result<(String, u16), &'static str> {
@@ -204,7 +279,9 @@ mod tests {
         };
         let table = [
             ("amqp://localhost", own("guest", "guest", "localhost", 5672, "/")),
-            ("amqp://localhost/", own("guest", "guest", "localhost", 5672, "")),
+            ("amqp://localhost/", own("guest", "guest", "localhost", 5672, "/")),
+            ("amqp://u:p@h:1//", own("u", "p", "h", 1, "/")),
+            ("amqp://h/v?heartbeat=30&", own("guest", "guest", "h", 5672, "v")),
             ("AMQP://h:1/%2f", own("guest", "guest", "h", 1, "/")),
             ("amqp://u@h/a%2Fb", own("u", "", "h", 5672, "a/b")),
             ("amqp://u:p@[::1]:7/%C3%BC", own("u", "p", "::1", 7, "ü")),
@@ -239,11 +316,24 @@ mod tests {
             "amqp://[secret]",
             "amqp://[::1",
             "amqp://h?heartbeat=secret",
+            "amqp://h?secret=1",
+            "amqp://h?heartbeat=0",
+            "amqp://h?certfile=secret",
+            "amqps://h?auth_mechanism=external",
+            "amqps://h?verify=verify_none",
             "amqp://h/ü-secret",
         ] {
             let error = Address::parse(text).expect_err(text).to_string();
             assert!(error.contains("percent-encoded") && !error.contains("secret"), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn further_addresses_inherit_the_parameters_of_the_first() {
+        let main = Address::parse("amqp://a/?heartbeat=5&connection_timeout=1500").expect("an address");
+        let other = Address::parse("amqp://b").expect("an address").or_parameters_of(&main).parameters;
+        assert_eq!(other.heartbeat, Some(Duration::from_secs(5)));
+        assert_eq!(other.connect_timeout, Some(Duration::from_millis(1_500)));
     }
 
     #[test]

@@ -168,13 +168,18 @@ pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
         Some(Refusal { text, .. }) if text.contains("connection limit") => failure(format!(
             "the broker at {host} takes no more connections ({text}); raise that limit: each process needs two"
         )),
+        Some(Refusal { code: ACCESS_REFUSED, text }) if text.contains("EXTERNAL") => Error::AccessRefused {
+            what: format!(
+                "the broker at {host} refused the login ({text}); it needs a user with the name in the client's certificate"
+            ),
+        },
         Some(Refusal { code: ACCESS_REFUSED, text }) => Error::AccessRefused {
             what: format!(
                 "the broker at {host} refused the login ({text}); check user and password, with their special characters percent-encoded in the address"
             ),
         },
         Some(Refusal { code: NOT_ALLOWED, text }) => failure(format!(
-            "the broker at {host} {REFUSED_VHOST} ({text}); it must exist, with its special characters percent-encoded (`/` is `%2f`), and an address that ends in `/` selects the virtual host with an empty name"
+            "the broker at {host} {REFUSED_VHOST} ({text}); it must exist, with its special characters percent-encoded (`/` is `%2f`)"
         )),
         None if matches!(error.kind(), ErrorKind::ParsingError(_)) => failure(format!(
             "could not connect to the broker at {host}: the reply is not AMQP; if the port uses TLS, begin the address with `amqps://`"
@@ -183,9 +188,41 @@ pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
             text if is_plain_answer(&text) => failure(format!(
                 "could not connect to the broker at {host}: its port does not take TLS; begin the address with `amqp://`, or use the port for TLS, which is usually 5671"
             )),
-            text => failure(format!("could not connect to the broker at {host}: {text}")),
+            text if text.to_lowercase().replace(' ', "").contains("certificaterequired") => failure(format!(
+                "the broker at {host} demands a client certificate: add `?certfile=…&keyfile=…` to the address"
+            )),
+            text => failure(format!(
+                "could not connect to the broker at {host}: {text}{}",
+                certificate_hint(&text)
+            )),
         },
     }
+}
+
+/// Converts a failed connect over TLS like [`dial_error`]. A reset can overtake the alert that has its reason.
+pub(crate) fn tls_dial_error(host: &str, error: &lapin::Error) -> Error {
+    let text = describe(error);
+    if !["reset by peer", "Broken pipe"].iter().any(|marker| text.contains(marker)) {
+        return dial_error(host, error);
+    }
+    failure(format!(
+        "could not connect to the broker at {host}: {text}; if the broker demands a client certificate, the address needs a `certfile` that the broker trusts"
+    ))
+}
+
+/// Returns the suffix for an error of rustls that names the file at fault. It is empty for other errors.
+fn certificate_hint(text: &str) -> &'static str {
+    const HINTS: [(&str, &str); 5] = [
+        ("KeyMismatch", "; the `keyfile` belongs to another certificate than the `certfile`"),
+        ("failed to parse private key", "; the `keyfile` is damaged, or its type of key is unsupported"),
+        ("alert: UnknownCA", "; the broker doesn't trust the authority that signed the `certfile`"),
+        ("alert: CertificateExpired", "; renew the `certfile`"),
+        (
+            "UnknownIssuer",
+            "; name the authority of the broker's certificate with `?cacertfile=…` in the address",
+        ),
+    ];
+    HINTS.iter().find(|(marker, _)| text.contains(marker)).map_or("", |(_, hint)| hint)
 }
 
 /// Returns whether a TLS handshake failed because the broker answered without TLS. rustls and OpenSSL each

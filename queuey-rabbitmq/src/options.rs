@@ -9,7 +9,7 @@ use queuey_core::{
 };
 
 use crate::{
-    address::Address,
+    address::{Address, Parameters},
     credentials::{Credentials, CredentialsSource},
     error::failure,
     event::ConnectionEvent,
@@ -147,7 +147,8 @@ impl RabbitMqOptions {
         Self { connection_name: name.into(), ..self }
     }
 
-    /// Sets more addresses of the same cluster, tried in order after the main address. Default: none.
+    /// Sets more addresses of the same cluster, tried in order after the main address. An address without
+    /// parameters has those of the main address. Default: none.
     #[must_use]
     pub fn with_addresses<A: Into<String>>(self, addresses: impl IntoIterator<Item = A>) -> Self {
         Self { addresses: addresses.into_iter().map(Into::into).collect(), ..self }
@@ -353,7 +354,15 @@ impl RabbitMqOptions {
                 "the suffixes of dead-letter and hold queues must be non-empty and different".to_owned();
             return Err(Error::InvalidQueue { name, why });
         }
-        std::iter::once(url).chain(self.addresses.iter().map(String::as_str)).map(Address::parse).collect()
+        let main = Address::parse(url)?;
+        let others = self.addresses.iter().map(|url| Ok(Address::parse(url)?.or_parameters_of(&main)));
+        std::iter::once(Ok(main.clone())).chain(others).collect()
+    }
+
+    /// Returns the options with the settings that the parameters of an address override.
+    pub(crate) fn with_parameters(self, Parameters { heartbeat, connect_timeout, .. }: &Parameters) -> Self {
+        let connect_timeout = connect_timeout.unwrap_or(self.connect_timeout);
+        Self { heartbeat: heartbeat.unwrap_or(self.heartbeat), connect_timeout, ..self }
     }
 }
 

@@ -7,6 +7,7 @@ use std::{
 
 use parking_lot::Mutex;
 use queuey_core::backend::trim_address;
+use tracing::warn;
 
 use crate::{Backend, Error, MemoryBackend, Result};
 
@@ -17,6 +18,7 @@ static MEMORY_BACKENDS: LazyLock<Mutex<HashMap<String, MemoryBackend>>> = LazyLo
 /// Connects to the backend at `url`.
 ///
 /// - `memory://name`: an in-process backend, one per name. Connecting after `close` creates a new backend.
+///   It logs a warning, because a deployed program may have fallen back to it.
 /// - `amqp://user:password@host:port/vhost` or `amqps://…`: RabbitMQ with the default `RabbitMqOptions`
 ///   (feature `rabbitmq`, on by default). Special characters must be percent-encoded.
 ///
@@ -40,7 +42,12 @@ pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
     let invalid = |why: &str| Error::InvalidAddress { why: why.to_owned() };
     let url = trim_address(url).map_err(invalid)?;
     match url.split_once("://") {
-        Some(("memory", name)) => Ok(Arc::new(memory_backend(name))),
+        Some(("memory", name)) => {
+            warn!(
+                "the backend is in memory: other processes don't see its jobs, and they are lost when this process ends"
+            );
+            Ok(Arc::new(memory_backend(name)))
+        }
         #[cfg(feature = "rabbitmq")]
         Some(("amqp" | "amqps", _)) => Ok(Arc::new(queuey_rabbitmq::RabbitMqBackend::connect(url).await?)),
         #[cfg(not(feature = "rabbitmq"))]

@@ -4,7 +4,7 @@
 //!
 //! | task | helpers |
 //! |---|---|
-//! | parse an address | [`trim_address`] |
+//! | parse an address | [`trim_address`], [`CertificateFiles`] |
 //! | validate queues before declaring them | [`validate_queues`] |
 //! | name auxiliary queues | [`QueueSuffixes`], [`SCHEDULE_QUEUE_SUFFIX`], [`PAUSE_MARKER_SUFFIX`] |
 //! | report a queue that exists with other arguments | [`queue_mismatch_error`], [`Difference`] |
@@ -29,6 +29,7 @@ use crate::{
 };
 
 mod address;
+mod certificates;
 mod delivery;
 mod inbox;
 mod lock;
@@ -42,6 +43,7 @@ pub use crate::{
     error::{Difference, format_error_chain, queue_mismatch_error},
     queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},
 };
+pub use certificates::{CertificateFiles, Certificates};
 pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settlement};
 pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;

@@ -5,7 +5,10 @@ use std::{fmt, io, sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use queuey_core::{backend::trim_address, operate::Message};
+use queuey_core::{
+    backend::{CertificateFiles, Certificates, trim_address},
+    operate::Message,
+};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use ureq::{Agent, Proxy, http::StatusCode};
@@ -43,6 +46,9 @@ const TOKEN_USER: &str = "(token)";
 #[derive(Clone)]
 pub struct Management {
     agent: Agent,
+    proxy: Option<Proxy>,
+    /// If there are any, each request reads them and has its own client.
+    certificates: CertificateFiles,
     base: Url,
     authorization: String,
     /// Source of bearer tokens, which replace `authorization`.
@@ -56,8 +62,8 @@ impl Management {
     /// seconds. [`refreshed`](Self::refreshed) waits for newer ones with any settings.
     pub const LATE: Duration = Duration::from_secs(12);
 
-    /// Creates a client for the broker at the URL `amqp`, with the same login and virtual host. The default
-    /// port is 15672, or 15671 for `amqps://`.
+    /// Creates a client for the broker at the URL `amqp`, with the same login, virtual host and
+    /// certificates. The default port is 15672, or 15671 for `amqps://`.
     ///
     /// `url` overrides the address of the API, and also the login if it has one:
     /// `http://user:password@host:15672`. A password without a user, as in `http://:TOKEN@host:15672`, is
@@ -92,17 +98,22 @@ impl Management {
             user => (decode(user), decode(login.password().unwrap_or_default())),
         };
         let vhost = match amqp.path() {
-            "" => "/".to_owned(),
+            "" | "/" => "/".to_owned(),
             path => decode(&path[1..]),
         };
+        let (has_tls, mut certificates) = (base.scheme() == "https", CertificateFiles::default());
+        let parameters = amqp.query().filter(|_| has_tls).unwrap_or_default().split('&');
+        for (name, value) in parameters.filter_map(|parameter| parameter.split_once('=')) {
+            certificates.set(name, &decode(value));
+        }
         // Neither of them fails for an address with a host.
         let _ = (base.set_username(""), base.set_password(None));
-        let agent = build_client(base.scheme() == "https", None);
+        let agent = build_client(has_tls.then(Certificates::default).as_ref(), None);
         let (authorization, user) = match user.is_empty() {
             true => (format!("Bearer {password}"), TOKEN_USER.to_owned()),
             false => (format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))), user),
         };
-        Ok(Management { agent, base, authorization, token: None, user, vhost })
+        Ok(Management { agent, proxy: None, certificates, base, authorization, token: None, user, vhost })
     }
 
     /// Logs in with an OAuth 2 bearer token instead of the login of the URL. The client calls `token` before
@@ -131,7 +142,17 @@ impl Management {
             at: "its proxy".to_owned(),
             why: "the address of the proxy can't be read; write http://proxy:3128".to_owned(),
         })?;
-        Ok(Management { agent: build_client(self.base.scheme() == "https", Some(proxy)), ..self })
+        let tls = (self.base.scheme() == "https").then(Certificates::default);
+        Ok(Management { agent: build_client(tls.as_ref(), Some(proxy.clone())), proxy: Some(proxy), ..self })
+    }
+
+    /// Returns the client for one request.
+    fn agent(&self) -> Result<Agent, ManagementError> {
+        if self.certificates.is_empty() {
+            return Ok(self.agent.clone());
+        }
+        let unreadable = |why| ManagementError::Unreachable { at: "its certificates".to_owned(), why };
+        Ok(build_client(Some(&self.certificates.read().map_err(unreadable)?), self.proxy.clone()))
     }
 
     /// Returns all queues of the virtual host. Message counts are `None` if the queue's node reports too
@@ -303,10 +324,10 @@ impl Management {
             self.base.port_or_known_default().unwrap_or_default()
         );
         let url = format!("{}/api/{path}", self.base.as_str().trim_end_matches('/'));
-        let authorization = self.authorize()?;
+        let (agent, authorization) = (self.agent()?, self.authorize()?);
         let response = match body {
-            Some(body) => self.agent.post(&url).header("Authorization", &authorization).send_json(body),
-            None => self.agent.get(&url).header("Authorization", &authorization).call(),
+            Some(body) => agent.post(&url).header("Authorization", &authorization).send_json(body),
+            None => agent.get(&url).header("Authorization", &authorization).call(),
         };
         let mut response = response.map_err(|error| ManagementError::Unreachable {
             at: at.clone(),

@@ -52,7 +52,11 @@ pub(super) async fn handshake<S: IoStream>(
 ) -> Result<(FramedTransport<S>, Open), OpenError> {
     let uri = address.uri(dialler.heartbeat);
     let mut transport = FramedTransport::new(stream, MAX_FRAME_BYTES);
-    log_in(&mut transport, &uri.authority.userinfo.username, &uri.authority.userinfo.password).await?;
+    let login = match (address.parameters.is_external, &uri.authority.userinfo) {
+        (true, _) => ("EXTERNAL", String::new()),
+        (false, login) => ("PLAIN", format!("\0{}\0{}", login.username, login.password)),
+    };
+    log_in(&mut transport, login).await?;
     ProtocolHeader::AMQP.negotiate(transport.stream_mut()).await?;
     let open = Open {
         hostname: Some(format!("vhost:{}", uri.vhost)),
@@ -76,11 +80,10 @@ pub(super) async fn handshake<S: IoStream>(
     }
 }
 
-/// Authenticates with the SASL mechanism `PLAIN`.
+/// Authenticates with a SASL mechanism and its response.
 async fn log_in<S: IoStream>(
     transport: &mut FramedTransport<S>,
-    user: &str,
-    password: &str,
+    (mechanism, response): (&str, String),
 ) -> Result<(), OpenError> {
     ProtocolHeader::SASL.write(transport.stream_mut()).await?;
     // RabbitMQ 3.x answers with the header of AMQP 0-9-1.
@@ -88,8 +91,11 @@ async fn log_in<S: IoStream>(
         return Err(too_old());
     }
     let _mechanisms = transport.read_frame().await?;
-    let initial_response = Some(format!("\0{user}\0{password}").into());
-    let init = SaslInit { mechanism: Symbol::new("PLAIN"), initial_response, hostname: None };
+    let init = SaslInit {
+        mechanism: Symbol::new(mechanism),
+        initial_response: Some(response.into()),
+        hostname: None,
+    };
     transport.send_sasl(&SaslFrame::Init(init)).await?;
     match transport.read_frame().await?.body {
         FrameBody::Sasl(SaslFrame::Outcome(outcome)) if outcome.code == SaslCode::Ok => Ok(()),

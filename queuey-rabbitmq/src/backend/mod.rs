@@ -19,6 +19,7 @@ use queuey_core::{
 };
 use tokio::sync::OnceCell;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::info;
 use uuid::Uuid;
 
 mod declare;
@@ -30,6 +31,7 @@ mod operate;
 mod partitions;
 mod permits;
 mod probes;
+mod server;
 mod shard_counts;
 mod shards;
 
@@ -91,6 +93,7 @@ struct Shared {
     shard_counts: shard_counts::ShardCounts,
     /// The locks of this backend. The broker would grant each of them again to the same connection.
     locks: LocalLocks,
+    server: server::Server,
     watched_queues: partitions::WatchedQueues,
     /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
@@ -111,6 +114,10 @@ impl RabbitMqBackend {
     /// User and password default to `guest`, the port to 5672 (5671 with TLS) and the virtual host to `/`.
     /// Special characters must be percent-encoded.
     ///
+    /// The address may end in parameters, as in `?heartbeat=30&connection_timeout=5000`. They override the options.
+    /// `certfile`, `keyfile` and `cacertfile` name PEM files, which are read for each connect. With
+    /// `auth_mechanism=external`, the certificate replaces user and password.
+    ///
     /// The first connect is retried only with [`RabbitMqOptions::retry_first_connect`]. The backend reconnects
     /// if it loses a connection later.
     ///
@@ -121,8 +128,10 @@ impl RabbitMqBackend {
     /// - [`Error::AccessRefused`] if the broker refuses the login.
     /// - [`Error::Backend`] for other invalid options and connection failures.
     pub async fn with_options(url: &str, options: RabbitMqOptions) -> Result<Self> {
+        let addresses = options.all_addresses(url)?;
+        let options = options.with_parameters(&addresses[0].parameters);
         let dialler = Dialler {
-            addresses: options.all_addresses(url)?.into(),
+            addresses: addresses.into(),
             credentials: options.credentials.clone(),
             name: options.connection_name.clone(),
             timeout: options.connect_timeout,
@@ -144,6 +153,7 @@ impl RabbitMqBackend {
         let connection =
             ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish"), retries)
                 .await?;
+        info!(broker = dialler.display_host(), vhost = dialler.addresses[0].vhost, "the backend is RabbitMQ");
         let services = Arc::new(SettleServices::new(context.clone(), connection, &dialler));
         let (consuming, consumers) = (OnceCell::new(), Arc::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
@@ -158,6 +168,7 @@ impl RabbitMqBackend {
             consumers,
             shard_counts: Default::default(),
             locks: LocalLocks::default(),
+            server: server::Server::default(),
             watched_queues: Arc::default(),
             _close_guard: close_guard,
         })))
@@ -216,6 +227,7 @@ impl Shared {
     fn encode(&self, envelope: &Envelope) -> Result<Message> {
         self.ensure_open()?;
         envelope.check()?;
+        self.warn_of_priority(envelope);
         let durable = self.context.topology.is_durable(&envelope.queue);
         Message::job(envelope, &envelope.queue, durable)?.routed_to_shard(envelope)
     }
@@ -229,6 +241,7 @@ impl Shared {
         self.ensure_open()?;
         envelope.check()?;
         let config = self.declared_config(&envelope.queue)?;
+        self.warn_of_priority(envelope);
         let message = Message::job(envelope, &config.name, config.durable)?;
         let wait = DelayRequest { config, delay, granularity, may_be_longer: false };
         let SettleServices { delay_queues, connection, .. } = &*self.services;
@@ -266,6 +279,7 @@ impl Backend for RabbitMqBackend {
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.0.declare(queues).await?;
+            self.0.identify_server(queues).await;
             self.record_shard_counts(queues).await;
             Ok(())
         })

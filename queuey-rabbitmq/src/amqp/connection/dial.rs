@@ -11,11 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use lapin::{
-    Connection, ConnectionProperties,
-    tcp::{AsyncTcpStream, TLSConfig},
-    uri::AMQPScheme,
-};
+use lapin::{Connection, ConnectionProperties, tcp::AsyncTcpStream, uri::AMQPScheme};
 use parking_lot::Mutex;
 use queuey_core::{Error, Result};
 use socket2::{SockRef, Socket as RawSocket};
@@ -26,7 +22,7 @@ use super::{LiveConnection, OpenConnections, peer::Peer};
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
-    error::{combine_dial_errors, describe, dial_error, failure, format_error_chain},
+    error::{combine_dial_errors, describe, dial_error, failure, format_error_chain, tls_dial_error},
 };
 
 /// Opens connections to one of the configured broker addresses.
@@ -199,6 +195,7 @@ impl Dialler {
         let runtime = lapin::runtime::default_runtime()
             .map_err(|error| failure(format!("there is no runtime to connect on: {}", describe(&error))))?;
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
+        let tls = address.read_tls_config().await?;
         let socket = Socket::default();
         let opened = socket.clone();
         let guard = ShutdownOnDrop(Some(socket));
@@ -215,7 +212,7 @@ impl Dialler {
                     }
                     match uri.scheme {
                         AMQPScheme::AMQP => Ok(stream),
-                        AMQPScheme::AMQPS => stream.into_tls(&host, TLSConfig::default()).await,
+                        AMQPScheme::AMQPS => stream.into_tls(&host, tls.as_ref()).await,
                     }
                 };
                 tokio::select! {
@@ -230,6 +227,7 @@ impl Dialler {
                 let peer = Peer { address: address.clone(), socket_address };
                 Ok(LiveConnection::new(connection, guard.disarm(), peer))
             }
+            Ok(Err(error)) if address.uses_tls() => Err(tls_dial_error(&address.display_host(), &error)),
             Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),
             Err(_) => Err(failure(format!(
                 "could not connect to the broker at {}: no answer within {:?}",

@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr};
 
-use lapin::tcp::{AsyncTcpStream, TLSConfig};
+use lapin::tcp::AsyncTcpStream;
 use queuey_core::Result;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -22,12 +22,13 @@ pub(crate) struct Peer {
 impl Peer {
     /// Opens a socket. TLS uses the same library and certificates as lapin.
     pub(crate) async fn connect(&self) -> Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>> {
+        let tls = self.address.read_tls_config().await?;
         let connecting = async {
             let socket = TcpStream::connect(self.socket_address).await?;
             socket.set_nodelay(true)?;
             let mut stream = AsyncTcpStream::Plain(socket.compat());
             if self.address.uses_tls() {
-                stream = stream.into_tls(self.address.host_and_port().0, TLSConfig::default()).await?;
+                stream = stream.into_tls(self.address.host_and_port().0, tls.as_ref()).await?;
             }
             Ok(stream.compat())
         };
