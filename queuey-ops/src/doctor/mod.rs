@@ -24,6 +24,7 @@ use crate::{
     policies::harmful_policies,
     policy_scope::PolicyScope,
     queue_role::QueuesByRole,
+    topology::{Stranded, find_stranded},
     version::{major_and_minor, supports_retry_in_place},
 };
 
@@ -39,7 +40,7 @@ pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> 
     examine_with(backend, management, &[]).await
 }
 
-/// Checks a broker like [`examine`]. The `known` queues tell which shards are current, and their shards are
+/// Checks a broker like [`examine`]. The `known` queues tell which queues and shards are current, and their shards are
 /// checked even without the management API.
 pub async fn examine_with(
     backend: &dyn Operate,
@@ -49,6 +50,12 @@ pub async fn examine_with(
     let mut listed = None;
     let mut findings = check_broker(backend, management, &mut listed).await;
     findings.extend(shards::check(backend, known, listed.as_deref()).await);
+    for Stranded { queue, is_consumed, detail } in
+        find_stranded(backend, known, listed.as_deref().unwrap_or_default()).await
+    {
+        let severity = if is_consumed { Severity::Warning } else { Severity::Problem };
+        findings.push(finding(severity, "stranded jobs", format!("queue `{queue}`: {detail}")));
+    }
     findings.extend(workers::check(backend, known, listed.as_deref()).await);
     findings
 }

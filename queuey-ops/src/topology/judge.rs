@@ -63,6 +63,12 @@ pub(super) fn judge_former_shards(planned: &mut Vec<Planned>, config: &QueueConf
     }
 }
 
+/// Reports a queue as a problem, in place of an earlier entry.
+pub(super) fn judge_stranded(planned: &mut Vec<Planned>, queue: String, detail: String) {
+    let ready = planned.extract_if(.., |one| one.queue == queue).last().and_then(|one| one.ready);
+    planned.push(Planned { ready, consumers: Some(0), ..entry(Standing::Problem, queue, detail) });
+}
+
 /// Creates an entry without differences and counts.
 fn entry(state: Standing, queue: String, detail: String) -> Planned {
     Planned { state, queue, detail, differences: Vec::new(), ready: None, consumers: None, held: None }
@@ -235,7 +241,7 @@ pub fn is_stream(queue: &QueueSeen) -> bool {
 }
 
 /// Returns the part of a name before the first dot, which identifies the application.
-fn name_prefix(name: &str) -> Option<&str> {
+pub(super) fn name_prefix(name: &str) -> Option<&str> {
     name.split_once('.').map(|(first, _)| first)
 }
 

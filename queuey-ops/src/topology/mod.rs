@@ -4,6 +4,7 @@ use queuey_core::{QueueConfig, QueueKind, Result, backend::shard_state_name, ope
 
 mod report;
 mod judge;
+mod stranded;
 mod cleanup;
 
 pub(crate) use cleanup::delete_companions;
@@ -11,6 +12,7 @@ pub use cleanup::{CleanUp, clean_up, clean_up_only, prune};
 use judge::BrokerListing;
 pub use judge::is_stream;
 pub use report::{Plan, Planned, Standing};
+pub(crate) use stranded::{Stranded, find_stranded};
 
 use crate::{
     failover::{self, Host},
@@ -73,10 +75,18 @@ pub async fn plan(
             &listed_or_recorded(backend, &queue.name, listed).await?,
         );
     }
-    let warnings = match management.zip(listing.as_ref().ok()) {
+    let mut warnings = match management.zip(listing.as_ref().ok()) {
         Some((api, listing)) => failover_warnings(api, listing, known).await,
         None => Vec::new(),
     };
+    for Stranded { queue, is_consumed, detail } in
+        find_stranded(backend, known, listed.unwrap_or_default()).await
+    {
+        match is_consumed {
+            true => warnings.push(format!("queue `{queue}`: {detail}")),
+            false => judge::judge_stranded(&mut queues, queue, detail),
+        }
+    }
     let unseen = listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
     Ok(Plan { queues, unseen, warnings })
 }

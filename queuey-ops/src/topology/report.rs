@@ -67,6 +67,7 @@ pub struct Plan {
     pub queues: Vec<Planned>,
     /// Description of the skipped checks and the reason. `None` if all checks ran.
     pub unseen: Option<String>,
-    /// Policies that a cluster lacks, each with the command that sets it. Needs the management API.
+    /// Policies that a cluster lacks, each with the command that sets it, and jobs that only another program
+    /// consumes. Needs the management API.
     pub warnings: Vec<String>,
 }
