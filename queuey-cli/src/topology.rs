@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use clap::Subcommand;
-use queuey_core::operate::Difference;
+use queuey_core::operate::{Difference, Operate};
 use queuey_ops::{Plan, Planned, Standing, clean_up, clean_up_only, declare, plan};
 use serde_json::{Value, json};
 
@@ -21,6 +21,9 @@ pub(crate) enum TopologyCommand {
     Verify,
     /// Creates the missing queues and leaves existing queues unchanged
     Declare {
+        /// Also create all delay queues, for programs whose user may not declare queues
+        #[arg(long)]
+        delays: bool,
         /// Show what would be done without changing anything
         #[arg(long)]
         dry_run: bool,
@@ -46,7 +49,7 @@ pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<
             io::stdout().write_all(spec::to_json(&context.known_queues).as_bytes())?;
             Ok(Exit::Done)
         }
-        TopologyCommand::Declare { dry_run: false } => run_declare(context).await,
+        TopologyCommand::Declare { dry_run: false, delays } => run_declare(*delays, context).await,
         _ => {
             let management = context.management()?;
             let plan = plan(&context.connect().await?, &context.known_queues, Some(&management)).await?;
@@ -56,6 +59,9 @@ pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<
                 _ => true,
             };
             print_plan(&plan, is_shown, context)?;
+            if matches!(command, TopologyCommand::Declare { delays: true, .. }) {
+                message!("all missing delay queues would be created too");
+            }
             let is_clean = !plan.queues.iter().any(|one| one.state.is_wrong());
             let is_dry_run = matches!(command, TopologyCommand::Declare { .. });
             Ok(if is_clean || is_dry_run { Exit::Done } else { Exit::ProblemFound })
@@ -83,13 +89,14 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Conte
     Ok(())
 }
 
-async fn run_declare(context: &Context) -> Result<Exit> {
+async fn run_declare(delays: bool, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("creating queues")?;
     let (backend, management) = (context.connect().await?, context.management()?);
     let before = plan(&backend, &context.known_queues, Some(&management)).await?;
     let missing = before.queues.iter().filter(|one| one.state == Standing::Create).count();
-    if missing > 0 {
-        context.confirm(&format!("Create {missing} queues?")).await?;
+    if missing > 0 || delays {
+        let also = if delays { ", and all missing delay queues" } else { "" };
+        context.confirm(&format!("Create {missing} queues{also}?")).await?;
     }
     let made = declare(&backend, &context.known_queues, Some(&management)).await?;
     let count = |state| made.queues.iter().filter(|one| one.state == state).count();
@@ -99,6 +106,16 @@ async fn run_declare(context: &Context) -> Result<Exit> {
         |one| matches!(one.state, Standing::Create | Standing::Change | Standing::Problem),
         context,
     )?;
+    let is_skipped =
+        |name: &str| made.queues.iter().any(|one| one.queue == name && one.state == Standing::Problem);
+    for queue in context.known_queues.iter().filter(|queue| !is_skipped(&queue.name)) {
+        // A queue that is created again has lost its binding to the delay levels that outlived it.
+        let is_new = made.queues.iter().any(|one| one.queue == queue.name && one.state == Standing::Create);
+        if delays || is_new && backend.level(&format!("{}.delay.00", queue.name)).await.is_ok() {
+            backend.declare_delays(queue).await?;
+            context.output.report_as_message(&format!("the delay queues of {} are complete", queue.name));
+        }
+    }
     let created = count(Standing::Create);
     context
         .output

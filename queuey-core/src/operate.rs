@@ -58,6 +58,27 @@ pub trait Operate: Backend {
     /// [`Error::InvalidQueue`] if the configuration is invalid, or a connection error.
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>>;
 
+    /// Declares all delay queues of an existing queue, for programs that may not declare them. The default does
+    /// nothing.
+    ///
+    /// # Errors
+    ///
+    /// A declaration that the broker refuses, or a connection error.
+    fn declare_delays<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
+        let _ = queue;
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Creates the [marker](Backend::is_marked) that pauses a queue, or deletes it if `is_paused` is `false`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::AccessRefused`], or a connection error. The default always fails.
+    fn set_marker<'a>(&'a self, queue: &'a str, is_paused: bool) -> BoxFuture<'a, Result<()>> {
+        let _ = (queue, is_paused);
+        Box::pin(async { Err(Error::backend("this backend does not support marker queues")) })
+    }
+
     /// Returns the names of the permanent delay and schedule queues that `queue` may have, whether or not
     /// they exist. Excludes the dead-letter queue and queues that expire by themselves.
     fn companions(&self, queue: &str) -> Vec<String>;

@@ -9,8 +9,8 @@ use futures_util::{StreamExt, TryStreamExt};
 use lapin::{
     BasicProperties, Confirmation,
     message::Delivery,
-    options::BasicAckOptions,
-    types::{AMQPValue, ShortString},
+    options::{BasicAckOptions, QueueDeclareOptions, QueueDeleteOptions},
+    types::{AMQPValue, FieldTable, ShortString},
 };
 use queuey_core::{
     BoxFuture, Error, Result,
@@ -122,6 +122,26 @@ pub(crate) async fn is_marked(connection: &ConnectionHandle, queue: &str) -> Res
             _ => Err(failed(error)),
         },
     }
+}
+
+/// Creates or deletes the pause marker of `queue`. An existing marker stays, whatever its arguments.
+pub(crate) async fn set_marker(connection: &ConnectionHandle, queue: &str, is_paused: bool) -> Result<()> {
+    if is_marked(connection, queue).await? == is_paused {
+        return Ok(());
+    }
+    let (live, marker) = (connection.live().await?, short_name(&pause_marker_name(queue))?);
+    let changing = async {
+        let (channel, marker) = (live.channel().await?, marker.clone());
+        if !is_paused {
+            return channel.queue_delete(marker, QueueDeleteOptions::default()).await.map(drop);
+        }
+        let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+        channel.queue_declare(marker, durable, FieldTable::default()).await.map(drop)
+    };
+    changing.await.map_err(|error| match Refusal::of(&error) {
+        Some(refusal) => refusal.declare_error(marker.as_str()),
+        None => failure(format!("cannot change queue `{marker}`: {}", describe(&error))),
+    })
 }
 
 fn control_log_error(log: &str, error: &lapin::Error) -> Error {

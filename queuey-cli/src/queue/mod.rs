@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
+mod markers;
 mod pause;
 mod peek;
 mod relocate;

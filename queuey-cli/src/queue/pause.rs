@@ -13,6 +13,7 @@ use queuey_ops::{Fleet, Reached};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::json;
 
+use super::markers;
 use crate::{
     Context, Exit, Failure, Result,
     fleet::{self, ControlLogArg, operator_name},
@@ -32,10 +33,10 @@ pub(crate) struct PauseArgs {
     #[command(flatten)]
     selection: QueueSelection,
     /// The duration of the pause: 30s, 10m, 2h. Default: until resumed
-    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, conflicts_with = "marker")]
     time: Option<Duration>,
     /// The reason for the pause, shown by `queuey workers`
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    #[arg(long, value_name = "TEXT", default_value = "", conflicts_with = "marker")]
     why: String,
 }
 
@@ -47,6 +48,9 @@ pub(crate) struct QueueSelection {
     /// All queues that workers consume
     #[arg(long, conflicts_with = "queues")]
     all: bool,
+    /// Use the marker queue QUEUE.paused, for workers with `pause_by_markers`. Needs no stream
+    #[arg(long, conflicts_with_all = ["all", "log"])]
+    marker: bool,
     /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -78,6 +82,9 @@ pub(crate) async fn pause_or_resume(
     pause: Option<&Pause>,
     context: &Context,
 ) -> Result<Exit> {
+    if selection.marker {
+        return markers::set(&selection.queues, pause.is_some(), selection.dry_run, context).await;
+    }
     // One listener serves all steps, because a later listener would miss an earlier signal.
     let mut interrupted = pin!(shutdown_signal());
     let Plan { backend, mut targets, queues } = tokio::select! {

@@ -23,6 +23,7 @@ use crate::{
         publisher::Publisher,
     },
     error::describe,
+    options::TopologyMode,
     topology::{DeclareError, LevelRoute, Levels, ShardRoute, delay_level_name, switch_shard_routes},
 };
 
@@ -32,11 +33,14 @@ pub(super) struct DelayLevels {
     /// The declared levels of each queue, with the connection that declared them.
     declared: Mutex<HashMap<ShortString, (Levels, Weak<LiveConnection>)>>,
     declarer: Arc<Declarer>,
+    /// True if an operator may have declared the levels.
+    accepts_premade: bool,
 }
 
 impl DelayLevels {
-    pub(super) fn new(publisher: Publisher, declarer: Arc<Declarer>) -> Self {
-        DelayLevels { publisher, declared: Mutex::default(), declarer }
+    pub(super) fn new(publisher: Publisher, declarer: Arc<Declarer>, topology: TopologyMode) -> Self {
+        let accepts_premade = topology != TopologyMode::Declare;
+        DelayLevels { publisher, declared: Mutex::default(), declarer, accepts_premade }
     }
 
     /// Publishes a message to the delay levels of its queue. A confirmed message is safe, because each level
@@ -107,6 +111,7 @@ impl DelayLevels {
             return Ok(());
         }
         let _name_guard = self.declarer.lock_name(queue).await;
+        let mut is_forbidden = self.known_levels(queue).is_premade;
         loop {
             // Another caller may have declared the levels in the meantime.
             let mut levels = self.known_levels(queue);
@@ -114,7 +119,10 @@ impl DelayLevels {
                 return Ok(());
             }
             let making = self.declarer.declare(queue.as_str(), async |channel, live| {
-                let mut made = levels.declare_for(channel, queue.as_str(), route).await;
+                let mut made = match is_forbidden {
+                    true => levels.verify(channel, queue.as_str(), route, ordered.is_some()).await,
+                    false => levels.declare_for(channel, queue.as_str(), route).await,
+                };
                 if let (Ok(()), Some(config)) = (&made, ordered) {
                     made = levels.declare_for_shards(channel, config).await;
                 }
@@ -123,6 +131,17 @@ impl DelayLevels {
             });
             match making.await? {
                 Ok(Ok(())) => return Ok(()),
+                Ok(Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. }))
+                    if self.accepts_premade && !is_forbidden =>
+                {
+                    is_forbidden = true;
+                }
+                Ok(Err(DeclareError::Refused { missing: true, .. })) if is_forbidden => {
+                    let what = format!(
+                        "a queue `{queue}.delay.*` is missing, and the broker's user may not declare it; run `queuey topology declare --delays`"
+                    );
+                    return Err(Error::AccessRefused { what });
+                }
                 // The work queue or a shard is missing, so the lowest level can't be bound to it.
                 Ok(Err(DeclareError::Refused { missing: true, .. })) => {
                     return Err(Error::Unroutable { job_id, queue: queue.to_string() });

@@ -54,7 +54,7 @@ impl DelayQueues {
     ) -> Self {
         let declarer = Arc::new(Declarer::new(connection, blocked_settlements, options.publish_timeout));
         let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declarer.clone());
-        let levels = DelayLevels::new(publisher, declarer.clone());
+        let levels = DelayLevels::new(publisher, declarer.clone(), options.topology);
         let (forbidden_levels, forbidden_shard_routes) = Default::default();
         DelayQueues { options, hold_queues, levels, forbidden_levels, forbidden_shard_routes, declarer }
     }

@@ -85,9 +85,10 @@ impl Topology {
             return Ok(());
         }
         match declare_level_exchange(ensure_channel(channel, channels).await?, &config.name, 0).await {
-            // Delayed jobs then wait in hold queues.
+            // Delayed jobs then wait in hold queues, or the operator binds the queue.
             Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. })
-                if can_fall_back_to_hold_queues(config, &self.options) =>
+                if can_fall_back_to_hold_queues(config, &self.options)
+                    || self.options.topology != TopologyMode::Declare =>
             {
                 Ok(())
             }

@@ -12,11 +12,11 @@ use super::{
     queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
     registry::Topology,
 };
-use crate::{amqp::channels::Channels, error::format_error_chain};
+use crate::{amqp::channels::Channels, error::format_error_chain, options::TopologyMode};
 
 impl Topology {
     /// Creates what the shortest delay of a queue needs, to check the user's permissions: a hold queue, which
-    /// deletes itself, or the lowest delay level.
+    /// deletes itself, or the lowest delay level. Also accepts the levels of an operator.
     ///
     /// # Errors
     ///
@@ -35,6 +35,14 @@ impl Topology {
         }
         let is_forbidden =
             matches!(&tried, Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. }));
+        if is_forbidden && self.options.topology != TopologyMode::Declare {
+            let (opened, mut levels) = (ensure_channel(&mut channel, channels).await?, Levels::default());
+            if levels.verify(opened, &config.name, LevelRoute::LONGEST, config.shards.is_some()).await.is_ok()
+            {
+                channels.keep_spare(channel);
+                return Ok(());
+            }
+        }
         if !has_levels(config, &self.options)
             || is_forbidden && can_fall_back_to_hold_queues(config, &self.options)
         {
@@ -70,8 +78,9 @@ impl Topology {
             true => format!("queues and exchanges `{queue}.delay.*`"),
             false => format!("hold queues `{queue}{}.*`", self.options.deferred_suffix),
         };
+        let option = if has_levels(config, &self.options) { "" } else { " and `Holds::Replicated`" };
         format!(
-            "{refusal}: jobs of queue `{queue}` can't be delayed without the {holds}, which need the permissions to configure, read and write them, and to write to the default exchange"
+            "{refusal}: jobs of queue `{queue}` can't be delayed without the {holds}, which need the permissions to configure, read and write them, and to write to the default exchange; or run `queuey topology declare --delays`, and use `TopologyMode::Verify`{option}"
         )
     }
 }

@@ -24,9 +24,9 @@ use queuey_core::{QueueConfig, QueueKind, Result};
 use tracing::warn;
 
 use super::{
-    arguments::level_queue_spec,
+    arguments::{keyed_level_spec, level_queue_spec},
     names::delay_level_name,
-    queue_declare::{DeclareError, declare_queue, local_refusal},
+    queue_declare::{DeclareError, declare_passive, declare_queue, local_refusal},
     shard_routes::declare_shard_routes,
 };
 use crate::{
@@ -67,6 +67,9 @@ pub(crate) struct LevelRoute(u32);
 impl LevelRoute {
     /// Route for a delay of one second, which uses only level 0.
     pub(crate) const SHORTEST: LevelRoute = LevelRoute(1);
+
+    /// Route that waits in every level.
+    pub(crate) const LONGEST: LevelRoute = LevelRoute((1 << LEVEL_COUNT) - 1);
 
     /// Returns the route for `delay`, rounded up to whole seconds, at least 1. `None` above
     /// [`MAX_LEVEL_DELAY`].
@@ -114,6 +117,8 @@ pub(crate) struct Levels {
     queues: u32,
     /// True if the route into the shards is declared.
     pub(crate) has_shard_routes: bool,
+    /// True if the user may not declare the levels, and uses those of an operator.
+    pub(crate) is_premade: bool,
 }
 
 impl Levels {
@@ -144,6 +149,28 @@ impl Levels {
                 self.queues |= 1 << level;
             }
         }
+        Ok(())
+    }
+
+    /// Checks that an operator has declared the queues of `route`, and the route into the shards if `has_shards`.
+    /// Each queue is declared after the exchanges that it needs.
+    pub(crate) async fn verify(
+        &mut self,
+        channel: &Channel,
+        queue: &str,
+        route: LevelRoute,
+        has_shards: bool,
+    ) -> Result<(), DeclareError> {
+        let unknown =
+            (0..LEVEL_COUNT).filter(|level| route.waits_at(*level) && self.queues >> level & 1 == 0);
+        for level in Vec::from_iter(unknown) {
+            declare_passive(channel, &level_queue_spec(queue, level).map_err(local_refusal)?).await?;
+        }
+        if has_shards && !self.has_shard_routes {
+            declare_passive(channel, &keyed_level_spec(queue).map_err(local_refusal)?).await?;
+        }
+        (self.exchanges, self.queues) = (self.exchanges.max(route.highest() + 1), self.queues | route.0);
+        (self.has_shard_routes, self.is_premade) = (self.has_shard_routes || has_shards, true);
         Ok(())
     }
 

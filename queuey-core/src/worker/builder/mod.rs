@@ -227,6 +227,16 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
+    /// Lets operators pause this worker's queues on a broker without streams. It replaces
+    /// [`control`](Self::control), so the worker declares no stream, sends no reports and sees no cancellations.
+    ///
+    /// The worker checks every ten seconds whether a queue `{queue}.paused` exists, as `queuey queue pause --marker`
+    /// creates it. Default: off.
+    pub fn pause_by_markers(mut self) -> Self {
+        self.options.pause_by_markers = true;
+        self
+    }
+
     /// Sets how long a job without a handler in this worker waits for a worker that has one, as during a
     /// deploy.
     ///

@@ -100,6 +100,7 @@ pub(super) struct WorkerOptions {
     pub(super) heartbeat_file: Option<PathBuf>,
     pub(super) handler_wait: Duration,
     pub(super) control: bool,
+    pub(super) pause_by_markers: bool,
     /// `None` if the defaults of each queue decide.
     pub(super) require_all_handlers: Option<bool>,
 }
@@ -126,6 +127,7 @@ impl Default for WorkerOptions {
             heartbeat_file: None,
             handler_wait: DEFAULT_HANDLER_WAIT,
             control: false,
+            pause_by_markers: false,
             require_all_handlers: None,
         }
     }
@@ -180,6 +182,7 @@ impl WorkerOptions {
             resolve_auto(&mut queues, &registry, concurrency);
             prepare_broker(&*backend, &queues, &registry, &schedules).await?;
             let control = match log {
+                _ if self.pause_by_markers => Some(ControlLog::new(None)),
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };

@@ -15,10 +15,12 @@ use super::{RabbitMqBackend, Shared};
 use crate::{
     amqp::message::short_name,
     browse::{level, message, operator_error},
+    control::set_marker,
     delay::DelayRequest,
-    error::failure,
+    error::{describe, failure},
     topology::{
-        DeclareError, LEVEL_COUNT, dead_queue_name, delay_level_name, keyed_level_name, schedule_queue_name,
+        DeclareError, LEVEL_COUNT, LevelRoute, Levels, dead_queue_name, delay_level_name, keyed_level_name,
+        schedule_queue_name,
     },
 };
 use delete::delete;
@@ -107,6 +109,25 @@ impl Operate for RabbitMqBackend {
             }
             Ok(inspected)
         }))
+    }
+
+    fn declare_delays<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.with_timeout(async move {
+            let (live, mut levels) = (self.0.services.connection.ready().await?, Levels::default());
+            let declaring = async {
+                let channel = live.channel().await.map_err(DeclareError::Lost)?;
+                levels.declare_for(&channel, &queue.name, LevelRoute::LONGEST).await?;
+                if queue.shards.is_some() {
+                    levels.declare_for_shards(&channel, queue).await?;
+                }
+                Ok(())
+            };
+            declaring.await.map_err(|error: DeclareError| error.into_error(|lost| failure(describe(&lost))))
+        }))
+    }
+
+    fn set_marker<'a>(&'a self, queue: &'a str, is_paused: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.with_timeout(set_marker(&self.0.services.connection, queue, is_paused)))
     }
 
     fn companions(&self, queue: &str) -> Vec<String> {
