@@ -19,6 +19,8 @@ mod queue;
 mod job;
 mod envelope;
 mod dead_letter;
+#[cfg(feature = "contract")]
+pub mod contract;
 mod fleet;
 pub mod backend;
 pub mod operate;

@@ -21,10 +21,7 @@ pub use inventory;
 pub use crate::{
     __path as path,
     clock::now_ms,
-    envelope::{
-        attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
-        payload::read_payload,
-    },
+    envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
@@ -35,6 +32,7 @@ pub use crate::{
     job::{
         Job, JobRegistration, Question, is_name_of,
         on_queue::{OnQueue, on_queue},
+        payload::read_payload,
         queues_of,
         unraw::Unraw,
     },

@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{Error, Job, QueueSet, Result, TraceContext, clock, error::redact_values};
+use crate::{
+    Error, Job, QueueSet, Result, TraceContext, clock, error::redact_values, job::payload::read_payload,
+};
 
 pub(crate) mod trace_context;
 mod wire;
 mod round_trip;
-pub(crate) mod payload;
 mod optional;
 mod order_key;
 mod link;
@@ -154,7 +155,7 @@ impl Envelope {
     ///
     /// Fails if the payload doesn't match `J`.
     pub fn decode<J: Job>(&self) -> Result<J, serde_json::Error> {
-        payload::read_payload(self.payload.get())
+        read_payload(self.payload.get())
     }
 
     /// Returns the envelope for a retry: increments `attempt`, and resets priority and redeliveries to 0.

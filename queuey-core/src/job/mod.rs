@@ -10,6 +10,11 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{Place, QueueConfig, QueueSet, Rate, RetryPolicy};
 
+pub(crate) mod payload;
+#[cfg(feature = "contract")]
+pub(crate) mod generate;
+#[cfg(feature = "contract")]
+pub(crate) mod payload_type;
 pub(crate) mod on_queue;
 pub(crate) mod unraw;
 
@@ -177,6 +182,8 @@ pub struct JobRegistration {
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
     pub(crate) place: Place,
+    #[cfg(feature = "contract")]
+    pub(crate) payload: payload_type::PayloadType,
 }
 
 /// Id and name of a job's Rust type.
@@ -214,6 +221,8 @@ impl JobRegistration {
             job_type: JobType::of::<J>(),
             has_order_key: J::HAS_ORDER_KEY,
             place: Place { file, line },
+            #[cfg(feature = "contract")]
+            payload: payload_type::PayloadType::of::<J>(),
         }
     }
 

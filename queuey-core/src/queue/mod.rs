@@ -19,6 +19,7 @@ pub(crate) mod pause;
 mod production;
 mod keys;
 mod validate;
+pub(crate) mod arguments;
 mod name;
 mod sets;
 mod shards;

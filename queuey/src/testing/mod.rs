@@ -3,6 +3,8 @@
 //! [`run_one`] runs one job with its handler. [`drain`] runs a worker until its queues are idle.
 //! [`assert_enqueued!`](crate::assert_enqueued) and [`assert_settled!`](crate::assert_settled) check the
 //! backend. Use `#[tokio::test(start_paused = true)]` to skip delays.
+//!
+//! [`check_contract`] checks that this release runs the waiting jobs of earlier releases.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,6 +18,7 @@ mod batch;
 pub use assertions::{AsMemory, Wanted, check};
 pub use assertions::{Settled, enqueued, settled};
 pub use batch::{run_batch, run_batch_with};
+pub use queuey_core::contract::{Contract, check_contract};
 
 use assertions::BackendDump;
 

@@ -8,8 +8,8 @@ use tracing::warn;
 use crate::{
     BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueConfig, QueueSet,
     Rate, RetryPolicy,
-    envelope::payload::{is_dropped, read_payload, read_with_ignored},
     error::truncate_for_log,
+    job::payload::{is_dropped, read_payload, read_with_ignored},
     job::{JobType, NamedQueue, named_queues},
     observe::Observers,
     worker::handlers::warned::Warned,

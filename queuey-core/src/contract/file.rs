@@ -1,0 +1,122 @@
+//! The format of a contract file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::json::{Json, OneLine, Path, parse_pointer, pointer};
+
+const FORMAT: u32 = 1;
+
+/// The queues and jobs of a release, by their names.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Release {
+    format: u32,
+    pub(super) queues: BTreeMap<String, QueueEntry>,
+    pub(super) jobs: BTreeMap<String, JobEntry>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct QueueEntry {
+    /// The arguments that the broker refuses to change.
+    pub(super) arguments: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) shards: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) drains: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct JobEntry {
+    pub(super) queues: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) aliases: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) key: Option<KeyEntry>,
+    pub(super) payload: Shape,
+    /// The payloads of earlier releases that the type reads, but no longer writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) earlier: Vec<Shape>,
+}
+
+/// The key of a payload's example, and the fields on which it depends.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct KeyEntry {
+    pub(super) fields: Vec<String>,
+    pub(super) example: String,
+}
+
+/// The payloads that a type can write: an example, and other values for its parts.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Shape {
+    pub(super) example: Json,
+    /// Values by JSON pointer. Each makes one payload by replacing that part of the example.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    variations: BTreeMap<String, BTreeSet<OneLine>>,
+}
+
+impl Shape {
+    pub(super) fn new(example: Json, others: impl IntoIterator<Item = Json>) -> Self {
+        let mut variations: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for other in others.into_iter().filter(|other| *other != example) {
+            let path = other.difference(&example);
+            variations.entry(pointer(&path)).or_default().extend(other.get(&path).cloned().map(OneLine));
+        }
+        Shape { example, variations }
+    }
+
+    /// Returns the payloads besides the example, each with the path of its difference.
+    pub(super) fn variations(&self) -> impl Iterator<Item = (Path, Json)> {
+        self.variations.iter().flat_map(move |(pointer, values)| {
+            values.iter().map(move |OneLine(value)| {
+                let path = parse_pointer(pointer);
+                let payload = self.example.with(&path, value.clone());
+                (path, payload)
+            })
+        })
+    }
+}
+
+impl Release {
+    pub(super) fn new(queues: BTreeMap<String, QueueEntry>, jobs: BTreeMap<String, JobEntry>) -> Self {
+        Release { format: FORMAT, queues, jobs }
+    }
+
+    /// Reads a file, which may have a byte order mark and any line endings. The error describes the cause.
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct Header {
+            format: u32,
+        }
+        let text = str::from_utf8(bytes).map_err(|_| "it is not UTF-8; save it in that encoding")?;
+        let text = text.trim_start_matches('\u{feff}');
+        let is_mark = |line: &str| {
+            ["<<<<<<<", "|||||||", "=======", ">>>>>>>"].iter().any(|mark| line.starts_with(mark))
+        };
+        let marks: Vec<_> =
+            text.lines().zip(1..).filter(|(line, _)| is_mark(line)).map(|(_, at)| format!("{at}")).collect();
+        if !marks.is_empty() {
+            return Err(format!(
+                "it has merge conflict marks in the lines {}; keep the side that is deployed, and run the test again",
+                marks.join(", ")
+            ));
+        }
+        let invalid = |error| format!("it is no contract ({error}); restore it from version control");
+        match serde_json::from_str(text).map_err(invalid)? {
+            Header { format: FORMAT } => serde_json::from_str(text).map_err(invalid),
+            Header { format } => {
+                Err(format!("it has format {format}, and this version of queuey reads only {FORMAT}"))
+            }
+        }
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        let text = serde_json::to_string_pretty(self);
+        text.unwrap_or_else(|error| unreachable!("a contract is always JSON: {error}")) + "\n"
+    }
+}

@@ -1,0 +1,159 @@
+//! A JSON tree with sorted keys. Unlike `serde_json::Value`, it keeps all digits of a number.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
+use serde_json::value::RawValue;
+
+/// The keys and indexes that lead to a value.
+pub(super) type Path = Vec<String>;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Json {
+    Null,
+    Bool(bool),
+    Number(String),
+    Text(String),
+    List(Vec<Json>),
+    Object(BTreeMap<String, Json>),
+}
+
+impl Json {
+    pub(super) fn parse(text: &str) -> serde_json::Result<Json> {
+        Ok(match text.trim().as_bytes().first() {
+            Some(b'{') => Json::Object(serde_json::from_str(text)?),
+            Some(b'[') => Json::List(serde_json::from_str(text)?),
+            Some(b'"') => Json::Text(serde_json::from_str(text)?),
+            Some(b't' | b'f') => Json::Bool(serde_json::from_str(text)?),
+            Some(b'n') => Json::Null,
+            _ => Json::Number(text.trim().to_owned()),
+        })
+    }
+
+    pub(super) fn get(&self, path: &[String]) -> Option<&Json> {
+        path.iter().try_fold(self, |parent, step| match parent {
+            Json::Object(fields) => fields.get(step),
+            Json::List(items) => items.get(step.parse::<usize>().ok()?),
+            _ => None,
+        })
+    }
+
+    /// Returns a copy with `value` at `path`, or an unchanged copy if there is no such path.
+    pub(super) fn with(&self, path: &[String], value: Json) -> Json {
+        let mut copy = self.clone();
+        let place = path.iter().try_fold(&mut copy, |parent, step| match parent {
+            Json::Object(fields) => fields.get_mut(step),
+            Json::List(items) => items.get_mut(step.parse::<usize>().ok()?),
+            _ => None,
+        });
+        if let Some(place) = place {
+            *place = value;
+        }
+        copy
+    }
+
+    /// Returns this value and all values in it, each with its path.
+    pub(super) fn nodes(&self) -> Vec<(Path, &Json)> {
+        let mut nodes = vec![(Path::new(), self)];
+        for (step, child) in self.children() {
+            let within = |(path, node): (Path, _)| ([vec![step.clone()], path].concat(), node);
+            nodes.extend(child.nodes().into_iter().map(within));
+        }
+        nodes
+    }
+
+    fn children(&self) -> Vec<(String, &Json)> {
+        match self {
+            Json::Object(fields) => fields.iter().map(|(key, value)| (key.clone(), value)).collect(),
+            Json::List(items) => items.iter().enumerate().map(|(at, item)| (at.to_string(), item)).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the path of the smallest value that contains all differences from `other`.
+    pub(super) fn difference(&self, other: &Json) -> Path {
+        let (own, others) = (self.children(), other.children());
+        let is_alike = std::mem::discriminant(self) == std::mem::discriminant(other)
+            && own.iter().map(|(step, _)| step).eq(others.iter().map(|(step, _)| step));
+        let differing: Vec<_> = own.into_iter().zip(others).filter(|(own, other)| own.1 != other.1).collect();
+        match &differing[..] {
+            [((step, own), (_, other))] if is_alike => [vec![step.clone()], own.difference(other)].concat(),
+            _ => Path::new(),
+        }
+    }
+
+    /// Returns `true` for equal values, and for an integer and a float of the same value.
+    pub(super) fn means(&self, other: &Json) -> bool {
+        match (self, other) {
+            (Json::Number(own), Json::Number(other)) => {
+                own.trim_end_matches(".0") == other.trim_end_matches(".0")
+            }
+            _ => self == other,
+        }
+    }
+
+    /// Returns another value that the same type probably accepts. `None` for a collection and for `null`.
+    pub(super) fn changed(&self) -> Option<Json> {
+        Some(match self {
+            Json::Bool(value) => Json::Bool(!value),
+            Json::Number(digits) => Json::Number(if digits.starts_with('2') { "3" } else { "2" }.to_owned()),
+            Json::Text(text) => Json::Text(match text.rfind(|c: char| c.is_ascii_digit()) {
+                Some(at) => {
+                    [&text[..at], if text[at..].starts_with('2') { "3" } else { "2" }, &text[at + 1..]]
+                        .concat()
+                }
+                None => format!("{text}x"),
+            }),
+            _ => return None,
+        })
+    }
+}
+
+/// Formats a path as a JSON pointer, such as `/lines/0/price`.
+pub(super) fn pointer(path: &[String]) -> String {
+    path.iter().map(|step| format!("/{}", step.replace('~', "~0").replace('/', "~1"))).collect()
+}
+
+pub(super) fn parse_pointer(pointer: &str) -> Path {
+    pointer.split('/').skip(1).map(|step| step.replace("~1", "/").replace("~0", "~")).collect()
+}
+
+impl fmt::Display for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&serde_json::to_string(self).map_err(|_| fmt::Error)?)
+    }
+}
+
+impl Serialize for Json {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Json::Null => serializer.serialize_unit(),
+            Json::Bool(value) => value.serialize(serializer),
+            Json::Number(digits) => serialize_raw(digits.clone(), serializer),
+            Json::Text(text) => text.serialize(serializer),
+            Json::List(items) => items.serialize(serializer),
+            Json::Object(fields) => fields.serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Json {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Json::parse(Box::<RawValue>::deserialize(deserializer)?.get()).map_err(de::Error::custom)
+    }
+}
+
+/// A value that stays on one line in a formatted file.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(transparent)]
+pub(super) struct OneLine(pub(super) Json);
+
+impl Serialize for OneLine {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serialize_raw(self.0.to_string(), serializer)
+    }
+}
+
+fn serialize_raw<S: Serializer>(text: String, serializer: S) -> Result<S::Ok, S::Error> {
+    RawValue::from_string(text).map_err(ser::Error::custom)?.serialize(serializer)
+}

@@ -1,0 +1,97 @@
+//! Compares a release with the contract of earlier releases. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    file::{JobEntry, QueueEntry, Release},
+    reading::{find_flaws, outdated_part},
+    shape::find_key,
+};
+use crate::job::payload_type::PayloadType;
+
+/// The type that reads each job name and alias, with the job's current name.
+pub(super) type Readers = BTreeMap<&'static str, (&'static str, PayloadType)>;
+
+/// A change that would strand, reject or misread a waiting job.
+pub(super) struct Break {
+    /// `queue` or `job`.
+    pub(super) kind: &'static str,
+    /// The name by which the user accepts the change.
+    pub(super) name: String,
+    pub(super) detail: String,
+}
+
+/// Returns all breaks. Adds the payloads of `old` that only earlier releases write to `new`.
+pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<Break> {
+    let mut breaks = Vec::new();
+    let mut add = |kind, name: &str, detail| breaks.push(Break { kind, name: name.to_owned(), detail });
+    for (name, queue) in &old.queues {
+        judge_queue(name, queue, new).into_iter().for_each(|detail| add("queue", name, detail));
+        if let Some(drained) = queue.drains.as_ref().filter(|drained| !is_consumed(drained, new)) {
+            add("queue", drained, format!("no queue drains it any more; keep `drains` on `{name}`"));
+        }
+    }
+    for (name, job) in &old.jobs {
+        for lost in [name].into_iter().chain(&job.aliases).filter(|name| !readers.contains_key(name.as_str()))
+        {
+            let detail = format!(
+                "no type has this name any more, so a waiting job would become a dead letter; keep the type, or give its successor `#[job(alias = {lost:?})]`"
+            );
+            add("job", lost, detail);
+        }
+        let Some((current, reader)) = readers.get(name.as_str()) else { continue };
+        let mut flaws = BTreeSet::from_iter(judge_key(job, *reader));
+        let earlier = &mut new.jobs.get_mut(*current).expect("each reader has an entry").earlier;
+        for shape in job.earlier.iter().chain([&job.payload]) {
+            let found = find_flaws(*reader, shape);
+            let outdated =
+                outdated_part(*reader, shape).filter(|part| found.is_empty() && !earlier.contains(part));
+            earlier.extend(outdated);
+            flaws.extend(found);
+        }
+        flaws.into_iter().for_each(|detail| add("job", name, detail));
+    }
+    breaks
+}
+
+fn is_consumed(queue: &str, release: &Release) -> bool {
+    release.queues.iter().any(|(name, entry)| name == queue || entry.drains.as_deref() == Some(queue))
+}
+
+/// Describes the break of a queue, if any. Workers finish the jobs of a former number of shards by themselves.
+fn judge_queue(name: &str, old: &QueueEntry, release: &Release) -> Option<String> {
+    let Some(new) = release.queues.get(name) else {
+        return match old.shards {
+            Some(_) => Some(
+                "it is gone, and `drains` doesn't reach its shards; keep its variant until they are empty".to_owned(),
+            ),
+            None if is_consumed(name, release) => None,
+            None => Some(
+                "it is gone, so no worker would consume its jobs; keep its `name`, or name it in the `drains` of its successor or in `drains_prefix`".to_owned(),
+            ),
+        };
+    };
+    let value =
+        |queue: &QueueEntry, argument| queue.arguments.get(argument).map_or("none".to_owned(), String::clone);
+    let arguments: BTreeSet<&String> = old.arguments.keys().chain(new.arguments.keys()).collect();
+    let changes =
+        arguments.into_iter().map(|argument| (argument, value(old, argument), value(new, argument)));
+    let changes = changes
+        .filter(|(_, old, new)| old != new)
+        .map(|(argument, old, new)| format!("{argument} from {old} to {new}"));
+    let changes = changes.reduce(|all, next| format!("{all}, {next}"))?;
+    Some(format!(
+        "the broker refuses to change {changes}, so no worker would start; give the queue a new `name`, and name this one in its `drains`"
+    ))
+}
+
+/// Describes a change of the key. A job type may gain or lose its key, because then only one release keeps an order.
+fn judge_key(old: &JobEntry, reader: PayloadType) -> Option<String> {
+    let (old_key, new_key) = (old.key.as_ref()?, find_key(reader, &old.payload.example)?);
+    (*old_key != new_key).then(|| {
+        format!(
+            "its `key` changes from {:?} of {:?} to {:?} of {:?}, so new jobs could overtake waiting jobs; keep the key, or add a new job type",
+            old_key.example, old_key.fields, new_key.example, new_key.fields
+        )
+    })
+}

@@ -1,0 +1,226 @@
+//! A test that this release runs the waiting jobs of earlier releases.
+//!
+//! A committed file has the queues, the job names and examples of each payload. The real `Deserialize` of the
+//! release reads those examples.
+
+use std::{
+    any::TypeId,
+    collections::BTreeMap,
+    fmt, io,
+    marker::PhantomData,
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    Envelope, Job, QueueSet, SameSet,
+    job::{JobRegistration, NamedQueue, named_queues, payload_type::PayloadType},
+    queue::arguments::fixed_arguments,
+};
+
+mod json;
+mod file;
+mod reading;
+mod coverage;
+mod shape;
+mod judge;
+
+use file::{JobEntry, QueueEntry, Release};
+use json::Json;
+use judge::{Break, Readers, judge};
+use shape::{find_key, find_shape};
+
+const VARIABLE: &str = "QUEUEY_CONTRACT";
+
+/// Checks that this release runs the waiting jobs of the releases in a contract file. Commit that file.
+///
+/// The test fails for a change that would strand, reject or misread a waiting job. It also fails for a harmless
+/// change until the file has it. The environment variable `QUEUEY_CONTRACT` lets the test write the file:
+///
+/// | value | writes |
+/// |---|---|
+/// | `update` | a new file, or harmless changes |
+/// | `accept:NAME,NAME` | also the breaking changes of these jobs and queues; use it once no such job waits |
+///
+/// A relative `path` starts at the folder of the package. For a payload that needs a sample, use [`Contract`].
+///
+/// # Panics
+///
+/// Panics with the affected jobs and fields, and the safe way for each.
+#[track_caller]
+pub fn check_contract<Q: QueueSet>(path: impl AsRef<Path>) {
+    Contract::<Q>::new(path).check();
+}
+
+/// The test of [`check_contract`], with samples.
+///
+/// It asks for samples of a job with flattened fields, with an internally tagged or untagged enum, or with a value
+/// that it can't guess.
+#[must_use = "a contract is checked by `check()`"]
+pub struct Contract<Q> {
+    path: PathBuf,
+    jobs: BTreeMap<&'static str, KnownJob>,
+    set: PhantomData<fn() -> Q>,
+}
+
+struct KnownJob {
+    aliases: &'static [&'static str],
+    queues: fn() -> Vec<NamedQueue>,
+    payload: PayloadType,
+    samples: Vec<Json>,
+}
+
+impl<Q: QueueSet> Contract<Q> {
+    /// Creates the test for all jobs of the set with `#[derive(Job)]`.
+    pub fn new(path: impl AsRef<Path>) -> Self {
+        let known = |&JobRegistration { name, aliases, queues, payload, .. }| {
+            (name, KnownJob { aliases, queues, payload, samples: Vec::new() })
+        };
+        let jobs = JobRegistration::all(TypeId::of::<Q>()).map(known).collect();
+        Contract { path: path.as_ref().to_owned(), jobs, set: PhantomData }
+    }
+
+    /// Adds an example of a job, with fixed values. Give one for each variant, with all optional fields set. A sample
+    /// also adds a type that implements [`Job`] by hand.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the job can't be enqueued.
+    #[track_caller]
+    pub fn sample<J: Job<Queue: SameSet<Q>>>(mut self, job: &J) -> Self {
+        let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
+        let known = self.jobs.entry(J::NAME).or_insert_with(|| KnownJob {
+            aliases: J::ALIASES,
+            queues: named_queues::<J>,
+            payload: PayloadType::of::<J>(),
+            samples: Vec::new(),
+        });
+        known.samples.extend(Json::parse(envelope.payload.get()));
+        self
+    }
+
+    /// Runs the test.
+    ///
+    /// # Panics
+    ///
+    /// See [`check_contract`].
+    #[track_caller]
+    pub fn check(self) {
+        if let Err(message) = self.check_with(&std::env::var(VARIABLE).unwrap_or_default()) {
+            panic!("{message}");
+        }
+    }
+
+    /// Runs the test with `request` as the value of `QUEUEY_CONTRACT`.
+    ///
+    /// # Errors
+    ///
+    /// The message with which [`check`](Self::check) would panic.
+    pub fn check_with(&self, request: &str) -> Result<(), String> {
+        let queues = Q::all().iter().map(|queue| (queue.name(), queue.config())).collect();
+        check(&self.path, queues, &self.jobs, request)
+            .map_err(|why| format!("{}: {why}", self.path.display()))
+    }
+}
+
+impl<Q> fmt::Debug for Contract<Q> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Contract").field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
+fn check(
+    path: &Path,
+    queues: Vec<NamedQueue>,
+    jobs: &BTreeMap<&'static str, KnownJob>,
+    request: &str,
+) -> Result<(), String> {
+    let accepted = parse_request(request)?;
+    let mut new = describe(queues, jobs)?;
+    let bytes = match std::fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        read => Some(read.map_err(|error| format!("cannot read the file: {error}"))?),
+    };
+    let old = bytes.as_deref().map(Release::parse).transpose()?;
+    let mut breaks = old.as_ref().map(|old| judge(old, &mut new, &readers(jobs))).unwrap_or_default();
+    breaks.retain(|found| !accepted.iter().flatten().any(|name| *name == found.name));
+    if !breaks.is_empty() {
+        return Err(describe_breaks(&breaks));
+    }
+    match (old, accepted) {
+        (Some(old), _) if old == new => Ok(()),
+        (None, None) => {
+            Err(format!("the file is missing; run this test with `{VARIABLE}=update`, and commit it"))
+        }
+        (Some(_), None) => Err(format!(
+            "queues or jobs have changed, without harm to waiting jobs; run this test with `{VARIABLE}=update`, and commit the file"
+        )),
+        (_, Some(_)) => {
+            let ending = if bytes.is_some_and(|bytes| bytes.contains(&b'\r')) { "\r\n" } else { "\n" };
+            std::fs::write(path, new.to_text().replace('\n', ending))
+                .map_err(|error| format!("cannot write the file: {error}"))
+        }
+    }
+}
+
+/// Returns the names whose breaks are accepted, or `None` if the file must stay unchanged.
+fn parse_request(request: &str) -> Result<Option<Vec<&str>>, String> {
+    match (request.trim(), request.trim().strip_prefix("accept:")) {
+        ("", _) => Ok(None),
+        ("update", _) => Ok(Some(Vec::new())),
+        (_, Some(names)) => Ok(Some(names.split(',').map(str::trim).chain([names]).collect())),
+        (other, None) => Err(format!("`{VARIABLE}` is {other:?}; set it to `update` or `accept:NAME,NAME`")),
+    }
+}
+
+/// Describes this release. The error lists the jobs that need a sample.
+fn describe(queues: Vec<NamedQueue>, jobs: &BTreeMap<&'static str, KnownJob>) -> Result<Release, String> {
+    if jobs.is_empty() {
+        return Err("the queue set has no job in this test; refer to the crate of its jobs, as in `use my_jobs as _;`".to_owned());
+    }
+    let queues = queues.into_iter().map(|(name, config)| {
+        let arguments = fixed_arguments(&config).into_iter().filter(|(_, value)| value != "none");
+        let arguments = arguments.map(|(argument, value)| (argument.to_owned(), value)).collect();
+        (name.to_owned(), QueueEntry { arguments, shards: config.shards, drains: config.drains })
+    });
+    let (mut entries, mut gaps) = (BTreeMap::new(), String::new());
+    for (name, job) in jobs {
+        match find_shape(job.payload, &job.samples) {
+            Ok(payload) => {
+                let entry = JobEntry {
+                    queues: (job.queues)().into_iter().map(|(queue, _)| queue.to_owned()).collect(),
+                    aliases: job.aliases.iter().map(ToString::to_string).collect(),
+                    key: find_key(job.payload, &payload.example),
+                    payload,
+                    earlier: Vec::new(),
+                };
+                entries.insert((*name).to_owned(), entry);
+            }
+            Err(gap) => gaps += &format!("\n- job `{name}`: {gap}"),
+        }
+    }
+    if !gaps.is_empty() {
+        return Err(format!(
+            "these jobs need a sample for each variant, with all optional fields set:{gaps}\nWrite `Contract::<…>::new(path).sample(&job).check()`."
+        ));
+    }
+    Ok(Release::new(queues.collect(), entries))
+}
+
+fn readers(jobs: &BTreeMap<&'static str, KnownJob>) -> Readers {
+    let of_job = |(name, job): (&&'static str, &KnownJob)| {
+        let reader = (*name, job.payload);
+        job.aliases.iter().copied().chain([*name]).map(move |known| (known, reader))
+    };
+    jobs.iter().flat_map(of_job).collect()
+}
+
+fn describe_breaks(breaks: &[Break]) -> String {
+    let lines: String =
+        breaks.iter().map(|Break { kind, name, detail }| format!("\n- {kind} `{name}`: {detail}")).collect();
+    let mut names: Vec<&str> = breaks.iter().map(|found| &*found.name).collect();
+    names.dedup();
+    format!(
+        "this release would harm the waiting jobs of an earlier release:{lines}\nOnce no such job waits, also as a retry, a dead letter or a row of the outbox, run this test with `{VARIABLE}=accept:{}`.",
+        names.join(",")
+    )
+}

@@ -1,0 +1,47 @@
+//! The `Serialize` and `Deserialize` of a job type, without the type.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use super::{
+    Job,
+    generate::{Failure, Generator},
+    payload::read_payload,
+};
+
+/// Functions on the payloads of one job type.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PayloadType {
+    /// Builds a job from generated values, and returns its JSON.
+    pub(crate) generate: fn(Generator<'_>) -> Result<String, Failure>,
+    read: fn(&str) -> serde_json::Result<Reading>,
+}
+
+/// The job that a type has made of a payload.
+pub(crate) struct Reading {
+    /// The job, serialized again.
+    pub(crate) json: String,
+    pub(crate) key: Option<String>,
+}
+
+impl PayloadType {
+    pub(crate) const fn of<J: Job>() -> Self {
+        PayloadType {
+            generate: |generator| {
+                serde_json::to_string(&J::deserialize(generator)?).map_err(serde::de::Error::custom)
+            },
+            read: |text| {
+                let job: J = read_payload(text)?;
+                Ok(Reading { json: serde_json::to_string(&job)?, key: J::order_key(&job) })
+            },
+        }
+    }
+
+    /// Reads a payload as a worker does. The error is serde's message, without its position.
+    pub(crate) fn read(self, text: &str) -> Result<Reading, String> {
+        let read = catch_unwind(AssertUnwindSafe(|| (self.read)(text))).map_err(|_| "its type panics")?;
+        read.map_err(|error| {
+            let message = error.to_string();
+            message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause).to_owned()
+        })
+    }
+}
