@@ -9,10 +9,9 @@ use queuey::prelude::*;
 
 /// The queues of the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "service")]
+#[queues(prefix = "service", defaults = "production")]
 pub enum Queue {
     /// Transactional mails.
-    #[queue(prefetch = 32, retry(max_attempts = 5, backoff = "exponential", base = "2s", max = "10m"))]
     Mails,
 }
 
