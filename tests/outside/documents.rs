@@ -78,6 +78,9 @@ mod jobs_and_queues {}
 #[doc = include_str!("../../docs/macros.md")]
 mod macros {}
 
+#[doc = include_str!("../../docs/managed-brokers.md")]
+mod managed_brokers {}
+
 #[doc = include_str!("../../docs/message-format.md")]
 mod message_format {}
 
@@ -107,6 +110,9 @@ mod rate_limits {}
 
 #[doc = include_str!("../../docs/recurring.md")]
 mod recurring {}
+
+#[doc = include_str!("../../docs/releases.md")]
+mod releases {}
 
 #[doc = include_str!("../../docs/retries.md")]
 mod retries {}
