@@ -41,6 +41,8 @@ fn each_mistake_in_the_function_is_one_error() {
         ),
         ("async fn f(ctx: JobContext) {}", "its job: write `f(job: SendEmail, ...)`"),
         ("async fn f(State(s): queuey::State<S>) {}", "the first parameter of a handler must be its job"),
+        ("async fn f(jobs: JobBatch<J>) {}", "needs its size: add `batch = 100`"),
+        ("async fn f(jobs: queuey::JobBatch<J>) {}", "needs its size: add `batch = 100`"),
         ("async fn f(job: &J) {}", "write `J`, without `&`"),
         ("async fn f(job: J, ctx: &'static mut JobContext) {}", "write `JobContext`, without `&`"),
         ("async fn f(job: impl Job) {}", "`impl` makes a handler generic"),
@@ -83,6 +85,13 @@ fn each_mistake_in_the_keys_is_one_error() {
 }
 
 #[test]
+fn a_mistake_in_the_key_batch_is_not_also_reported_as_a_missing_key() {
+    for keys in ["batch_size = 5", "batch = 0", "within = 1"] {
+        assert_eq!(errors(keys, "async fn f(jobs: JobBatch<J>) {}").len(), 1, "{keys}");
+    }
+}
+
+#[test]
 fn all_errors_of_a_handler_are_reported_at_once() {
     let found = errors(
         "concurrency = 0, timeuot = 1",
@@ -103,6 +112,7 @@ fn valid_input_is_accepted() {
         "#[doc = \"d\"] #[inline] pub(crate) async fn r#type(J { n }: a::J,) -> anyhow::Result<()> { Ok(n?) }",
         "async fn f(mut job: J, s: State<u8>, _: JobContext, State(t): State<(u8, u16)>) where u8: Copy {}",
         "async fn f(job: State) {}",
+        "async fn f(job: JobBatch) {}",
         "async fn f(job: J) -> Result<(), Box<dyn Error + Send + Sync>> { Ok(()) }",
     ] {
         assert_eq!(errors("", item), [""; 0], "{item}");

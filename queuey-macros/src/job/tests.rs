@@ -87,6 +87,43 @@ fn each_mistake_is_one_error() {
             "#[job(queue = Q::A, every = \"1h\", missed = \"skip\", catch_up = \"1h\")] struct J;",
             "skipped runs are never caught up",
         ),
+        ("#[job(queue = Q::A, every = \"1h\", overlap = \"no\")] struct J;", "`overlap`: expected `true` or"),
+        (
+            "#[job(queue = Q::A, overlap = false)] #[job(every = \"1h\")] struct J;",
+            "there is no schedule here",
+        ),
+        (
+            "#[job(queue = Q::A, every = \"1h\", missed = \"all\", overlap = false)] struct J;",
+            "would skip the runs",
+        ),
+        ("#[job(queue = Q::A, expires_after = 0)] struct J;", "above zero (leave it out for no limit)"),
+        ("#[job(queue = Q::A, expires = \"1m\")] struct J;", "did you mean `expires_after`?"),
+        ("#[job(queue = Q::A, retry_keeps_priority = true)] struct J;", "it belongs in `#[queue(…)]`"),
+        ("#[job(queue = Q::A, rate = \"1/2d\")] struct J;", "a period of at most a day"),
+        ("#[job(queue = Q::A, key = (a, b))] struct J { a: u8, b: u8 }", "the parts of a compound key"),
+        ("#[job(queue = Q::A, key = [a, b])] struct J { a: u8, b: u8 }", "the parts of a compound key"),
+        ("#[job(queue = Q::A, alias = Old)] struct J;", "`alias`: expected a former name"),
+        ("#[job(queue = Q::A, alias)] struct J;", "given as `alias = …`"),
+        ("#[job(queue = Q::A, alias = [])] struct J;", "or a list of them, found `[]`"),
+        ("#[job(queue = Q::A, alias = [\"a\", 1])] struct J;", "found `1`"),
+        ("#[job(queue = Q::A, alias = \" \")] struct J;", "`alias` is blank"),
+        ("#[job(queue = Q::A, alias = \"a\\n\")] struct J;", "has a control character"),
+        ("#[job(queue = Q::A, name = \"a\", alias = \"a\")] struct J;", "`alias` equals `name`"),
+        ("#[job(queue = Q::A, alias = [\"a\", \"b\", \"a\"])] struct J;", "this name is listed twice"),
+        ("#[job(queue = Q::A, alias = \"a\", alias = \"b\")] struct J;", "with a list for several"),
+        ("#[job(queue = [])] struct J;", "`queue`: expected a list of queues"),
+        ("#[job(queue = (Q::A, Q::B))] struct J;", "`queue`: expected a list of queues"),
+        ("#[job(queues = [Q::A, Q::B])] struct J;", "did you mean `queue`?"),
+        ("#[job(queue = [Q::A, Q::B, Q::A])] struct J;", "this queue is listed twice"),
+        ("#[job(queue = [Q::A, Q::r#A])] struct J;", "this queue is listed twice"),
+        (
+            "#[job(queue = [a::Q::A, R::B])] struct J;",
+            "a variant of `a::Q` (a job has one queue set), found `R::B`",
+        ),
+        ("#[job(queue = [Q::A, B])] struct J;", "the queue set before the variant"),
+        ("#[job(queue = [JQueue::A, JQueue::B])] struct J;", "rename the set or the job"),
+        ("#[job(queue = [A, B])] struct J;", "the queue set before the variant"),
+        ("#[job(queue = [\"a\", Q::B])] struct J;", "expected a queue set and its variant"),
         ("struct J { #[job(queue = Q::A)] a: u8 }", "belongs on the type"),
         ("#[job(queue = Q::A)] enum J { #[job(name = \"x\")] A }", "belongs on the type"),
         ("#[job(queue = Q::A)] enum J { A(#[job(name = \"x\")] u8) }", "belongs on the type"),
@@ -109,9 +146,17 @@ fn all_errors_of_an_item_are_reported_at_once() {
 
 #[test]
 fn queue_paths_of_every_shape_are_accepted() {
-    for path in
-        ["Q::A", "a::Q::A", "::a::Q::A", "crate::Q::A", "self::r#type::r#match", "Q::<u8, u16>::A", "Self::A"]
-    {
+    for path in [
+        "Q::A",
+        "JQueue::A",
+        "[a::JQueue::A]",
+        "a::Q::A",
+        "::a::Q::A",
+        "crate::Q::A",
+        "self::r#type::r#match",
+        "Q::<u8, u16>::A",
+        "Self::A",
+    ] {
         assert_eq!(
             errors(&format!("#[job(queue = {path}, timeout = 1)] struct J where u8: Copy;")),
             [""; 0],
@@ -134,6 +179,7 @@ fn the_expansion_contains_only_the_given_keys() {
                 q::__private::inventory::submit! {
                     q::__private::JobRegistration::of::<r#type>(q::__private::file!(), q::__private::line!())
                 }
+                q::__private::assert!(!q::__private::requires_name::<r#type>(), "job `type` needs a name, because its queue set has `defaults = \"production\"`: add `name = \"…\"` to `#[job(…)]`, with its former name (module path and type) if such jobs are waiting");
             };
         "##]],
     );
@@ -189,6 +235,62 @@ fn each_attribute_may_hold_a_schedule() {
 }
 
 #[test]
+fn a_list_of_queues_adds_an_enum_and_the_method_on() {
+    assert_expands(
+        r#"#[job(queue = [Q::A, Q::B], name = "n", alias = ["a", "b"], expires_after = "1m", key = 0)]
+        #[job(every = "1h", overlap = false)]
+        pub struct J(u8);"#,
+        &expect![[r##"
+            #[automatically_derived] impl q::__private::Job for J {
+                type Queue = Q;
+                const QUEUE: Q = <Q>::A;
+                const OTHER_QUEUES: &'static[Q] = &[<Q>::B];
+                const NAME: &'static q::__private::str = "n";
+                const ALIASES: &'static[&'static q::__private::str] = &["a", "b"];
+                fn expires_after() -> q::__private::Option<q::__private::Duration> {
+                    q::__private::Option::Some(q::__private::ms(60000u64))
+                }
+                const HAS_ORDER_KEY: q::__private::bool = true;
+                fn order_key(__job: &Self) -> q::__private::Option<q::__private::String> {
+                    q::__private::order_key(&__job.0)
+                }
+            }
+            #[doc = "The queues of the job `J`."]#[derive(q::__private::Debug, q::__private::Clone, q::__private::Copy, q::__private::PartialEq, q::__private::Eq, q::__private::Hash)] pub enum JQueue {
+                #[doc = "The queue of the same name."] A,
+                #[doc = "The queue of the same name."] B,
+            }
+            impl J {
+                #[doc = r" Chooses the queue of this job, for any way to enqueue."]#[must_use] pub fn on(self, __queue: JQueue) -> q::__private::OnQueue<Self> {
+                    q::__private::on_queue(self, match __queue {
+                        JQueue::A => <Self as q::__private::Job>::QUEUE,
+                        JQueue::B => <Self as q::__private::Job>::OTHER_QUEUES[0usize],
+                    })
+                }
+            }
+            const _: () = {
+                q::__private::inventory::submit! {
+                    q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!())
+                }
+                q::__private::inventory::submit! {
+                    q::__private::ScheduleRegistration::of::<J>(q::__private::file!(), q::__private::line!(), ||q::__private::schedules([q::__private::Schedule::every(q::__private::ms(3600000u64)).overlap(false)]))
+                }
+            };
+        "##]],
+    );
+}
+
+#[test]
+fn every_mistake_in_a_list_of_queues_is_reported_and_the_enum_remains() {
+    let item =
+        syn::parse_str("#[job(queue = [A, Q::B, R::C, Q::B], crate = \"q\")] struct J;").expect("an item");
+    let expansion = super::derive(&item).to_string();
+    assert_eq!(expansion.matches("compile_error !").count(), 3, "{expansion}");
+    for variant in ["A", "B", "C"] {
+        assert_eq!(expansion.matches(&format!("JQueue :: {variant} =>")).count(), 1, "{expansion}");
+    }
+}
+
+#[test]
 fn an_invalid_item_gets_a_stub_impl() {
     let stubs = [
         ("#[job(queue = Q::A, crate = \"q\", timeout = 0, name = \"\")] struct J;", 2, true),
@@ -212,6 +314,10 @@ fn macro_rules_fragments_are_accepted_as_values() {
     for item in [
         quote!(
             #[job(queue = #path, timeout = #number)]
+            struct J;
+        ),
+        quote!(
+            #[job(queue = [#path, Q::B])]
             struct J;
         ),
         quote!(

@@ -96,6 +96,11 @@ fn each_mistake_is_one_error() {
         ("drains = \"\"", "`drains` is blank"),
         ("drains = \"mails\"", "\"mails\" is the queue of `Mails` now"),
         ("drains = [\"a\"]", "`drains`: expected a string"),
+        ("rate = \"1/25h\"", "a period of at most a day"),
+        ("defaults = \"production\"", "unknown key `defaults`: it belongs in `#[queues(…)]`"),
+        ("expires_after = \"1m\"", "unknown key `expires_after`: it belongs in `#[job(…)]`"),
+        ("retry_keeps_priority = 1", "`retry_keeps_priority`: expected `true` or `false`"),
+        ("retry(retry_keeps_priority = true)", "it belongs in `#[queue(…)]`"),
         ("retry", "expected `retry(key = value, …)`"),
         ("retry = 3", "expected `retry(key = value, …)`"),
     ] {
@@ -113,6 +118,7 @@ fn valid_input_is_accepted() {
         "message_ttl = \"45\", kind = \"classic\"",
         "message_ttl = 4294967, max_priority = 0, redelivery_limit = 0, max_deferrals = 0",
         "kind = \"quorum\", ack_timeout = \"2h\", durable = true, redelivery_limit = 1",
+        "rate = \"10000/d\", retry_keeps_priority = true",
         "r#name = \"x\"",
     ] {
         assert_eq!(errors_of_queue(keys), [""; 0], "{keys}");
@@ -209,6 +215,34 @@ fn names_are_checked_as_the_broker_will_see_them() {
 }
 
 #[test]
+fn the_production_defaults_change_the_rules_of_a_queue() {
+    const PRODUCTION: &str = "defaults = \"production\"";
+    for (set, variant, wanted) in [
+        (PRODUCTION, "#[queue(shards = 2, ack_timeout = 60)] A", None),
+        (PRODUCTION, "#[queue(kind = \"classic\", max_priority = 5, durable = false)] A", None),
+        (
+            PRODUCTION,
+            "#[queue(durable = false)] A",
+            Some("makes this a quorum queue, which is always durable"),
+        ),
+        (PRODUCTION, "#[queue(max_priority = 5)] A", Some("makes this a quorum queue, which has no")),
+        (PRODUCTION, "#[queue(redelivery_limit = 0)] A", Some("makes this a quorum queue, which needs")),
+        (PRODUCTION, "#[queue(kind = \"classic\", shards = 2)] A", Some("for quorum queues only")),
+        (PRODUCTION, "Control", Some("\"p.control\" is used by the control log")),
+        (PRODUCTION, "#[queue(name = \"control\")] A", Some("\"p.control\" is used by the control log")),
+        (PRODUCTION, "#[queue(name = \"valves\")] Control", None),
+        ("", "Control", None),
+        ("defaults = \"prod\"", "#[queue(shards = 2)] A", Some("`defaults`: expected \"production\"")),
+        ("defaults", "#[queue(max_priority = 2)] A", Some("given as `defaults = …`")),
+        ("default = \"production\"", "#[queue(shards = 2)] A", Some("did you mean `defaults`?")),
+    ] {
+        let errors = errors(&format!("#[queues(prefix = \"p\", {set})] enum Set {{ {variant} }}"));
+        let as_wanted = errors.iter().zip(wanted).all(|(error, wanted)| error.contains(wanted));
+        assert!(errors.len() == wanted.iter().count() && as_wanted, "{set} {variant}: {errors:#?}");
+    }
+}
+
+#[test]
 fn a_drained_name_defaults_to_the_current_prefix_and_name() {
     for (set, queue, old) in [
         ("prefix = \"p\"", "", None),
@@ -290,6 +324,18 @@ fn the_expansion_contains_only_the_given_keys() {
             }
         "##]],
     );
+}
+
+#[test]
+fn a_production_set_starts_from_the_production_defaults_and_requires_names() {
+    let expansion =
+        expand("#[queues(defaults = \"production\")] enum Set { #[queue(retry_keeps_priority = false)] A }");
+    for wanted in [
+        "const REQUIRES_JOB_NAMES: q::__private::bool = true;",
+        "Self::A => q::__private::QueueConfig::production(\"a\").retry_keeps_priority(false),",
+    ] {
+        assert!(expansion.contains(wanted), "{expansion}");
+    }
 }
 
 #[test]

@@ -75,6 +75,32 @@ pub(crate) struct Call;
 #[job(queue = AppQueues::OldMails)]
 pub struct OldMail;
 
+/// Queues with the production defaults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "farm", defaults = "production")]
+pub enum Farm {
+    /// Builds for ARM.
+    #[queue(shards = 2, retry_keeps_priority = false)]
+    Arm,
+    /// Builds for x86.
+    #[queue(shards = 2)]
+    X86,
+}
+
+/// A job with several queues.
+#[derive(Debug, Default, Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, Farm::X86], name = "build", alias = ["make", "compile"], key = project)]
+#[job(expires_after = "1m", every = "1h", overlap = false)]
+pub struct Build {
+    /// The project.
+    pub project: u32,
+}
+
+/// A crate-private job whose queue is never chosen.
+#[derive(Debug, Serialize, Deserialize, Job)]
+#[job(queue = [Farm::X86], name = "clean", alias = "tidy")]
+pub(crate) struct Clean;
+
 /// Sends.
 ///
 /// # Errors
@@ -131,6 +157,10 @@ pub enum AppQueues {
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = AppQueues::Mails)]
 pub struct SendMail;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [AppQueues::Mails])]
+pub struct WithAList;
 
 #[handler]
 async fn send_mail(_: SendMail) {}

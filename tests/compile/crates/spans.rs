@@ -40,6 +40,7 @@ fn cases() -> Vec<(&'static str, String)> {
         ("unit_that_is_none", queue("message_ttl = «\"5 sec\"»")),
         ("empty_duration", queue("message_ttl = «\"\"»")),
         ("no_variant_of_the_set", job("#[job(queue = Set::«Mail»)]", "to: String")),
+        ("optional_key", job("#[job(queue = Set::Mails, key = «to»)]", "to: Option<String>")),
         ("three_mistakes", queue("«prefech» = 5, durable = «\"no\"», retry(max_attempts = «0»)")),
         (
             "handler",

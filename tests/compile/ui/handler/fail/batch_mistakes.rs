@@ -1,5 +1,5 @@
-// errors: 4
-use queuey::{JobBatch, prelude::*};
+// errors: 5
+use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
@@ -21,5 +21,8 @@ async fn with_one_job(_: SendEmail) {}
 
 #[handler(batch = 10)]
 async fn with_a_context(_: JobBatch<SendEmail>, _: JobContext) {}
+
+#[handler]
+async fn without_the_key(_: JobBatch<SendEmail>) {}
 
 fn main() {}

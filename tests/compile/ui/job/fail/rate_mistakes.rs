@@ -1,4 +1,4 @@
-// errors: 2
+// errors: 3
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -12,5 +12,9 @@ enum Shop {
 struct Export {
     customer: u64,
 }
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Exports, rate = "10000/7d")]
+struct LongerThanADay;
 
 fn main() {}

@@ -36,6 +36,18 @@ enum Set {
     Defaults,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "shop", defaults = "production")]
+enum Shop {
+    Mails,
+    #[queue(shards = 4, ack_timeout = "2h", retry_keeps_priority = false)]
+    Orders,
+    #[queue(kind = "classic", max_priority = 3)]
+    Previews,
+    #[queue(name = "valves")]
+    Control,
+}
+
 fn main() {
     let config = |queue: Set| queue.config();
     assert_eq!(config(Set::Emails), QueueConfig::new("myapp.emails"));
@@ -69,4 +81,18 @@ fn main() {
     assert_eq!(config(Set::HTTPCalls).retry.schedule().len(), 8);
     assert_eq!(config(Set::HTTPCalls).retry.jitter, Jitter::Proportional(0.25));
     assert_eq!(config(Set::Defaults).retry, RetryPolicy::exponential(3));
+
+    assert_eq!(Shop::Mails.config(), QueueConfig::production("shop.mails"));
+    assert_eq!(
+        Shop::Orders.config(),
+        QueueConfig::production("shop.orders")
+            .ack_timeout(Duration::from_secs(7200))
+            .retry_keeps_priority(false)
+            .shards(4)
+    );
+    assert_eq!(
+        Shop::Previews.config(),
+        QueueConfig::production("shop.previews").kind(QueueKind::Classic).max_priority(3)
+    );
+    assert_eq!((Set::REQUIRES_JOB_NAMES, Shop::REQUIRES_JOB_NAMES), (false, true));
 }

@@ -47,6 +47,30 @@ enum Image {
 #[job(cron = "30 2 * * mon-fri", zone = "Europe/Berlin", missed = "all", catch_up = "1h")]
 struct Tidy;
 
+#[derive(
+    ::std::fmt::Debug,
+    ::std::clone::Clone,
+    ::std::marker::Copy,
+    ::std::cmp::PartialEq,
+    ::std::cmp::Eq,
+    ::std::hash::Hash,
+    ::queuey::Queues,
+)]
+#[queues(prefix = "farm", defaults = "production")]
+enum Farm {
+    #[queue(shards = 2, retry_keeps_priority = false)]
+    Arm,
+    #[queue(shards = 2)]
+    X86,
+}
+
+#[derive(::std::default::Default, ::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
+#[job(queue = [Farm::Arm, Farm::X86], name = "build", alias = ["make", "compile"], expires_after = "1m")]
+#[job(key = project, rate = "10000/d", rate_by = project, every = "1h", overlap = false)]
+struct Build {
+    project: u32,
+}
+
 #[::queuey::handler(concurrency = 3, timeout = "5s")]
 async fn send(_: Send, ctx: ::queuey::JobContext, number: ::queuey::State<u8>) -> ::std::io::Result<()> {
     ::std::assert_eq!((ctx.attempt, number.0), (1, 5));
@@ -64,5 +88,7 @@ fn main() {
     let all = <Set as ::queuey::QueueSet>::all();
     ::std::assert_eq!(all, [Set::Mails, Set::Reports, Set::Images]);
     ::std::assert_eq!(<Send as ::queuey::Job>::NAME, "mails.send");
+    ::std::assert_eq!(<Build as ::queuey::Job>::ALIASES, ["make", "compile"]);
+    ::std::assert_eq!(::queuey::Job::queue_of(&Build { project: 1 }.on(BuildQueue::X86)), Farm::X86);
     let _ = (Send, Image::Resize, Tidy);
 }

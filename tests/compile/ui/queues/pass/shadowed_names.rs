@@ -13,6 +13,7 @@ mod shadows {
     pub struct QueueConfig;
     pub struct RetryPolicy;
     pub struct QueueSet;
+    pub struct OnQueue;
     pub struct str;
     pub struct u8;
     pub struct u16;
@@ -35,6 +36,10 @@ mod shadows {
     pub const name: () = ();
     pub const job: () = ();
     pub static ctx: () = ();
+    pub const queue: () = ();
+    macro_rules! assert {
+        () => {};
+    }
     macro_rules! concat {
         () => {};
     }
@@ -81,7 +86,7 @@ mod shadows {
     pub struct Send;
 
     #[derive(::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
-    #[job(queue = Set::Reports, name = "named")]
+    #[job(queue = [Set::Reports, Set::Mails], name = "named", alias = "former", expires_after = "1m")]
     pub struct Named;
 
     #[::queuey::handler(concurrency = 3, timeout = "5s")]
@@ -140,6 +145,7 @@ fn main() {
     assert_eq!(shadows::Set::from_name("shadowed.reports"), Some(shadows::Set::Reports));
     assert_eq!(shadows::Send::NAME.replace("shadows", "clean"), clean::Send::NAME);
     assert_eq!(shadows::Named::NAME, "named");
+    assert_eq!(Job::queue_of(&shadows::Named.on(shadows::NamedQueue::Mails)), shadows::Set::Mails);
     assert_eq!(shadows::Send::timeout(), clean::Send::timeout());
     assert_eq!(shadows::Send::max_deferrals(), clean::Send::max_deferrals());
     assert_eq!(format!("{:?}", shadows::Send::retry_policy()), format!("{:?}", clean::Send::retry_policy()));

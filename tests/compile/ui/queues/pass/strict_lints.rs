@@ -40,6 +40,21 @@ struct SendMail {
 #[job(queue = Set::Reports)]
 struct Report;
 
+/// Queues with the production defaults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "farm", defaults = "production")]
+enum Farm {
+    /// Builds for ARM.
+    Arm,
+    /// Builds for x86.
+    X86,
+}
+
+/// A job whose queue is never chosen, so that its method `on` and its enum are unused.
+#[derive(Debug, Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, Farm::X86], name = "build", alias = "make", expires_after = "1m")]
+struct Build;
+
 /// Sends.
 #[handler(concurrency = 2, timeout = "1m")]
 async fn send_mail(job: SendMail, State(from): State<String>) -> Result<(), JobError> {
@@ -54,5 +69,5 @@ async fn report(_: Report, ctx: JobContext) {
 }
 
 fn main() {
-    let _ = (SendMail { to: String::new() }, Report, Set::all());
+    let _ = (SendMail { to: String::new() }, Report, Build, Set::all());
 }

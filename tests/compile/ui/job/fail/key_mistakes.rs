@@ -1,0 +1,34 @@
+// errors: 4
+use queuey::prelude::*;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Shop {
+    #[queue(kind = "quorum", shards = 4)]
+    Orders,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, key = customer)]
+struct Optional {
+    customer: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, key = (tenant, customer))]
+struct Compound {
+    tenant: u64,
+    customer: u64,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, rate = "10/m", rate_by = 0)]
+struct OptionalRateKey(Option<String>);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, rate = "10/m", rate_by = [tenant, customer])]
+struct CompoundRateKey {
+    tenant: u64,
+    customer: u64,
+}
+
+fn main() {}

@@ -1,0 +1,20 @@
+use queuey::prelude::*;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "shop", defaults = "production")]
+enum Shop {
+    Mails,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Mails)]
+struct SendMail;
+
+#[handler]
+async fn send_mail(_: SendMail) {}
+
+async fn send(producer: Producer<Shop>) -> queuey::Result<()> {
+    producer.enqueue(&SendMail).await.map(drop)
+}
+
+fn main() {}

@@ -1,0 +1,62 @@
+// errors: 8
+use queuey::prelude::*;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Farm {
+    Arm,
+    X86,
+    Riscv,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Shop {
+    Mails,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [])]
+struct Empty;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = (Farm::Arm, Farm::X86))]
+struct Tuple;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, Farm::X86, Farm::Arm])]
+struct ListedTwice;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, Shop::Mails])]
+struct TwoSets;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, X86])]
+struct WithoutItsSet;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = ["arm", Farm::X86])]
+struct AsText;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, Farm::X68])]
+struct Misspelled;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum BuildQueue {
+    Arm,
+    X86,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [BuildQueue::Arm, BuildQueue::X86])]
+struct Build;
+
+// The uses of these jobs cause no further errors.
+async fn enqueue(producer: Producer<Farm>) -> queuey::Result<()> {
+    producer.enqueue(&ListedTwice.on(ListedTwiceQueue::X86)).await?;
+    producer.enqueue(&TwoSets.on(TwoSetsQueue::Mails)).await?;
+    producer.enqueue(&WithoutItsSet.on(WithoutItsSetQueue::X86)).await?;
+    producer.enqueue(&Misspelled.on(MisspelledQueue::Arm)).await.map(drop)
+}
+
+fn main() {}

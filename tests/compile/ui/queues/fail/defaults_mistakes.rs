@@ -1,0 +1,54 @@
+// errors: 9
+use queuey::prelude::*;
+
+// Without valid defaults the kind is unknown, so `shards` and the missing `name` cause no errors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(defaults = "prod")]
+enum UnknownWord {
+    #[queue(shards = 4)]
+    Mails,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = UnknownWord::Mails)]
+struct SendMail;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(defaults = production)]
+enum WithoutQuotes {
+    Mails,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(default = "production")]
+enum Misspelled {
+    #[queue(ack_timeout = "1h")]
+    Mails,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum OnAVariant {
+    #[queue(defaults = "production")]
+    Mails,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "shop", defaults = "production")]
+enum Shop {
+    #[queue(durable = false)]
+    Previews,
+    #[queue(max_priority = 5)]
+    Mails,
+    #[queue(redelivery_limit = 0)]
+    Reports,
+    Control,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "plant", defaults = "production")]
+enum Plant {
+    #[queue(name = "control")]
+    Valves,
+}
+
+fn main() {}
