@@ -28,6 +28,9 @@ impl Queues {
     /// Reads one queue or a list. Fails if none is valid; [`check`](Self::check) reports the mistakes otherwise.
     pub(super) fn read(value: &Value<'_>) -> syn::Result<Self> {
         const LIST: &str = "a list of queues such as `[AppQueues::Arm, AppQueues::X86]`";
+        if value.is_tuple() {
+            return Err(value.expected_error(LIST));
+        }
         let values = value.one_or_more(LIST)?;
         let (set, _) = values
             .iter()
