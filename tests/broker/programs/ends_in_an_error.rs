@@ -25,7 +25,7 @@ fn number<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D
 async fn main() -> queuey::Result<()> {
     let filter = tracing_subscriber::EnvFilter::from_default_env();
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_env_filter(filter).init();
-    let backend = queuey::connect("memory://").await?;
+    let backend: Arc<dyn Backend> = Arc::new(MemoryBackend::new());
     let worker = Worker::<Set>::builder(backend.clone());
     let ok = FnHandler::<Task, _>::new(async |_job, _ctx| Ok(()));
     let mut arguments = std::env::args().skip(1);

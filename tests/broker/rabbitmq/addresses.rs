@@ -13,8 +13,9 @@ const PASSWORD: &str = "p@ss#/:%$?é";
 const ENCODED_USER: &str = "a%40b";
 const ENCODED_PASSWORD: &str = "p%40ss%23%2F%3A%25%24%3F%C3%A9";
 
-/// Virtual hosts and their URL paths. The host `/` has two spellings, and one host has an empty name.
-const HOSTS: [(&str, &str); 5] = [("/", ""), ("/", "/%2f"), ("", "/"), ("a/b", "/a%2Fb"), ("ü", "/%C3%BC")];
+/// Virtual hosts and their URL paths. The host `/` has several spellings.
+const HOSTS: [(&str, &str); 6] =
+    [("/", ""), ("/", "/%2f"), ("/", "/"), ("/", "//"), ("a/b", "/a%2Fb"), ("ü", "/%C3%BC")];
 
 /// Collected `Debug` and error output, which is checked for leaked passwords.
 #[derive(Default)]
@@ -63,7 +64,7 @@ async fn node(hosts: &[&str]) -> Option<Node> {
 /// Runs a job on every virtual host, and checks that the backend's output contains no password.
 #[tokio::test]
 async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
-    let Some(node) = node(&["/", "", "a/b", "ü"]).await else { return };
+    let Some(node) = node(&["/", "a/b", "ü"]).await else { return };
     let port = port(&node);
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);
@@ -97,6 +98,20 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
         backend.close().await.unwrap();
     }
     said.assert_no_password(&log.text());
+}
+
+#[tokio::test]
+async fn the_heartbeat_of_an_address_reaches_the_broker() {
+    let Some(node) = Node::start().await else { return };
+    let mut backends = Vec::new();
+    for ending in
+        ["?heartbeat=30", "/?heartbeat=30", "//?heartbeat=30", "/%2f?connection_timeout=60000&heartbeat=30"]
+    {
+        let options = RabbitMqOptions::default().heartbeat(7 * SECOND);
+        backends.push(connect(&node.url().replace("/%2f", ending), options).await);
+    }
+    let listed = node.ctl(&["list_connections", "vhost", "timeout"]).await;
+    assert_eq!(listed, "/\t30\n".repeat(backends.len()));
 }
 
 /// Covers both the initial connect and reconnects.
@@ -141,8 +156,8 @@ async fn a_refused_login_is_reported_without_the_password() {
 /// The URL is rejected before any connection attempt.
 #[tokio::test]
 async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
-    // The test never connects to this address.
-    let at = "127.0.0.1:1";
+    let closed = ClosedPort::new();
+    let at = closed.address();
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);
     let (user, password) = (ENCODED_USER, ENCODED_PASSWORD);
@@ -150,7 +165,7 @@ async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
         format!("amqp://{USER}:{PASSWORD}@{at}"),
         format!("amqp://{USER}:{password}@{at}"),
         format!("amqp://{user}:{PASSWORD}@{at}"),
-        format!("amqp://{user}:{password}@{at}//"),
+        format!("amqp://{user}:{password}@{at}///"),
         format!("amqp://{user}:{password}@{at}/a/b"),
         format!("amqp://{user}:{password}@{at}/ü"),
     ];
@@ -164,7 +179,7 @@ async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
         let options = RabbitMqOptions::default().with_addresses([url]);
         said.note(&options);
         let error =
-            RabbitMqBackend::with_options("amqp://127.0.0.1:1", options).await.expect_err("connected");
+            RabbitMqBackend::with_options(&format!("amqp://{at}"), options).await.expect_err("connected");
         assert!(error.to_string().contains("percent-encoded"), "{url}: {error}");
         said.note_error(&error);
     }

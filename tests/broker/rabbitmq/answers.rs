@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::command_line::run;
 
-/// Commands to run in order, on a broker with 300 dead letters for `Q` and two jobs on `Q.old`.
+/// Commands to run in order, on a broker with 300 dead letters for `Q`, two jobs on `Q.old` and none on `Q.idle`.
 const COMMANDS: [&str; 21] = [
     "dead",
     "dead ls Q --limit 1",
@@ -65,7 +65,7 @@ async fn the_json_keys_of_each_command_match_the_snapshot() {
     let Some(node) = Node::options().management().start().await else { return };
     let yard = Graveyard::dig(node.url(), "answers", QueueKind::Classic, 300).await;
     let (queue, old) = (yard.queue.clone(), format!("{}.old", yard.queue));
-    yard.backend.declare(&[QueueConfig::new(&old)]).await.unwrap();
+    yard.backend.declare(&[QueueConfig::new(&old), QueueConfig::new(format!("{queue}.idle"))]).await.unwrap();
     for _ in 0..2 {
         yard.backend.publish(&queuey::Envelope::raw("job", &old, Default::default()), None).await.unwrap();
     }

@@ -55,6 +55,13 @@ pub(crate) async fn run(url: &str, arguments: &[&str]) -> Ran {
     Ran::of(spawn_blocking(move || program.output().unwrap()).await.unwrap())
 }
 
+/// Runs a command on a node with the management API, for a release that has the queues `release`.
+pub(crate) async fn run_for(node: &Node, release: &[QueueConfig], arguments: &[&str]) -> Ran {
+    let (spec, api) = (node.folder().join("data/release.json"), node.management_url());
+    std::fs::write(&spec, serde_json::json!({ "v": 1, "queues": release }).to_string()).unwrap();
+    run(node.url(), &[arguments, &["--spec", spec.to_str().unwrap(), "--mgmt-url", &api]].concat()).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_json_and_change_nothing_without_confirmation() {
     let Some(url) = shared_broker() else { return };

@@ -38,6 +38,10 @@ const AS_NEW: &str = r#"
     rabbit_vhost:add(<<"/">>, <<"tests">>),
     rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<"/">>, <<".*">>, <<".*">>, <<".*">>, <<"tests">>)."#;
 
+/// Lines of `rabbitmq.conf` that accept the common name of a certificate besides passwords.
+const EXTERNAL_LOGIN: &str =
+    "auth_mechanisms.1 = PLAIN\nauth_mechanisms.2 = EXTERNAL\nssl_cert_login_from = common_name";
+
 /// A broker for the exclusive use of one test.
 ///
 /// A dropped node is reset and reused by the next test with the same options. Cluster members and the nodes
@@ -61,6 +65,8 @@ pub struct NodeOptions {
     advanced: String,
     /// Certificate and private key in PEM. `None` disables TLS.
     tls: Option<(String, String)>,
+    /// Authority of the clients' certificates in PEM. `None` accepts clients without a certificate.
+    client_authority: Option<String>,
     has_management: bool,
 }
 
@@ -81,6 +87,14 @@ impl NodeOptions {
     pub fn tls(mut self, certificate: &str, key: &str) -> Self {
         self.tls = Some((certificate.to_owned(), key.to_owned()));
         self
+    }
+
+    /// Makes the [`tls`](Self::tls) listeners demand a certificate from this PEM authority, and accepts its common
+    /// name as the login `EXTERNAL` until the node restarts. Also enables [`management`](Self::management),
+    /// because only such a node has plugins.
+    pub fn client_certificates(mut self, authority: &str) -> Self {
+        self.client_authority = Some(authority.to_owned());
+        self.management()
     }
 
     /// Enables the management API; see [`Node::management_url`]. With [`tls`](Self::tls), the API also
@@ -104,15 +118,24 @@ impl NodeOptions {
             file.display().to_string()
         };
         let (certificate, key) = (write("certificate.pem", certificate), write("key.pem", key));
-        let management = node.management_tls_port.map(|port| {
+        let authority = self.client_authority.as_ref().map(|authority| write("clients.pem", authority));
+        let (verify, is_demanded) =
+            authority.as_ref().map_or(("verify_none", false), |_| ("verify_peer", true));
+        let authority = authority.as_ref().unwrap_or(&certificate);
+        let tls = |key_prefix: &str| {
             format!(
-                "management.ssl.ip = 127.0.0.1\nmanagement.ssl.port = {port}\nmanagement.ssl.cacertfile = {certificate}\nmanagement.ssl.certfile = {certificate}\nmanagement.ssl.keyfile = {key}\n"
+                "{key_prefix}.cacertfile = {authority}\n{key_prefix}.certfile = {certificate}\n{key_prefix}.keyfile = {key}\n{key_prefix}.verify = {verify}\n{key_prefix}.fail_if_no_peer_cert = {is_demanded}\n"
             )
+        };
+        let management = node.management_tls_port.map(|port| {
+            format!("management.ssl.ip = 127.0.0.1\nmanagement.ssl.port = {port}\n{}", tls("management.ssl"))
         });
-        let management = management.unwrap_or_default();
+        let (management, logins) =
+            (management.unwrap_or_default(), if is_demanded { EXTERNAL_LOGIN } else { "" });
         format!(
-            "{}\n{management}listeners.ssl.1 = 127.0.0.1:{port}\nssl_options.cacertfile = {certificate}\nssl_options.certfile = {certificate}\nssl_options.keyfile = {key}\nssl_options.verify = verify_none\nssl_options.fail_if_no_peer_cert = false",
-            self.conf
+            "{}\n{management}listeners.ssl.1 = 127.0.0.1:{port}\n{}{logins}",
+            self.conf,
+            tls("ssl_options")
         )
     }
 
@@ -139,6 +162,9 @@ impl NodeOptions {
         node.management_port = self.has_management.then(free_port);
         node.management_tls_port = self.has_management.then(free_port);
         node.url = node.boot(&version, &self).await;
+        if self.client_authority.is_some() {
+            node.enable_external_login().await;
+        }
         node.shared_as = Some(self);
         Some(node)
     }
@@ -300,6 +326,13 @@ impl Node {
         started(start).await.remove(0)
     }
 
+    async fn enable_external_login(&self) {
+        let file = self.folder.join("enabled_plugins");
+        fs::write(&file, "[rabbitmq_management, rabbitmq_auth_mechanism_ssl].").expect("the file is written");
+        let enable = "{ok, [_ | _], []} = rabbit_plugins:ensure(rabbit_plugins:enabled_plugins_file()).";
+        self.run("ctl", &["eval", enable]).await;
+    }
+
     async fn run(&self, command: &str, arguments: &[&str]) -> String {
         let mut script = script(&[command, &self.name]);
         script.args(arguments);
@@ -330,6 +363,7 @@ fn in_erlang(arguments: &[&str]) -> Option<String> {
     };
     match arguments[..] {
         ["add_user", user, password] => call("ok = rabbit_auth_backend_internal:add_user", &[user, password]),
+        ["delete_user", user] => call("ok = rabbit_auth_backend_internal:delete_user", &[user]),
         ["change_password", user, password] => {
             call("ok = rabbit_auth_backend_internal:change_password", &[user, password])
         }
