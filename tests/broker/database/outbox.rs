@@ -7,15 +7,16 @@ use std::{
 };
 
 use queuey::{
-    Envelope, TraceContext,
+    Chain, Envelope, TraceContext,
     observe::{Observation, Observer},
     prelude::*,
     propagator::{Propagator, Starting},
 };
 use queuey_broker_tests::{Admin, Proxy, Scraped, eventually, shared_broker, until};
-use queuey_sqlx::{Error, Outbox, Relay, migrate};
+use queuey_sqlx::{Error, Outbox, Relay, Unique, migrate};
 use sqlx::{Postgres, pool::PoolOptions};
 use tracing::Span;
+use uuid::Uuid;
 
 use crate::{
     gate::Gate,
@@ -26,6 +27,8 @@ use crate::{
 on_each_database!(shared:
     options_arrive_and_mistakes_fail_at_the_call,
     a_delay_counts_from_the_enqueue,
+    a_hook_changes_or_refuses_the_jobs_of_every_enqueue,
+    many_jobs_share_their_options_except_an_id,
     many_jobs_arrive_in_order_although_the_propagator_panics,
     a_migration_accepts_restored_tables_without_a_version,
     refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back,
@@ -91,6 +94,57 @@ async fn many_jobs_arrive_in_order_although_the_propagator_panics<DB: Db>(store:
     while relay.run_once().await.unwrap() > 0 {}
     let jobs = backend.pending(Work).into_iter().map(|job| (job.decode::<Order>().unwrap().0, job.job_id));
     assert!(ids.len() == 1_001 && jobs.eq(ids.into_iter().enumerate()));
+}
+
+async fn a_hook_changes_or_refuses_the_jobs_of_every_enqueue<DB: Db>(store: Store<DB>) {
+    let outbox = Outbox::<Work>::new().with_hook(|job| {
+        job.set_metadata("tenant", "acme");
+        if job.decode::<Order>()?.0 == 13 { Err("the order is blocked".into()) } else { Ok(()) }
+    });
+    let mut tx = store.pool.begin().await.unwrap();
+    for order in [13, 1] {
+        for result in [
+            outbox.enqueue(&mut tx, &Order(order)).await.map(drop),
+            outbox.enqueue_many(&mut tx, &[Order(0), Order(order)]).await.map(drop),
+            outbox.enqueue_chain(&mut tx, Chain::of(&Order(0)).then(&Order(order))).await.map(drop),
+            outbox.enqueue_unique(&mut tx, &Order(order), Unique::key("one")).await.map(drop),
+        ] {
+            match (order, result) {
+                (13, Err(Error::Queue(queuey::Error::Vetoed { source, .. }))) => {
+                    assert_eq!(source.to_string(), "the order is blocked");
+                }
+                (1, Ok(())) => {}
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+    tx.commit().await.unwrap();
+    let backend = memory().await;
+    Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
+    let mut jobs = backend.pending(Work);
+    jobs.extend(jobs[3].rest_of_chain().unwrap());
+    // A refused enqueue has left neither a row nor its unique key.
+    assert_eq!(Vec::from_iter(jobs.iter().map(|job| job.decode::<Order>().unwrap().0)), [1, 0, 1, 0, 1, 1]);
+    assert!(jobs.iter().all(|job| job.metadata["tenant"] == "acme"));
+}
+
+async fn many_jobs_share_their_options_except_an_id<DB: Db>(store: Store<DB>) {
+    let (backend, outbox) = (memory().await, Outbox::<Work>::new());
+    let (orders, options) = ([0, 1, 2].map(Order), EnqueueOptions::after(HOUR).priority(3));
+    let mut tx = store.pool.begin().await.unwrap();
+    for mistake in [options.clone().priority(200), options.clone().job_id(Uuid::now_v7())] {
+        let result = outbox.enqueue_many_with(&mut tx, &orders, mistake).await;
+        assert!(matches!(result, Err(Error::Queue(queuey::Error::InvalidOption { .. }))));
+    }
+    let ids = outbox.enqueue_many_with(&mut tx, &orders, options).await.unwrap();
+    tx.commit().await.unwrap();
+
+    let relay = Relay::new(store.pool.clone(), backend.clone());
+    assert_eq!(relay.run_once().await.unwrap(), 0);
+    store.sql("update queuey_outbox set due_at = due_at - 7200000").await;
+    assert_eq!(relay.run_once().await.unwrap(), 3);
+    let jobs = Vec::from_iter(backend.pending(Work).iter().map(|job| (job.job_id, job.priority)));
+    assert_eq!(jobs, Vec::from_iter(ids.iter().map(|id| (*id, 3))));
 }
 
 async fn a_migration_accepts_restored_tables_without_a_version<DB: Db>(store: Store<DB>) {
