@@ -43,7 +43,16 @@ impl Envelope {
     }
 
     pub(crate) fn has_started(&self) -> bool {
-        self.attempt > 1 || self.deferrals > 0 || self.field(STARTED) == Some(true)
+        self.attempt > 1 || self.deferrals > 0 || self.replays > 0 || self.is_marked_started()
+    }
+
+    pub(crate) fn is_marked_started(&self) -> bool {
+        self.field(STARTED) == Some(true)
+    }
+
+    /// Returns `true` if a worker may drop the job while it has yet to start. `of_type` is as for `expires_after`.
+    pub(crate) fn may_lapse(&self, of_type: Option<Duration>) -> bool {
+        self.expires_after(of_type).is_some() || self.run_lock().is_some()
     }
 
     /// Returns the name of the lock that the job must hold while it runs, if it has one.

@@ -62,6 +62,11 @@ pub(crate) struct WorkerShared {
 }
 
 impl WorkerShared {
+    /// Returns `true` if the job has an expiry or a lock, which apply only until it starts.
+    pub(crate) fn may_lapse(&self, job: &Envelope) -> bool {
+        job.may_lapse(self.settings.registry.find(&job.job_type).and_then(|handler| handler.expires_after))
+    }
+
     /// Creates the state of each subsystem. `control_log` is `None` if the worker ignores control messages.
     pub(crate) fn new(
         settings: Settings,

@@ -212,6 +212,12 @@ impl Delivery for OrderedDelivery {
         Box::pin(self.repeat(settlement, delay))
     }
 
+    fn settle_locally(&mut self, settlement: Settlement) {
+        if let Some(job) = &mut self.job {
+            job.delivery.settle_locally(settlement);
+        }
+    }
+
     fn lost(&self) -> BoxFuture<'static, ()> {
         let (lost, closed) = (self.job().delivery.lost(), self.shard.closed.clone());
         Box::pin(async move { closed.run_until_cancelled(lost).await.unwrap_or(()) })

@@ -55,6 +55,9 @@ pub(super) struct JobState {
     /// True in the marker of an orderly handover, which belongs to no job. Older versions drop the field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_marker: bool,
+    /// True if the job has had a run that its counters don't show, so that it must not expire.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    started: bool,
     /// The first and the latest error. Each change saves the state of all jobs, so it must stay small.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     errors: Vec<AttemptError>,
@@ -76,6 +79,7 @@ impl JobState {
             not_before_ms,
             handover_count,
             is_marker: false,
+            started: envelope.is_marked_started(),
             errors,
         }
     }
@@ -87,6 +91,9 @@ impl JobState {
         envelope.redeliveries = self.redeliveries;
         envelope.unhandled_since_ms = self.unhandled_since_ms;
         envelope.set_attempt_errors(&self.errors);
+        if self.started {
+            envelope.mark_started();
+        }
         envelope
     }
 }

@@ -31,7 +31,7 @@ use crate::{
             batch_call::run_calls,
             mailbox::Mailbox,
             pipeline::{Disposition, Progress},
-            requeue::RequeueTasks,
+            requeue::{RequeueTasks, needs_copy},
             runner::{AssignedJob, Runner},
         },
         settle::operations::{notify_if_lost, report_malformed},
@@ -270,7 +270,8 @@ impl Executor {
                 deliveries = group.len(),
                 "deliveries waited too long for a slot and are requeued; lower the prefetch or raise the concurrency"
             );
-            for (pending, _) in group.iter().filter(|(pending, _)| pending.admission == Admission::Run) {
+            let requeued = group.iter().filter(|(pending, _)| !needs_copy(&self.shared, pending));
+            for (pending, _) in requeued.filter(|(pending, _)| pending.admission == Admission::Run) {
                 self.starter.own_requeues.remember(pending.delivery.envelope().job_id);
             }
             self.requeue_tasks.requeue_all(group);

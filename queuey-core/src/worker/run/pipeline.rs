@@ -246,7 +246,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
     });
     // Only a job that has yet to start may expire, or be skipped for its lock.
     if let Settlement::Redeliver { next } | Settlement::Rejoin { next } = &mut verdict.settlement
-        && (next.expires_after(registered.expires_after).is_some() || next.run_lock().is_some())
+        && next.may_lapse(registered.expires_after)
     {
         next.mark_started();
     }

@@ -12,11 +12,19 @@ use crate::{
         delivery::{Execution, Pending},
         settle::operations::{republish_received, republish_unstarted, requeue_unstarted, return_surplus},
         shared::WorkerShared,
+        start::decide::may_have_started,
     },
 };
 
 /// Maximum time to wait for the remaining deliveries of a cancelled consumer.
 const CONSUMER_CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns `true` for a job that would lose its expiry by a requeue, because a redelivered job may have started.
+pub(crate) fn needs_copy(shared: &WorkerShared, job: &Execution) -> bool {
+    job.shard_lease.is_none()
+        && shared.may_lapse(job.delivery.envelope())
+        && !may_have_started(&*job.delivery)
+}
 
 /// Running tasks that each requeue or republish a group of deliveries.
 pub(crate) struct RequeueTasks {
@@ -35,10 +43,13 @@ impl RequeueTasks {
 
     /// Requeues deliveries of one queue, in order.
     pub(crate) fn requeue_all(&mut self, group: Vec<Pending>) {
-        self.spawn(
-            group,
-            |shared, job| async move { requeue_unstarted(&shared, job.queue, job.delivery).await },
-        );
+        self.spawn(group, |shared, job| async move {
+            if needs_copy(&shared, &job) {
+                republish_unstarted(&shared, job.queue, job.delivery, job.admission).await;
+            } else {
+                requeue_unstarted(&shared, job.queue, job.delivery).await;
+            }
+        });
     }
 
     /// Republishes deliveries of one queue in order, so that the broker counts no redelivery.
