@@ -123,15 +123,15 @@ impl<Q: QueueSet> Outbox<Q> {
         self.enqueue_many_with(tx, jobs, EnqueueOptions::now()).await
     }
 
-    /// Adds jobs like [`enqueue_many`](Self::enqueue_many), [each with these options](EnqueueOptions::for_each_job).
+    /// Adds jobs like [`enqueue_many`](Self::enqueue_many), each with these options. They can't share an id.
     pub async fn enqueue_many_with<J: Job<Queue: SameSet<Q>>>(
         &self,
         tx: &mut Transaction<'_, impl Database>,
         jobs: &[J],
         options: EnqueueOptions,
     ) -> Result<Vec<Uuid>> {
-        let prepared =
-            jobs.iter().zip(options.for_each_job()).map(|(job, options)| self.prepare(job, options));
+        let options = options.shared_by(jobs.len());
+        let prepared = jobs.iter().map(|job| self.prepare(job, options.clone()));
         let (envelopes, delays): (Vec<Envelope>, Vec<Duration>) = prepared.collect::<Result<_>>()?;
         let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
         let delay = delays.into_iter().max().unwrap_or_default();

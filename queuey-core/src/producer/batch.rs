@@ -49,9 +49,8 @@ impl<Q: 'static> Batch<Q> {
     where
         Q: QueueSet,
     {
-        let (first, mode, _) = chain.assemble();
+        let (key, (first, mode, _)) = (chain.first_key(), chain.assemble());
         let envelope = self.publisher.hooks.apply(first);
-        let key = envelope.as_ref().ok().and_then(|job| Some((job.queue.clone(), job.order_key()?)));
         self.jobs.push((Prepared { envelope, key }, mode));
         self
     }

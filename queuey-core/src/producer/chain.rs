@@ -6,10 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    cancel::log::record::TAG_PREFIX,
-    clock,
-    envelope::ChainStep,
-    producer::options::{PublishMode, id_at},
+    cancel::log::record::TAG_PREFIX, clock, envelope::ChainStep, producer::options::PublishMode,
 };
 
 /// Jobs of a queue set, each of which is enqueued when the previous job has succeeded:
@@ -129,6 +126,12 @@ impl<Q: QueueSet> Chain<Q> {
         Ok((first, checked_delay(mode)?))
     }
 
+    /// Returns the queue and the key of the first job, or `None` if it has no key or is invalid.
+    pub(super) fn first_key(&self) -> Option<(String, String)> {
+        let first = self.first.0.as_ref().ok()?;
+        Some((first.queue.clone(), first.order_key()?))
+    }
+
     /// Returns the first job with the rest of the chain, its timing, and the ids of all jobs.
     pub(super) fn assemble(self) -> (Result<Envelope>, PublishMode, Vec<Uuid>) {
         let (Chain { first: (first, mode), rest, metadata, correlation_id, id, .. }, mut ids) =
@@ -176,4 +179,10 @@ impl<Q> fmt::Debug for Chain<Q> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Chain").field("jobs", &(self.rest.len() + 1)).finish_non_exhaustive()
     }
+}
+
+/// Returns the id of the job at `position` among jobs whose first has the id `first`. Repeating an enqueue gives the
+/// same ids.
+fn id_at(first: Uuid, position: u64) -> Uuid {
+    if position == 0 { first } else { Uuid::new_v5(&first, position.to_string().as_bytes()) }
 }

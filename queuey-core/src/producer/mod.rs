@@ -221,8 +221,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.publisher.clone().publish_many(&mut jobs.iter().map(prepare))
     }
 
-    /// Enqueues several jobs like [`enqueue_many`](Self::enqueue_many), each with these options. With a
-    /// [`job_id`](EnqueueOptions::job_id), the first job has that id, and the other ids follow from it.
+    /// Enqueues several jobs like [`enqueue_many`](Self::enqueue_many), each with these options. Several jobs
+    /// can't share a [`job_id`](EnqueueOptions::job_id); use a [`batch`](Self::batch) for that.
     ///
     /// # Errors
     ///
@@ -236,8 +236,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
-        let each = jobs.iter().zip(options.for_each_job());
-        each.fold(self.batch(), |batch, (job, options)| batch.job_with(job, options)).enqueue()
+        let options = options.shared_by(jobs.len());
+        jobs.iter().fold(self.batch(), |batch, job| batch.job_with(job, options.clone())).enqueue()
     }
 
     /// Starts a batch: jobs of different types that are enqueued together.

@@ -30,6 +30,8 @@ pub struct EnqueueOptions {
     metadata: Vec<(String, String)>,
     job_id: Option<Uuid>,
     expires_after: Option<Duration>,
+    /// True if several jobs have these options.
+    is_shared: bool,
 }
 
 /// Time at which a job is to enter its queue, as the caller specified it.
@@ -110,10 +112,10 @@ impl EnqueueOptions {
         Self { expires_after: Some(limit), ..self }
     }
 
-    /// Returns these options for each job of one call. The first job has the [`job_id`](Self::job_id), if there is
-    /// one, and the other ids follow from it.
-    pub fn for_each_job(self) -> impl Iterator<Item = Self> {
-        (0..).map(move |position| Self { job_id: self.job_id.map(|id| id_at(id, position)), ..self.clone() })
+    /// Returns the options for each of several `jobs`. An id then fails each enqueue.
+    #[doc(hidden)]
+    pub fn shared_by(self, jobs: usize) -> Self {
+        Self { is_shared: jobs > 1, ..self }
     }
 
     /// Returns the checked envelope of a job and its delay, for storing the job and publishing it later.
@@ -153,9 +155,30 @@ impl EnqueueOptions {
     }
 
     fn envelope<J: Job>(self, job: &J, when: PublishMode) -> Result<Envelope> {
-        let mut envelope = Envelope::new(job)?;
+        self.change(Envelope::new(job)?, when, &|| J::queue_of(job).config())
+    }
+
+    /// Fails if the options are invalid on all queues of `J`.
+    pub(super) fn check_for<J: Job>(&self) -> Result<()> {
+        let check = |queue: J::Queue| {
+            let job = Envelope::raw(J::NAME, queue.name(), serde_json::value::RawValue::NULL.to_owned());
+            self.clone().change(job, PublishMode::Now, &|| queue.config())?.check()
+        };
+        J::OTHER_QUEUES.iter().fold(check(J::QUEUE), |checked, queue| checked.or_else(|_| check(*queue)))
+    }
+
+    fn change(
+        self,
+        mut envelope: Envelope,
+        when: PublishMode,
+        queue: &dyn Fn() -> QueueConfig,
+    ) -> Result<Envelope> {
+        if self.is_shared && self.job_id.is_some() {
+            let why = "several jobs can't have one `job_id`; give each job its own options".to_owned();
+            return Err(Error::InvalidOption { job_type: envelope.job_type, why });
+        }
         if self.priority.is_some() || matches!(when, PublishMode::Deferred(_)) {
-            self.set_priority(&mut envelope, &J::queue_of(job).config(), when)?;
+            self.set_priority(&mut envelope, &queue(), when)?;
         }
         if let Some(limit) = self.expires_after {
             if limit < Duration::from_millis(1) {
@@ -217,12 +240,6 @@ impl EnqueueOptions {
         }
         Ok(())
     }
-}
-
-/// Returns the id of the job at `position` among jobs whose first has the id `first`. Repeating an enqueue gives the
-/// same ids.
-pub(super) fn id_at(first: Uuid, position: u64) -> Uuid {
-    if position == 0 { first } else { Uuid::new_v5(&first, position.to_string().as_bytes()) }
 }
 
 impl RequestedTime {

@@ -10,16 +10,19 @@ use crate::{
 impl Schedule {
     /// Sets the function that creates the job for each run like [`job`](Self::job), and the options of those jobs.
     ///
-    /// The schedule decides the time and the id of a run. With options that set either,
+    /// The schedule decides the time and the id of a run. With options that set either, or invalid options,
     /// [`build`](crate::WorkerBuilder::build) fails.
     pub fn job_with<J: Job>(
         self,
         make: impl Fn(Tick) -> J + Send + Sync + 'static,
         options: EnqueueOptions,
     ) -> JobSchedule<J> {
-        let conflict = options
-            .has_time_or_id()
-            .then_some("it decides the time and the id of each run: remove them from the options");
+        let conflict = match options.has_time_or_id() {
+            true => {
+                Some("it decides the time and the id of each run: remove them from the options".to_owned())
+            }
+            false => options.check_for::<J>().err().map(|error| error.to_string()),
+        };
         self.with_conflict(conflict).envelopes(Arc::new(move |tick| options.clone().apply(&make(tick)).0))
     }
 }

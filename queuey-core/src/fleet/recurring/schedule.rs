@@ -39,7 +39,7 @@ pub struct Schedule {
     name: Option<String>,
     overlap: bool,
     /// Reason why the options of its jobs are invalid, if they are.
-    conflict: Option<&'static str>,
+    conflict: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -117,11 +117,14 @@ impl Schedule {
     /// Sets whether a run may start while an earlier run is running in any worker. With `false`, such a run is
     /// skipped, and a retry waits. The unnamed schedules of a job count as one. Default: `true`. `false` is invalid
     /// with [`Missed::All`].
+    ///
+    /// A worker that loses its connection loses its claim, so a long handler must stop at
+    /// [`cancelled`](crate::JobContext::cancelled).
     pub fn overlap(self, overlap: bool) -> Self {
         Schedule { overlap, ..self }
     }
 
-    pub(crate) fn with_conflict(self, conflict: Option<&'static str>) -> Self {
+    pub(crate) fn with_conflict(self, conflict: Option<String>) -> Self {
         Schedule { conflict, ..self }
     }
 
@@ -137,8 +140,8 @@ impl Schedule {
     ///
     /// A message for the user that describes the invalid setting.
     pub(crate) fn resolve(&self, job: &str, index: usize) -> Result<ScheduleRule, String> {
-        if let Some(conflict) = self.conflict {
-            return Err(conflict.to_owned());
+        if let Some(conflict) = &self.conflict {
+            return Err(conflict.clone());
         }
         let recurrence = match (&self.when, &self.zone) {
             (Trigger::Cron(expression), zone) => {
