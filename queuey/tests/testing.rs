@@ -209,3 +209,13 @@ async fn assertions_on_an_undeclared_queue_panic() {
     assert_enqueued!(backend, SendEmail, 0);
     assert_settled!(backend, SendEmail, Deferred, 0);
 }
+
+#[tokio::test]
+async fn an_assertion_panics_for_a_payload_that_it_cannot_decode() {
+    let backend = Arc::new(MemoryBackend::new());
+    Producer::<AppQueues>::new(backend.clone()).await.unwrap();
+    let body = serde_json::to_string(&queuey::Envelope::new(&mail("ada")).unwrap()).unwrap();
+    backend.publish_bytes(AppQueues::Emails, body.replace(r#""to""#, r#""address""#)).unwrap();
+    let message = failure(|| assert_enqueued!(backend, SendEmail, 0));
+    assert!(message.contains("missing field `to`") && message.contains(r#"{"address":"ada"}"#), "{message}");
+}

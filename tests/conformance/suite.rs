@@ -97,6 +97,12 @@ macro_rules! suite {
                 a_returning_deferral_overtakes_all_but_the_prefetched,
                 the_backlog_drains_beside_jobs_that_defer_for_ever,
                 jobs_start_in_the_order_each_producer_enqueued_them,
+                a_retry_keeps_the_priority_of_its_enqueue,
+            }
+            cases::expiry {
+                only_a_job_that_never_started_expires,
+                a_lock_has_one_holder_until_it_is_dropped,
+                a_run_is_skipped_while_an_earlier_run_is_running,
             }
             cases::keys {
                 keys_run_side_by_side_and_each_key_in_order,

@@ -36,6 +36,8 @@ pub(crate) fn features(scenario: &Scenario) -> BTreeSet<&'static str> {
         ("schedule", queue.schedule_ms.is_some()),
         ("ttl", queue.ttl_ms.is_some()),
         ("ack timeout", queue.ack_timeout_ms.is_some()),
+        ("expiry", queue.expires_ms.is_some()),
+        ("production", queue.is_production),
         ("control", queue.has_control),
         ("slow link", scenario.workers.iter().chain(joins).any(|round_trip| *round_trip >= 100)),
         ("new prefetch", scenario.releases().any(|other| other.prefetch != release.prefetch)),

@@ -54,7 +54,8 @@ impl QueueSet for Work {
 
     fn config(&self) -> QueueConfig {
         let (plan, release) = SETTINGS.get();
-        let mut queue = QueueConfig::new(self.name())
+        let defaults = if plan.is_production { QueueConfig::production } else { QueueConfig::new };
+        let mut queue = defaults(self.name())
             .kind(if plan.is_quorum { QueueKind::Quorum } else { QueueKind::Classic })
             .prefetch(release.prefetch)
             .redelivery_limit(plan.redelivery_limit)
@@ -108,6 +109,10 @@ impl Task {
 
     pub(crate) fn options(self, shape: Shape) -> EnqueueOptions {
         let options = match shape {
+            // The production defaults refuse a priority on a queue with shards.
+            Shape::Urgent if SETTINGS.get().0.is_production && SETTINGS.get().1.shards.is_some() => {
+                EnqueueOptions::now()
+            }
             Shape::Urgent => EnqueueOptions::now().priority(9),
             Shape::Tagged => EnqueueOptions::now().tag(TAG),
             Shape::Delayed { ms } => EnqueueOptions::after(Duration::from_millis(ms)),
@@ -126,6 +131,10 @@ impl<const IS_NEW: bool> Job for Task<IS_NEW> {
     type Queue = Work;
     const NAME: &'static str = if IS_NEW { "simulation.new" } else { "simulation.task" };
     const QUEUE: Work = Work;
+
+    fn expires_after() -> Option<Duration> {
+        SETTINGS.get().0.expires_ms.map(Duration::from_millis)
+    }
 
     fn job_rate() -> Option<Rate> {
         SETTINGS.get().0.key_rate.filter(|_| !IS_NEW).map(per_second)

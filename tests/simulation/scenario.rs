@@ -43,6 +43,10 @@ pub(crate) struct QueuePlan {
     pub(crate) schedule_ms: Option<u64>,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) ack_timeout_ms: Option<u64>,
+    /// The `expires_after` of all jobs.
+    pub(crate) expires_ms: Option<u64>,
+    /// True if the production defaults are the base of these settings.
+    pub(crate) is_production: bool,
 }
 
 /// Settings that a deploy may change.
@@ -179,6 +183,8 @@ impl Scenario {
             let step = generate_step(random, &queue, &mut latest);
             steps.push((pick(random, &[0, 30, 300, 1_000, 3_000]) + random.u64(..50), step));
         }
+        let (expires_ms, is_production) = (maybe(random, 4, &[500, 5_000]), random.u8(..3) == 0);
+        let queue = QueuePlan { expires_ms, is_production, ..queue };
         Scenario { seed, queue, release, workers, steps, outbox: None }
     }
 
@@ -219,6 +225,7 @@ fn generate_settings(random: &mut Rng) -> (QueuePlan, Release) {
         schedule_ms: maybe(random, 5, &[1_000, 5_000]),
         ttl_ms: maybe(random, 5, &[2_000, 20_000]).filter(|_| shards.is_none()),
         ack_timeout_ms: maybe(random, 4, &[9_000]).filter(|_| shards.is_some()),
+        ..QueuePlan::default()
     };
     let (prefetch, concurrency) = (pick(random, &[1, 4, 16, 16]), maybe(random, 3, &[1, 4]));
     (

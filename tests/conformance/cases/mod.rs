@@ -14,6 +14,7 @@ pub(crate) mod attempts;
 pub(crate) mod cancel;
 pub(crate) mod batches;
 pub(crate) mod deploys;
+pub(crate) mod expiry;
 pub(crate) mod chains;
 pub(crate) mod questions;
 pub(crate) mod observing;

@@ -133,3 +133,34 @@ pub(crate) async fn jobs_start_in_the_order_each_producer_enqueued_them(world: W
     run!(Five, "five");
     run!(Fifty, "fifty");
 }
+
+pub(crate) async fn a_retry_keeps_the_priority_of_its_enqueue(world: World) {
+    queue_set!(Set {
+        Work: |queue| QueueConfig::production(queue.name)
+            .kind(queue.kind)
+            .retry(RetryPolicy::fixed(2, Duration::from_secs(1)))
+    });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "step")]
+    struct Step(u8);
+    let retries: Log<(u8, u8)> = Log::default();
+    let handler =
+        FnHandler::<Step, _>::with(retries.clone(), async |retries: Log<_>, job, ctx: JobContext| {
+            match (ctx.attempt, ctx.deferrals) {
+                (1, 0) => return Err(JobError::deferred(Duration::from_secs(1))),
+                (1, _) => return Err(JobError::retryable_msg("busy")),
+                _ => note(&retries, (job.0, ctx.priority)),
+            }
+            Ok(())
+        });
+    let producer = producer::<Set>(&world).await;
+    for priority in [0, 7] {
+        producer.enqueue_with(&Step(priority), EnqueueOptions::now().priority(priority)).await.unwrap();
+    }
+    let worker = Running::start(Worker::<Set>::builder(world.backend.clone()).handler(handler)).await;
+    worker.until_ended(2).await;
+    let mut retries = noted(&retries);
+    retries.sort_unstable();
+    assert_eq!(retries, [(0, 0), (7, 7)]);
+    worker.stop().await;
+}

@@ -36,6 +36,7 @@ fn find_wrong_ending(timeline: &Timeline<'_>, job: &JobLine, is_drained: bool) -
             ended(Ending::Discarded) || (timeline.scenario.outbox.is_some() && ended(Ending::Succeeded))
         }
         "cancelled" => is_cancelled(job),
+        "expired" => may_expire(timeline, job),
         _ => true,
     };
     if let Some((.., outcome)) = job.settlements.iter().find(|(.., outcome)| !has_cause(outcome)) {
@@ -54,11 +55,26 @@ fn find_wrong_ending(timeline: &Timeline<'_>, job: &JobLine, is_drained: bool) -
     // A job that is still on the broker breaks the rule of recovery instead. If the predecessor in a chain
     // has run again, it may have ended otherwise.
     let is_cut_off = job.plan.after.is_some_and(|before| {
-        is_cancelled(&timeline.jobs[before]) || !timeline.jobs[before].dead_reasons.is_empty()
+        let before = &timeline.jobs[before];
+        is_cancelled(before) || !before.dead_reasons.is_empty() || before.expired().is_some()
     });
     let is_over = ended(Ending::Succeeded) || ended(Ending::Discarded) || !job.dead_reasons.is_empty();
+    let is_over = is_over || job.expired().is_some();
     (is_drained && !(is_over || is_cancelled(job) || job.is_question() || is_cut_off))
         .then(|| "is lost".to_owned())
+}
+
+/// Returns `true` if the job was old enough to expire, and had not begun. A fault may leave a second copy of it.
+fn may_expire(timeline: &Timeline<'_>, job: &JobLine) -> bool {
+    let (Some(limit), Some(due), Some(at)) = (timeline.scenario.queue.expires_ms, job.due, job.expired())
+    else {
+        return false;
+    };
+    let may_have_copy = timeline.workers.iter().any(|worker| !worker.faults.is_empty())
+        || timeline.tolerance.republishes > 0
+        || job.written.is_some();
+    at.ms + timeline.tolerance.clock_ms >= due + limit
+        && (job.runs.is_empty() || job.is_replayed || may_have_copy)
 }
 
 /// Returns `true` if a worker with the handler should have got the job before it became a dead letter. On a

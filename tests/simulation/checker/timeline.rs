@@ -248,6 +248,11 @@ impl JobLine {
         settled.chain(self.runs.iter().filter(is_last).map(|run| run.end)).fold(self.cancelling, Moment::min)
     }
 
+    /// Returns the first moment at which a worker has dropped the job for its age.
+    pub(super) fn expired(&self) -> Option<Moment> {
+        self.settlements.iter().find(|(.., outcome)| *outcome == "expired").map(|(at, ..)| *at)
+    }
+
     pub(super) fn is_question(&self) -> bool {
         matches!(self.plan.shape, Shape::Question { .. })
     }
