@@ -19,6 +19,7 @@ mod payloads;
 mod reasons;
 mod failures;
 mod shutdowns;
+mod contract;
 mod drains;
 mod stress;
 

@@ -24,7 +24,7 @@ pub(super) fn find_flaws(of: PayloadType, shape: &Shape) -> Vec<String> {
             // All variations would repeat this flaw.
             Err(why) if payload == shape.example => return vec![describe_refusal(of, &payload, &path, &why)],
             Err(why) => {
-                _ = flaws.entry(path.clone()).or_insert_with(|| describe_refusal(of, &payload, &path, &why))
+                _ = flaws.entry(path.clone()).or_insert_with(|| describe_refusal(of, &payload, &path, &why));
             }
             Ok(read) => {
                 for (path, value) in payload.nodes().into_iter().filter(|(own, _)| own.starts_with(&path)) {
@@ -88,20 +88,15 @@ fn describe_refusal(of: PayloadType, payload: &Json, varied: &[String], why: &st
     } else {
         "keep the former type, or add a new field with `#[serde(default)]`"
     };
-    // The refused value is the innermost one whose change alters the error.
+    // A type reads the values in order and stops at the refused one, so that is the last whose change alters the error.
     let alters = |(path, value): &(Path, &Json)| {
-        let other = value.changed().unwrap_or(Json::Bool(true));
+        let other =
+            if matches!(value, Json::Bool(_)) { Json::Number("1".to_owned()) } else { Json::Bool(true) };
         path.starts_with(varied) && reread(of, &payload.with(path, other)).err().as_deref() != Some(why)
     };
-    let nodes = payload
-        .nodes()
-        .into_iter()
-        .filter(|_| why.starts_with("invalid") || why.starts_with("unknown variant"));
-    let quoted = |(_, value): &(Path, &Json)| match value {
-        Json::Text(text) | Json::Number(text) => why.contains(text.as_str()),
-        _ => true,
-    };
-    let culprit = nodes.filter(quoted).filter(alters).map(|(path, _)| path).next_back();
+    let is_about_name = why.starts_with("missing field") || why.starts_with("unknown field");
+    let nodes = payload.nodes().into_iter().filter(|_| !is_about_name);
+    let culprit = nodes.filter(alters).map(|(path, _)| path).next_back();
     let place = describe_place(culprit.as_deref().unwrap_or(varied));
     format!("a waiting job would become a dead letter, because {place} doesn't fit ({why}); {advice}")
 }

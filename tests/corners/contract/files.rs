@@ -1,0 +1,143 @@
+//! The contract file over several releases, and as people save it.
+
+#![allow(unreachable_pub, reason = "the types of all releases are written alike")]
+
+use super::File;
+
+release!(first { [] pub struct Work { amount: Option<u32> } });
+release!(aliased { job(name = "refund", alias = "work") [] pub struct Work { #[serde(alias = "amount")] cents: Option<u32> } });
+release!(without_field_alias { job(name = "refund", alias = "work") [] pub struct Work { cents: Option<u32> } });
+release!(without_job_alias { job(name = "refund") [] pub struct Work { #[serde(alias = "amount")] cents: Option<u32> } });
+
+#[track_caller]
+fn assert_fails(result: Result<(), String>, words: &str) {
+    let error = result.unwrap_err();
+    assert!(error.contains(words), "{error}");
+}
+
+#[test]
+fn only_a_request_writes_the_file() {
+    let file = File::new();
+    assert_fails(file.check(&first::jobs(), ""), "the file is missing");
+    assert_fails(file.check(&first::jobs(), "yes"), "set it to `update`");
+    assert!(!file.0.exists());
+    file.check(&first::jobs(), "update").unwrap();
+    let expected = r#"{
+  "format": 1,
+  "queues": {
+    "main": {
+      "arguments": {
+        "durable": "true",
+        "x-max-priority": "10",
+        "x-queue-type": "classic"
+      }
+    }
+  },
+  "jobs": {
+    "work": {
+      "queues": [
+        "main"
+      ],
+      "payload": {
+        "example": {
+          "amount": 1
+        },
+        "variations": {
+          "/amount": [
+            null,
+            0,
+            4294967295
+          ]
+        }
+      }
+    }
+  }
+}
+"#;
+    assert_eq!(file.text(), expected);
+    assert_fails(file.check(&aliased::jobs(), ""), "without harm");
+    assert_eq!(file.text(), expected);
+}
+
+#[test]
+fn an_alias_stays_until_its_removal_is_accepted_by_name() {
+    let file = File::new();
+    file.check(&first::jobs(), "update").unwrap();
+    file.check(&aliased::jobs(), "update").unwrap();
+    assert_fails(file.check(&without_job_alias::jobs(), "update"), "QUEUEY_CONTRACT=accept:work`");
+    assert_fails(file.check(&without_field_alias::jobs(), "update"), "`/amount`");
+    assert_fails(file.check(&without_field_alias::jobs(), "accept:other"), "accept:refund`");
+    file.check(&without_field_alias::jobs(), "accept:other, refund").unwrap();
+    file.check(&without_field_alias::jobs(), "").unwrap();
+}
+
+#[test]
+fn line_endings_and_a_byte_order_mark_change_nothing() {
+    let file = File::new();
+    file.check(&first::jobs(), "update").unwrap();
+    let text = file.text();
+    let windows = text.replace('\n', "\r\n");
+    for saved in [format!("\u{feff}{text}"), text.trim().to_owned(), format!("\u{feff}{windows}"), windows] {
+        std::fs::write(&file.0, saved).unwrap();
+        file.check(&first::jobs(), "").unwrap();
+        assert_fails(file.check(&without_field_alias::jobs(), "update"), "`/amount`");
+    }
+    file.check(&aliased::jobs(), "update").unwrap();
+    assert_eq!(file.text().matches("\r\n").count(), file.text().lines().count());
+}
+
+#[test]
+fn a_damaged_file_is_described_and_never_overwritten() {
+    let utf16: Vec<u8> = "\u{feff}{}".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let merged = b"{\r\n<<<<<<< HEAD\r\n1\r\n=======\r\n2\r\n>>>>>>> other\r\n}";
+    let damaged: [(&[u8], _); 4] = [
+        (merged, "merge conflict marks in the lines 2, 4, 6"),
+        (&utf16, "not UTF-8"),
+        (b"", "restore it"),
+        (br#"{"format":2}"#, "it has format 2"),
+    ];
+    for (bytes, words) in damaged {
+        let file = File::new();
+        std::fs::write(&file.0, bytes).unwrap();
+        assert_fails(file.check(&first::jobs(), "update"), words);
+        assert_eq!(std::fs::read(&file.0).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn a_changed_key_fails() {
+    release!(by_user { set { #[queue(kind = "quorum", shards = 2)] Main } job(name = "work", key = user) [] pub struct Work { user: u8, shop: u8 } });
+    release!(by_shop { set { #[queue(kind = "quorum", shards = 2)] Main } job(name = "work", key = shop) [] pub struct Work { user: u8, shop: u8 } });
+    assert_fails(super::verdict(&by_user::jobs(), &by_shop::jobs(), false), "its `key` changes");
+}
+
+#[test]
+fn common_types_need_no_sample() {
+    release!(common { [] pub struct Work {
+        ids: (uuid::Uuid, std::num::NonZeroU64, u128, char),
+        times: (jiff::Timestamp, jiff::ZonedDateTime, jiff::civil::Date, jiff::civil::Time, jiff::SignedDuration),
+        clocks: (std::time::Duration, std::time::SystemTime),
+        addresses: (url::Url, std::net::IpAddr, std::net::SocketAddr, std::path::PathBuf),
+        anything: serde_json::Value,
+        by_id: std::collections::HashMap<uuid::Uuid, Result<[u8; 2], String>>,
+        formula: Formula,
+    } enum Formula { Sum(Box<Formula>, Box<Formula>), Number(f32) } });
+    super::verdict(&common::jobs(), &common::jobs(), false).unwrap();
+}
+
+#[test]
+fn a_part_that_serde_hides_needs_a_sample() {
+    release!(tagged { [Work::Cash, Work::Card { owner: None }, Work::Card { owner: Some(Owner { id: 1, age: 2 }) }]
+        #[serde(tag = "t")] pub enum Work { Cash, Card { owner: Option<Owner> }, Bill { days: u8 } }
+        pub struct Owner { id: u8, age: u8 } });
+    release!(flattened { [] pub struct Work { #[serde(flatten)] price: Price } struct Price { tax: u8 } });
+    release!(untagged { [] pub struct Work { to: To } #[serde(untagged)] enum To { Name(String), Id(u8) } });
+    let (file, mut samples) = (File::new(), tagged::jobs());
+    assert_fails(file.check(&flattened::jobs(), "update"), "job `work`");
+    assert_fails(file.check(&untagged::jobs(), "update"), "at `/to`");
+    assert_fails(file.check(&samples[..0], "update"), "need a sample");
+    assert_fails(file.check(&samples, "update"), "no sample has the variant `Bill`");
+    samples.insert(0, tagged::Work::Bill { days: 1 });
+    assert_fails(file.check(&samples[..3], "update"), "no sample has a value in `/owner`");
+    file.check(&samples, "update").unwrap();
+}
