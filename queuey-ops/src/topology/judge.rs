@@ -241,7 +241,7 @@ pub fn is_stream(queue: &QueueSeen) -> bool {
 }
 
 /// Returns the part of a name before the first dot, which identifies the application.
-pub(super) fn name_prefix(name: &str) -> Option<&str> {
+fn name_prefix(name: &str) -> Option<&str> {
     name.split_once('.').map(|(first, _)| first)
 }
 
