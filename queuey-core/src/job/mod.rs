@@ -95,7 +95,8 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The queue the job is enqueued to, unless [`queue_of`](Self::queue_of) chooses another.
     const QUEUE: Self::Queue;
 
-    /// Further queues that [`queue_of`](Self::queue_of) may choose. Default: none.
+    /// Further queues that [`queue_of`](Self::queue_of) may choose. The job's rate and order apply to each queue
+    /// separately. Default: none.
     const OTHER_QUEUES: &'static [Self::Queue] = &[];
 
     /// `true` if [`order_key`](Self::order_key) returns a key for every job. A queue without shards is then

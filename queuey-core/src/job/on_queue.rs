@@ -42,6 +42,7 @@ impl<'de, J: Job> Deserialize<'de> for OnQueue<J> {
 
 // An item that is missing here would silently fall back to the default of the trait.
 #[deny(clippy::missing_trait_methods)]
+#[diagnostic::do_not_recommend]
 impl<J: Job> Job for OnQueue<J> {
     type Queue = J::Queue;
 

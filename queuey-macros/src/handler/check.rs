@@ -67,22 +67,20 @@ impl Handler {
         }
     }
 
-    /// Rejects the usual wrong containers for the jobs of a batch, and a batch without the key. rustc
-    /// reports all other types.
+    /// Rejects the usual wrong containers for the jobs of a batch. rustc reports all other types.
     fn check_batch(&self, errors: &mut Errors) {
-        let Some(first) = self.parameters().next() else { return };
-        let Type::Path(path) = ungrouped(&first.ty) else { return };
-        let Some(last) = path.path.segments.last() else { return };
-        if self.batch.is_absent() {
-            if last.ident == "JobBatch" && !last.arguments.is_none() && errors.is_empty() {
-                errors.push_spanned(
-                    &first.ty,
-                    "a handler that takes a `JobBatch` needs its size: add `batch = 100`",
-                );
-            }
-        } else if last.ident == "Vec" || last.ident == "Batch" {
+        let Some(first) = self.parameters().next().filter(|_| !self.batch.is_absent()) else { return };
+        if self.takes("Vec") || self.takes("Batch") {
             errors.push_spanned(&first.ty, "a batch handler takes its jobs as `queuey::JobBatch<...>`");
         }
+    }
+
+    /// Returns `true` if the type of the first parameter has this name.
+    pub(super) fn takes(&self, name: &str) -> bool {
+        let Some(Type::Path(path)) = self.parameters().next().map(|first| ungrouped(&first.ty)) else {
+            return false;
+        };
+        path.path.segments.last().is_some_and(|last| last.ident == name)
     }
 
     /// Rejects references, `impl Trait` and `#[cfg]` in parameters.

@@ -50,6 +50,7 @@ impl Handler {
         let run = self.expand_run(&job_arg, &args, rt);
         let handler = match size {
             Some(_) => quote_spanned!(job=> .batch_handler),
+            None if self.takes("JobBatch") => quote_spanned!(job=> .handler_without_batch),
             None => quote_spanned!(job=> .handler),
         };
         quote! {

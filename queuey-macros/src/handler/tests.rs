@@ -41,8 +41,6 @@ fn each_mistake_in_the_function_is_one_error() {
         ),
         ("async fn f(ctx: JobContext) {}", "its job: write `f(job: SendEmail, ...)`"),
         ("async fn f(State(s): queuey::State<S>) {}", "the first parameter of a handler must be its job"),
-        ("async fn f(jobs: JobBatch<J>) {}", "needs its size: add `batch = 100`"),
-        ("async fn f(jobs: queuey::JobBatch<J>) {}", "needs its size: add `batch = 100`"),
         ("async fn f(job: &J) {}", "write `J`, without `&`"),
         ("async fn f(job: J, ctx: &'static mut JobContext) {}", "write `JobContext`, without `&`"),
         ("async fn f(job: impl Job) {}", "`impl` makes a handler generic"),

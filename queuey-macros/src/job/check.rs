@@ -70,6 +70,10 @@ impl Job<'_> {
     fn check_queue(&self, errors: &mut Errors) {
         if let Some(queues) = self.queue.value() {
             queues.check(&self.item.ident, errors);
+            errors.push_if(
+                self.rate.key_span().filter(|_| queues.has_several()),
+                "each listed queue would allow the whole `rate`: give each queue its own `rate`, or use one queue",
+            );
         } else if self.queue.is_absent() && !self.unknown.may_be_misspelled("queue") {
             let (ident, name) = (&self.item.ident, self.item.ident.unraw());
             errors.push_at(

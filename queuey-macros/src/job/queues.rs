@@ -71,6 +71,10 @@ impl Queues {
         Ok(variant)
     }
 
+    pub(super) fn has_several(&self) -> bool {
+        self.variants.len() > 1
+    }
+
     /// Reports the invalid elements of a list, and a set that has the name of the generated enum.
     pub(super) fn check(&self, job: &Ident, errors: &mut Errors) {
         for mistake in &self.mistakes {

@@ -28,6 +28,12 @@ impl QueueSet<'_> {
             queue.check_shards(errors);
             if let Some(retry) = queue.retry.given() {
                 retry.value.check(retry.key, errors);
+                if self.is_production() && retry.value.lacks_attempts() {
+                    errors.push_at(
+                        retry.key,
+                        "`retry` replaces all retries of the production defaults: add their `max_attempts = 40`, or your own",
+                    );
+                }
             }
         }
     }

@@ -48,6 +48,10 @@ impl Retry {
         }
     }
 
+    pub(crate) fn lacks_attempts(&self) -> bool {
+        self.is_missing(&self.max_attempts, "max_attempts")
+    }
+
     fn reject_keys_of_other_backoffs(&self, backoff: &str, errors: &mut Errors) {
         let owned = [
             ("delay", self.delay.key_span(), "fixed"),

@@ -55,6 +55,16 @@ pub struct HandlerBuilder<'a> {
     within: Duration,
 }
 
+/// A job, with the error for a `JobBatch`. A job of the application may have that name too.
+#[diagnostic::on_unimplemented(
+    message = "a handler that takes a `JobBatch` needs its size",
+    label = "add `batch = 100` to `#[handler]`"
+)]
+pub trait SingleJob: Job {}
+
+#[diagnostic::do_not_recommend]
+impl<J: Job> SingleJob for J {}
+
 impl HandlerBuilder<'_> {
     /// Returns the source of an argument's values. A missing `State` is recorded for `build()` to report.
     pub fn arg<A: HandlerArg>(&mut self) -> Source<A> {
@@ -103,6 +113,15 @@ impl HandlerBuilder<'_> {
         handler.timeout = self.timeout;
         handler.concurrency = self.concurrency.unwrap_or(handler.concurrency);
         DiscoveredHandler(Some(RegisteredHandler::for_batches(handler.within(self.within), self.origin)))
+    }
+
+    /// Like [`handler`](Self::handler), for a parameter whose type has the name `JobBatch`.
+    pub fn handler_without_batch<J, F>(&mut self, run: F) -> DiscoveredHandler
+    where
+        J: SingleJob,
+        F: Fn(J, JobContext) -> BoxFuture<'static, JobResult> + Send + Sync + 'static,
+    {
+        self.handler(run)
     }
 
     /// Creates the handler that calls `run`. The result is empty if the job belongs to another queue set.

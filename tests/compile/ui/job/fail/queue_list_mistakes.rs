@@ -1,4 +1,4 @@
-// errors: 8
+// errors: 9
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -50,6 +50,10 @@ enum BuildQueue {
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = [BuildQueue::Arm, BuildQueue::X86])]
 struct Build;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Farm::Arm, Farm::X86], rate = "10/s")]
+struct WithRate;
 
 // The uses of these jobs cause no further errors.
 async fn enqueue(producer: Producer<Farm>) -> queuey::Result<()> {

@@ -1,4 +1,4 @@
-// errors: 9
+// errors: 10
 use queuey::prelude::*;
 
 // Without valid defaults the kind is unknown, so `shards` and the missing `name` cause no errors.
@@ -41,6 +41,8 @@ enum Shop {
     Mails,
     #[queue(redelivery_limit = 0)]
     Reports,
+    #[queue(retry(max = "1m"))]
+    Invoices,
     Control,
 }
 

@@ -66,7 +66,7 @@ enum Farm {
 
 #[derive(::std::default::Default, ::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
 #[job(queue = [Farm::Arm, Farm::X86], name = "build", alias = ["make", "compile"], expires_after = "1m")]
-#[job(key = project, rate = "10000/d", rate_by = project, every = "1h", overlap = false)]
+#[job(key = project, every = "1h", overlap = false)]
 struct Build {
     project: u32,
 }
