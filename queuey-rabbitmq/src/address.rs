@@ -147,8 +147,8 @@ impl<'a> Parts<'a> {
         }
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = match rest.split_once('/') {
-            // Other clients write the default virtual host as `/` or `//`.
-            Some((authority, "" | "/")) => (authority, None),
+            // Celery writes the default virtual host as `//`.
+            Some((authority, "/")) => (authority, None),
             Some((authority, path)) => (authority, Some(path)),
             None => (rest, None),
         };
@@ -279,7 +279,7 @@ mod tests {
         };
         let table = [
             ("amqp://localhost", own("guest", "guest", "localhost", 5672, "/")),
-            ("amqp://localhost/", own("guest", "guest", "localhost", 5672, "/")),
+            ("amqp://localhost/", own("guest", "guest", "localhost", 5672, "")),
             ("amqp://u:p@h:1//", own("u", "p", "h", 1, "/")),
             ("amqp://h/v?heartbeat=30&", own("guest", "guest", "h", 5672, "v")),
             ("AMQP://h:1/%2f", own("guest", "guest", "h", 1, "/")),

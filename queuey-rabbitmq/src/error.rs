@@ -156,6 +156,10 @@ fn leading_number(text: &str) -> Option<usize> {
 
 const REFUSED_VHOST: &str = "refused the virtual host";
 
+pub(crate) fn is_refused_vhost(dial_error: &Error) -> bool {
+    matches!(dial_error, Error::Backend(_)) && !is_unreachable(dial_error)
+}
+
 /// Returns `false` if a connect failed because of its login or its virtual host.
 pub(crate) fn is_unreachable(dial_error: &Error) -> bool {
     matches!(dial_error, Error::Backend(error) if !error.to_string().contains(REFUSED_VHOST))

@@ -36,6 +36,7 @@ mod shard_counts;
 mod shards;
 
 use crate::{
+    address::Address,
     amqp::{
         connection::{
             ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, OpenConnections,
@@ -48,7 +49,7 @@ use crate::{
     control::{is_marked, join_control, prepare_control},
     delay::DelayRequest,
     delivery::{ConsumeTarget, SettleServices},
-    error::{failure, format_error_chain},
+    error::{failure, format_error_chain, is_refused_vhost},
     options::RabbitMqOptions,
     replies::Replies,
     schedules::{schedules, take_seat},
@@ -128,7 +129,20 @@ impl RabbitMqBackend {
     /// - [`Error::AccessRefused`] if the broker refuses the login.
     /// - [`Error::Backend`] for other invalid options and connection failures.
     pub async fn with_options(url: &str, options: RabbitMqOptions) -> Result<Self> {
-        let addresses = options.all_addresses(url)?;
+        let mut addresses = options.all_addresses(url)?;
+        match Self::open(addresses.clone(), options.clone()).await {
+            // A trailing `/` names the virtual host with an empty name, but nearly always means the default one.
+            Err(error)
+                if is_refused_vhost(&error) && addresses.iter().any(|address| address.vhost.is_empty()) =>
+            {
+                addresses.iter_mut().filter(|one| one.vhost.is_empty()).for_each(|one| one.vhost.push('/'));
+                Self::open(addresses, options).await
+            }
+            opened => opened,
+        }
+    }
+
+    async fn open(addresses: Vec<Address>, options: RabbitMqOptions) -> Result<Self> {
         let options = options.with_parameters(&addresses[0].parameters);
         let dialler = Dialler {
             addresses: addresses.into(),

@@ -13,9 +13,9 @@ const PASSWORD: &str = "p@ss#/:%$?é";
 const ENCODED_USER: &str = "a%40b";
 const ENCODED_PASSWORD: &str = "p%40ss%23%2F%3A%25%24%3F%C3%A9";
 
-/// Virtual hosts and their URL paths. The host `/` has several spellings.
+/// Virtual hosts and their URL paths. The host `/` has several spellings, and one host has an empty name.
 const HOSTS: [(&str, &str); 6] =
-    [("/", ""), ("/", "/%2f"), ("/", "/"), ("/", "//"), ("a/b", "/a%2Fb"), ("ü", "/%C3%BC")];
+    [("/", ""), ("/", "/%2f"), ("/", "//"), ("", "/"), ("a/b", "/a%2Fb"), ("ü", "/%C3%BC")];
 
 /// Collected `Debug` and error output, which is checked for leaked passwords.
 #[derive(Default)]
@@ -64,7 +64,7 @@ async fn node(hosts: &[&str]) -> Option<Node> {
 /// Runs a job on every virtual host, and checks that the backend's output contains no password.
 #[tokio::test]
 async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
-    let Some(node) = node(&["/", "a/b", "ü"]).await else { return };
+    let Some(node) = node(&["/", "", "a/b", "ü"]).await else { return };
     let port = port(&node);
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);
