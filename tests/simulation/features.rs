@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::scenario::{Behavior, Fault, Scenario, Shape, Step};
 
 /// Pairs of features that `build()` refuses, or that exclude each other.
-const IMPOSSIBLE: [[&str; 2]; 13] = [
+const IMPOSSIBLE: [[&str; 2]; 14] = [
     ["ack timeout", "classic"],
     ["ack timeout", "key rate"],
+    ["ack timeout", "production"],
     ["ack timeout", "ttl"],
     ["batch", "key rate"],
     ["batch", "shared rate"],

@@ -110,6 +110,8 @@ pub(crate) enum Event {
         period: u64,
         worker: WorkerId,
     },
+    /// A worker has discarded a question or a scheduled job.
+    Dropped,
     /// An observer has seen a settlement with this outcome. A dead letter for lack of a handler has `no-handler`.
     Settled {
         job: JobId,
@@ -295,7 +297,7 @@ impl Event {
                 | SqlEvent::Marked { job, .. }
                 | SqlEvent::Effect { job },
             ) => selects(*job),
-            Event::Scheduled { .. } | Event::Sql(SqlEvent::Entered { .. }) => false,
+            Event::Scheduled { .. } | Event::Dropped | Event::Sql(SqlEvent::Entered { .. }) => false,
             _ => true,
         }
     }

@@ -306,6 +306,8 @@ impl Observer for Program {
                 // Scheduled jobs and questions have ids of their own.
                 if let Ok(job) = JobId::try_from(job.job_id.as_u128()) {
                     self.recorder.record(Event::Settled { job, worker: self.worker, outcome });
+                } else if outcome == "discarded" {
+                    self.recorder.record(Event::Dropped);
                 }
             }
             _ => {}

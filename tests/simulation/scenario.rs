@@ -184,6 +184,8 @@ impl Scenario {
             steps.push((pick(random, &[0, 30, 300, 1_000, 3_000]) + random.u64(..50), step));
         }
         let (expires_ms, is_production) = (maybe(random, 4, &[500, 5_000]), random.u8(..3) == 0);
+        // The time limit of the production defaults would end each long job before a short `ack_timeout`.
+        let is_production = is_production && queue.ack_timeout_ms.is_none();
         let queue = QueuePlan { expires_ms, is_production, ..queue };
         Scenario { seed, queue, release, workers, steps, outbox: None }
     }

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use crate::{
     checker::check,
+    history::Event,
     link::{Link, Watched},
     memory,
     scenario::{Behavior, Burst, Fault, QueuePlan, Release, Scenario, Shape, Step},
@@ -130,4 +131,23 @@ fn an_isolated_job_takes_its_permit_after_it_has_waited_for_the_broker() {
     };
     let violations = check(&scenario, &memory::run(&scenario));
     assert_eq!(Vec::from_iter(violations.iter().map(|found| found.rule)), []);
+}
+
+#[test]
+fn an_automatic_prefetch_grows_for_a_backlog_of_expired_jobs() {
+    let (behavior, shape) = (Behavior::Succeed, Shape::Plain);
+    let burst = Burst { jobs: 200, gap_ms: 0, keys: 1, run_ms: 0, behavior, every: 1, shape };
+    let scenario = Scenario {
+        seed: 0,
+        queue: QueuePlan { attempts: 1, redelivery_limit: 4, expires_ms: Some(100), ..QueuePlan::default() },
+        release: Release { prefetch: 1, is_auto: true, ..Release::default() },
+        workers: vec![300],
+        steps: vec![(0, Step::Enqueue(burst))],
+        outbox: None,
+    };
+    let is_expiry = |event: &Event| matches!(event, Event::Settled { outcome: "expired", .. });
+    let expiries =
+        Vec::from_iter(memory::run(&scenario).events.into_iter().filter(|(_, event)| is_expiry(event)));
+    // One job in each round trip would take a minute.
+    assert!(expiries.len() == 200 && expiries[199].0 < 15_000, "{:?}", expiries.last());
 }

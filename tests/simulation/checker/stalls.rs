@@ -26,7 +26,10 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     let is_progress = |(_, event): &&(u64, Event)| {
         matches!(
             event,
-            Event::Started { .. } | Event::Scheduled { .. } | Event::Settled { outcome: "dead", .. }
+            Event::Started { .. }
+                | Event::Scheduled { .. }
+                | Event::Settled { outcome: "dead" | "expired", .. }
+                | Event::Dropped
         )
     };
     let progress = timeline.events.iter().filter(is_progress).map(|(ms, _)| *ms);

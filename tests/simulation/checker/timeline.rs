@@ -174,6 +174,7 @@ impl<'a> Timeline<'a> {
             }
             Event::Finished { .. } => self.end = now.ms,
             Event::Scheduled { .. }
+            | Event::Dropped
             | Event::Retrying { .. }
             | Event::Searched { .. }
             | Event::Failed { .. }

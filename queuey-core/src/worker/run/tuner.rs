@@ -50,7 +50,7 @@ pub(crate) struct Tuner {
 
 struct TunedQueue {
     controller: Controller,
-    /// Number of starts up to the previous step.
+    /// Number of started or dropped jobs up to the previous step.
     started: u64,
     is_probing: bool,
 }
@@ -164,7 +164,9 @@ impl Tuner {
             let is_busy = tuned.is_probing
                 || consumers.is_resizing(queue)
                 || is_held_back(&self.shared, executor, queue);
-            let started = counts.started - std::mem::replace(&mut tuned.started, counts.started);
+            // A dropped job needs its round trip too.
+            let taken = counts.started + counts.expired + counts.cancelled;
+            let started = taken - std::mem::replace(&mut tuned.started, taken);
             samples.insert(queue, Sample { started, running: counts.in_flight as usize, is_busy, ..common });
         }
         for (entry, waited) in returnable(executor, now) {
