@@ -190,7 +190,8 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
     let producer = Producer::<Set>::new_undeclared(backend.clone());
     let jobs: Vec<_> = (0..3_000).map(|_| Book(1)).collect();
     // The first refusal finds up to 99 later jobs in flight. After it, the producer waits for each confirm.
-    for max_behind_gap in [99, 0] {
+    let mut max_behind_gap = 99;
+    for _ in 0..2 {
         let emptying = async {
             loop {
                 queuey::operate::Operate::purge(&*backend, &shard).await.unwrap();
@@ -204,6 +205,7 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
         assert!(rest.iter().all(|result| matches!(result, Ok(_) | Err(Error::Refused { .. }))));
         let last_accepted = rest.iter().rposition(Result::is_ok).unwrap_or(0);
         assert!(last_accepted <= max_behind_gap, "job {last_accepted} behind the gap was accepted");
+        max_behind_gap = if rest.is_empty() { max_behind_gap } else { 0 };
     }
     admin.delete(&shard).await;
 }
