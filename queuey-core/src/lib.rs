@@ -24,6 +24,7 @@ pub mod contract;
 mod fleet;
 pub mod backend;
 pub mod operate;
+pub mod events;
 mod monitoring;
 mod producer;
 mod handler;

@@ -14,7 +14,7 @@ pub use core::{
     option::Option,
     primitive::{bool, f64, str, u8, u16, u32, u64, usize},
 };
-pub use std::{string::String, time::Duration};
+pub use std::{format, string::String, time::Duration};
 
 pub use inventory;
 
@@ -30,7 +30,9 @@ pub use crate::{
         job_error::{JobResult, requeue_after},
     },
     job::{
-        Job, JobRegistration, Question, is_name_of,
+        Job, JobRegistration, Question,
+        binding::{Binding, Event, ExchangeKind},
+        is_name_of,
         on_queue::{OnQueue, on_queue},
         payload::read_payload,
         queues_of,

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Ident, Span, TokenTree};
 use syn::{
-    Attribute, Expr, MacroDelimiter, Meta, MetaList, Token,
+    Attribute, Data, DeriveInput, Expr, Fields, MacroDelimiter, Meta, MetaList, Token,
     ext::IdentExt,
     parse::{ParseStream, discouraged::Speculative},
 };
@@ -68,6 +68,23 @@ pub(crate) fn reject_attribute(
     let any = misplaced.peek().is_some();
     misplaced.for_each(|attribute| errors.push_spanned(attribute, message));
     any
+}
+
+/// Reports each `#[name]` on a field or variant of `item`. Returns `true` if there was any.
+pub(crate) fn reject_inner_attributes(item: &DeriveInput, name: &str, errors: &mut Errors) -> bool {
+    let in_fields = |fields: &Fields| fields.iter().flat_map(|field| field.attrs.clone()).collect::<Vec<_>>();
+    let inner: Vec<Attribute> = match &item.data {
+        Data::Struct(data) => in_fields(&data.fields),
+        Data::Enum(data) => {
+            let variants = data.variants.iter();
+            variants
+                .flat_map(|variant| [variant.attrs.clone(), in_fields(&variant.fields)].concat())
+                .collect()
+        }
+        Data::Union(_) => Vec::new(),
+    };
+    let message = format!("`#[{name}(…)]` belongs on the type, above `struct` or `enum`");
+    reject_attribute(&inner, name, &message, errors)
 }
 
 /// One comma-separated element of an attribute.
@@ -170,7 +187,7 @@ impl<'e> Keys<'e> {
         let may_repeat = self.repeated.iter().any(|name| key.unraw() == name);
         let is_same =
             |entry: &Entry| entry.key.unraw() == key.unraw() && (entry.attribute == attribute || !may_repeat);
-        if self.entries.iter().any(is_same) {
+        if key.unraw() != "on" && self.entries.iter().any(is_same) {
             let name = key.unraw();
             let list = if name == "alias" || name == "queue" {
                 format!(", with a list for several: `{name} = […, …]`")
@@ -225,6 +242,28 @@ impl<'e> Keys<'e> {
         }
     }
 
+    /// Removes each `name(…)` and parses its list with `read`, which also gets the span of the key. Reports any
+    /// other syntax, with `example` as the content of the list.
+    pub(crate) fn take_lists<T>(
+        &mut self,
+        name: &'static str,
+        example: &str,
+        read: impl Fn(Span, &MetaList, &mut Errors) -> T,
+    ) -> Vec<T> {
+        self.known_keys.push(name);
+        let mut all = Vec::new();
+        for Entry { key, body, .. } in self.entries.extract_if(.., |entry| entry.key.unraw() == name) {
+            match body {
+                EntryBody::List(list) => all.push(read(key.span(), &list, self.errors)),
+                EntryBody::Invalid => {}
+                EntryBody::Bare | EntryBody::Expr(_) => {
+                    self.errors.push_at(key.span(), format!("`{name}`: expected `{name}({example})`"));
+                }
+            }
+        }
+        all
+    }
+
     /// Removes the keys listed in `self.repeated`, even if they occur only once. Groups the keys by
     /// attribute, and calls `read` on each group.
     pub(crate) fn take_repeated<T>(&mut self, mut read: impl FnMut(&mut Keys<'_>) -> T) -> Vec<T> {
@@ -254,7 +293,9 @@ impl<'e> Keys<'e> {
         let mut unknown = UnknownKeys { suggestions: Vec::new(), has_syntax_error: self.has_syntax_error };
         for Entry { key, .. } in &self.entries {
             let word = key.unraw().to_string();
-            let message = match (owning_attribute(&word), closest_key(&word, &self.known_keys)) {
+            let synonym = synonym(&word).filter(|name| self.known_keys.contains(name));
+            let home = owning_attribute(&word).filter(|_| synonym.is_none());
+            let message = match (home, synonym.or_else(|| closest_key(&word, &self.known_keys))) {
                 (Some(home), _) => format!("unknown key `{word}`: it belongs in {home}"),
                 (None, Some(name)) => {
                     unknown.suggestions.push(name);
@@ -348,9 +389,17 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
         "concurrency" | "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
-        | "catch_up" | "rate_by" => "`#[job(…)]`",
+        | "catch_up" | "rate_by" | "on" => "`#[job(…)]`",
+        "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
+        "declare" => "`#[job(on(…))]`",
+        "allow_no_subscriber" => "`#[event(…)]`",
         _ => return None,
     })
+}
+
+/// Returns the key for which other AMQP clients use `word`, or `None` if there is none.
+fn synonym(word: &str) -> Option<&'static str> {
+    matches!(word, "kind" | "type" | "exchange_type").then_some("declare")
 }
 
 /// Returns the best suggestion for `word` by similarity or substring match, or `None` if no name is close.
@@ -358,7 +407,7 @@ fn closest_key(word: &str, names: &[&'static str]) -> Option<&'static str> {
     const MIN_SIMILARITY: f64 = 0.85;
     let word = heck::AsSnakeCase(word).to_string();
     let similarity = |name: &str| strsim::jaro_winkler(&word, name);
-    let shares = |name: &str| word.len() > 2 && (name.contains(&word) || word.contains(name));
+    let shares = |name: &str| word.len().min(name.len()) > 2 && (name.contains(&word) || word.contains(name));
     let likely = names.iter().filter(|name| shares(name) || similarity(name) > MIN_SIMILARITY);
     likely.max_by(|a, b| similarity(a).total_cmp(&similarity(b))).copied()
 }

@@ -1,4 +1,4 @@
-//! The macros of queuey: typed queues, jobs and handlers.
+//! The macros of queuey: typed queues, jobs, handlers and events.
 //!
 //! Use them through the `queuey` crate, which re-exports them.
 //!
@@ -8,6 +8,7 @@
 
 mod duration;
 mod errors;
+mod event;
 mod fallback;
 #[cfg(test)]
 mod golden;
@@ -17,6 +18,7 @@ mod keys;
 mod paths;
 mod queues;
 mod retry;
+mod routing;
 #[cfg(test)]
 mod sizes;
 mod value;
@@ -103,7 +105,7 @@ use syn::DeriveInput;
 /// # Compile errors
 ///
 /// Each error points at the invalid token and suggests a fix. All errors of an item are reported in one run,
-/// without follow-up errors at the uses of the item. All three macros reject:
+/// without follow-up errors at the uses of the item. All macros reject:
 ///
 /// - unknown keys, with the likely spelling or the attribute that accepts the key
 /// - duplicate keys, keys without a value, and values of the wrong type or out of range
@@ -124,7 +126,7 @@ use syn::DeriveInput;
 ///
 /// # Generated code
 ///
-/// All three macros refer to the library by one absolute path, which they find in `Cargo.toml`. The
+/// All macros refer to the library by one absolute path, which they find in `Cargo.toml`. The
 /// dependency may be renamed, inherited from the workspace, target-specific or a dev-dependency. A dependency
 /// on `queuey-jobs-core` (the library `queuey_core`) is enough. If you use queuey only through another crate,
 /// set `crate = "other::queuey"` on each macro.
@@ -162,6 +164,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `rate_by = customer` | none | field with `Display`; `rate` applies to each of its values |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
+/// | `on(…)` | none | events of other services that become this job; may repeat |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// See [`Queues`] for the syntax of durations and for details of the generated code.
@@ -171,6 +174,20 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// With `queue = [AppQueues::Arm, AppQueues::Mips]` on a job `Build`, the macro also generates the enum `BuildQueue`
 /// with these variants, and the method `on`: `producer.enqueue(&build.on(BuildQueue::Mips))`. A job without `on`
 /// goes to the first queue. One handler serves all of them, with the settings of each queue.
+///
+/// # Events of other services
+///
+/// With `on(exchange = "events", key = "user.created")`, each such message becomes a job. Its body is the job's
+/// JSON. The job needs a `name`, from which its intake queue and its ids derive.
+///
+/// | key | default | meaning |
+/// |---|---|---|
+/// | `exchange = "events"` | required | the exchange to subscribe to |
+/// | `key = "user.*"` | required, unless `declare = "fanout"` | routing key or topic pattern, or a list of them |
+/// | `declare = "topic"` | the exchange must exist | creates it as `"topic"`, `"direct"` or `"fanout"` |
+/// | `id = event_id` | the property `message-id` | field with `Display` from which the job id derives; one per job |
+///
+/// In a pattern, `*` matches one word between dots, and `#` any number of words. A fanout exchange takes `key = ""`.
 ///
 /// # Recurring jobs
 ///
@@ -194,6 +211,9 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// - a missing `queue`, or a variant without its queue set
 /// - a `name` that is blank or contains a control character, or is missing with `defaults = "production"`
 /// - an invalid cron expression or time zone, and conflicting schedule keys
+/// - `on(…)` without a `name` or with an `answer`, and the same exchange and key twice
+/// - in `on(…)`: an empty exchange, a name over 255 bytes, two kinds for one exchange, `declare` for `amq.*`, and a
+///   wildcard inside a word or on a direct exchange
 ///
 /// The compiler reports an unknown variant, and a job that is used with another queue set. It reports
 /// `can't leak private type` if the job is more visible than its queue set. Make the set as visible as the
@@ -201,6 +221,40 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 #[proc_macro_derive(Job, attributes(job))]
 pub fn derive_job(item: TokenStream) -> TokenStream {
     expand_with(item, job::derive)
+}
+
+/// Derives `Event` for a struct or an enum, which `Producer::publish` sends to other services as plain JSON.
+///
+/// The type must also implement `Serialize`. It may have lifetimes and generic parameters.
+///
+/// ```text
+/// #[derive(Serialize, Event)]
+/// #[event(exchange = "events", key = "order.{region}.shipped")]
+/// struct Shipped { order: u64, region: String }
+/// ```
+///
+/// # `#[event(…)]` on the type
+///
+/// | key | default | meaning |
+/// |---|---|---|
+/// | `exchange = "events"` | required | the exchange; `""` sends to the queue that `key` names |
+/// | `key = "order.shipped"` | required | the routing key; `""` for a fanout exchange |
+/// | `name = "OrderShipped"` | the type's name | the message's property `type` |
+/// | `allow_no_subscriber = true` | `false` | an event that reaches no queue counts as published |
+/// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
+///
+/// In the key of a struct, `{region}` or `{0}` is the value of that field, which needs `Display`. A dot in the value
+/// starts a new word for topic patterns. `{{` and `}}` are the braces themselves.
+///
+/// # Compile errors
+///
+/// In addition to the invalid keys listed for [`Queues`], the macro rejects:
+///
+/// - unions, a missing `exchange` or `key`, a blank `name`, and any of the three over 255 bytes
+/// - in `key`: the wildcards `*` and `#`, unbalanced braces, an unknown field, and any field of an enum
+#[proc_macro_derive(Event, attributes(event))]
+pub fn derive_event(item: TokenStream) -> TokenStream {
+    expand_with(item, event::derive)
 }
 
 /// Registers an async function as a job handler, for `WorkerBuilder::discover_handlers`.

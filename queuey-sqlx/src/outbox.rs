@@ -10,7 +10,7 @@ use std::{
 
 use queuey_core::{
     __private::Hooks, BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
-    outbox::OutboxRow, propagator::Propagator, require_layer,
+    events::Event, outbox::OutboxRow, propagator::Propagator, require_layer,
 };
 use sqlx::Transaction;
 use tracing::{Instrument, Span, error, warn};
@@ -136,6 +136,27 @@ impl<Q: QueueSet> Outbox<Q> {
         let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
         let delay = delays.into_iter().max().unwrap_or_default();
         self.insert(tx, envelopes, delay, self.max_job_size).await.map(|()| ids)
+    }
+
+    /// Adds an event for other services, and returns its `message-id`. Events keep no order.
+    pub async fn publish<E: Event>(
+        &self,
+        tx: &mut Transaction<'_, impl Database>,
+        event: &E,
+    ) -> Result<Uuid> {
+        self.publish_with(tx, event, EnqueueOptions::now()).await
+    }
+
+    /// Adds an event with the options of [`Producer::publish_with`](queuey_core::Producer::publish_with), or a delay.
+    pub async fn publish_with<E: Event>(
+        &self,
+        tx: &mut Transaction<'_, impl Database>,
+        event: &E,
+        options: EnqueueOptions,
+    ) -> Result<Uuid> {
+        let (envelope, delay) = options.into_event(event, &self.hooks)?;
+        let id = envelope.job_id;
+        self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| id)
     }
 
     /// Adds a chain as one row, and returns the ids of its jobs in order.

@@ -5,6 +5,7 @@
 //! | feature | traits | their messages |
 //! |---|---|---|
 //! | order per key | [`ShardTransport`], [`ShardConsumer`] | |
+//! | events and sources | [`IntakeTransport`], [`IntakeConsumer`] | [`Message`] |
 //! | shared rates | [`PermitTransport`], [`PermitLink`] | [`permits`] |
 //! | cancelling | [`CancelStreams`], [`StreamReader`] | [`cancel`] |
 //! | pauses and reports | [`Line`] | [`control`] |
@@ -16,6 +17,7 @@ pub use queuey_core::{
     backend::*,
     cancel::{self, CancelStreams, StreamReader},
     control::{self, Joining, Line},
+    events::{Binding, ExchangeKind, Message},
     operate::{self, Operate, Reading},
     permits::{self, PermitLink, PermitTransport},
     recurring::{self, Listing, Seat, TakingSeat},

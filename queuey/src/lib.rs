@@ -71,6 +71,7 @@ pub mod testing;
 #[doc(hidden)]
 pub use queuey_core::__private;
 pub use queuey_core::backend::ShardTransport;
+pub use queuey_core::events::{Event, Source};
 pub use queuey_core::{
     AckKind, Backend, BackendProbe, Backoff, Batch, Body, BoxError, BoxFuture, BuildError, Cancelled, Check,
     CheckState, Counts, DEFAULT_MAX_PRIORITY, DeadLetter, DeadLetterCause, DeadLetterHook, Delivery,
@@ -86,10 +87,10 @@ pub use queuey_core::{
     backend::{Continuation, Inbox},
 };
 pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
-pub use queuey_core::{cancel, control, observe, operate, outbox, permits, propagator, recurring};
+pub use queuey_core::{cancel, control, events, observe, operate, outbox, permits, propagator, recurring};
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;
-pub use queuey_macros::{Job, Queues, handler};
+pub use queuey_macros::{Event, Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{
     Attempt, BackoffPolicy, ConnectionEvent, Credentials, DeadLetters, Holds, RabbitMqBackend,

@@ -94,6 +94,9 @@ impl Backend for Unreliable {
     fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
         Some(Arc::new(Streams(self.clone(), self.inner.cancel_streams()?)))
     }
+    fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
+        self.inner.intake_transport()
+    }
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
         self.inner.shard_transport()
     }

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, Result,
-    backend::{Inbox, Lock, ShardTransport},
+    backend::{Inbox, IntakeTransport, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     permits::PermitTransport,
@@ -77,6 +77,7 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>>;
         fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>>;
         fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>>;
+        fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>>;
         fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>>;
         fn publish_reply<'a>(&'a self, address: &'a str, job_id: Uuid, body: Vec<u8>)
             -> BoxFuture<'a, Result<bool>>;

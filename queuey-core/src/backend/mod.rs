@@ -32,6 +32,7 @@ mod address;
 mod certificates;
 mod delivery;
 mod inbox;
+pub(crate) mod intake;
 mod lock;
 mod erased;
 mod retry_pause;
@@ -40,6 +41,7 @@ mod shards;
 pub use crate::{
     backend::address::trim_address,
     clock::now_ms,
+    envelope::event::EventRoute,
     error::{Difference, format_error_chain, queue_mismatch_error},
     queue::{PAUSE_MARKER_SUFFIX, QueueSuffixes, SCHEDULE_QUEUE_SUFFIX, validate_queues},
 };
@@ -48,6 +50,7 @@ pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settleme
 pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;
 pub(crate) use inbox::{Reply, Unexpectable};
+pub use intake::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport};
 pub use lock::{LocalLocks, Lock};
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
@@ -281,6 +284,12 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns the interface for [ordered queues](QueueConfig::shards). The default returns `None`, which
     /// makes `build()` refuse such queues. An implementation also publishes to [`Envelope::shard`].
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        None
+    }
+
+    /// Returns the interface for the messages of other services. The default returns `None`, which makes `build()`
+    /// refuse them. An implementation also publishes each envelope that has an [event's route](Envelope::event_route).
+    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>> {
         None
     }
 

@@ -36,10 +36,20 @@ pub(super) struct JobEntry {
     pub(super) aliases: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) key: Option<KeyEntry>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) subscription: Option<Subscription>,
     pub(super) payload: Shape,
     /// The payloads of earlier releases that the type reads, but no longer writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) earlier: Vec<Shape>,
+}
+
+/// The intake queue of a job, and its routing keys by exchange.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Subscription {
+    pub(super) intake: String,
+    pub(super) bindings: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// The key of a payload's example, and the fields on which it depends.

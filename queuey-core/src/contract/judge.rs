@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    file::{JobEntry, QueueEntry, Release},
+    file::{JobEntry, QueueEntry, Release, Subscription},
     reading::{find_flaws, outdated_part},
     shape::find_key,
 };
@@ -39,6 +39,10 @@ pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<
             );
             add("job", lost, detail);
         }
+        job.subscription
+            .iter()
+            .flat_map(|old| judge_subscription(old, new))
+            .for_each(|detail| add("job", name, detail));
         let Some((current, reader)) = readers.get(name.as_str()) else { continue };
         let mut flaws = BTreeSet::from_iter(judge_key(job, *reader));
         let earlier = &mut new.jobs.get_mut(*current).expect("each reader has an entry").earlier;
@@ -52,6 +56,26 @@ pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<
         flaws.into_iter().for_each(|detail| add("job", name, detail));
     }
     breaks
+}
+
+/// Describes the bindings that would stay on the broker, because workers never unbind.
+fn judge_subscription(old: &Subscription, release: &Release) -> Vec<String> {
+    let intake = &old.intake;
+    let Some(new) = release.jobs.values().flat_map(|job| &job.subscription).find(|new| new.intake == *intake)
+    else {
+        return vec![format!(
+            "no job consumes its intake queue `{intake}` any more, which would fill up; keep the job's name and queue, or unbind that queue and empty it with `Source::queue`"
+        )];
+    };
+    let all = old.bindings.iter().flat_map(|(exchange, keys)| keys.iter().map(move |key| (exchange, key)));
+    let stale =
+        all.filter(|(exchange, key)| new.bindings.get(*exchange).is_none_or(|keys| !keys.contains(*key)));
+    let describe = |(exchange, key)| {
+        format!(
+            "events with the key `{key}` of exchange `{exchange}` would still run it; unbind them from `{intake}`"
+        )
+    };
+    stale.map(describe).collect()
 }
 
 fn is_consumed(queue: &str, release: &Release) -> bool {

@@ -5,7 +5,7 @@
 
 use std::{
     any::TypeId,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt, io,
     marker::PhantomData,
     path::{Path, PathBuf},
@@ -13,7 +13,8 @@ use std::{
 
 use crate::{
     Envelope, Job, QueueSet, SameSet,
-    job::{JobRegistration, NamedQueue, named_queues, payload_type::PayloadType},
+    backend::Intake,
+    job::{JobRegistration, NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
     queue::arguments::fixed_arguments,
 };
 
@@ -24,7 +25,7 @@ mod coverage;
 mod shape;
 mod judge;
 
-use file::{JobEntry, QueueEntry, Release};
+use file::{JobEntry, QueueEntry, Release, Subscription};
 use json::Json;
 use judge::{Break, Readers, judge};
 use shape::{find_key, find_shape};
@@ -64,6 +65,7 @@ pub struct Contract<Q> {
 
 struct KnownJob {
     aliases: &'static [&'static str],
+    bindings: &'static [Binding],
     queues: fn() -> Vec<NamedQueue>,
     payload: PayloadType,
     samples: Vec<Json>,
@@ -72,8 +74,8 @@ struct KnownJob {
 impl<Q: QueueSet> Contract<Q> {
     /// Creates the test for all jobs of the set with `#[derive(Job)]`.
     pub fn new(path: impl AsRef<Path>) -> Self {
-        let known = |&JobRegistration { name, aliases, queues, payload, .. }| {
-            (name, KnownJob { aliases, queues, payload, samples: Vec::new() })
+        let known = |&JobRegistration { name, aliases, bindings, queues, payload, .. }| {
+            (name, KnownJob { aliases, bindings, queues, payload, samples: Vec::new() })
         };
         let jobs = JobRegistration::all(TypeId::of::<Q>()).map(known).collect();
         Contract { path: path.as_ref().to_owned(), jobs, set: PhantomData }
@@ -90,6 +92,7 @@ impl<Q: QueueSet> Contract<Q> {
         let envelope = Envelope::new(job).unwrap_or_else(|error| panic!("{error:?}"));
         let known = self.jobs.entry(J::NAME).or_insert_with(|| KnownJob {
             aliases: J::ALIASES,
+            bindings: J::BINDINGS,
             queues: named_queues::<J>,
             payload: PayloadType::of::<J>(),
             samples: Vec::new(),
@@ -190,6 +193,7 @@ fn describe(queues: Vec<NamedQueue>, jobs: &BTreeMap<&'static str, KnownJob>) ->
                     queues: (job.queues)().into_iter().map(|(queue, _)| queue.to_owned()).collect(),
                     aliases: job.aliases.iter().map(ToString::to_string).collect(),
                     key: find_key(job.payload, &payload.example),
+                    subscription: describe_subscription(name, job),
                     payload,
                     earlier: Vec::new(),
                 };
@@ -204,6 +208,15 @@ fn describe(queues: Vec<NamedQueue>, jobs: &BTreeMap<&'static str, KnownJob>) ->
         ));
     }
     Ok(Release::new(queues.collect(), entries))
+}
+
+fn describe_subscription(name: &str, job: &KnownJob) -> Option<Subscription> {
+    let mut bindings: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for Binding { exchange, key, .. } in job.bindings {
+        bindings.entry(exchange.to_string()).or_default().insert(key.to_string());
+    }
+    let intake = Intake::of_job(name, (job.queues)().swap_remove(0).1, &[]).name;
+    (!bindings.is_empty()).then_some(Subscription { intake, bindings })
 }
 
 fn readers(jobs: &BTreeMap<&'static str, KnownJob>) -> Readers {

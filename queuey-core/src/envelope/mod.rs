@@ -13,6 +13,7 @@ pub(crate) mod trace_context;
 mod wire;
 mod round_trip;
 mod optional;
+pub(crate) mod event;
 mod order_key;
 mod link;
 pub(crate) mod attempt_errors;

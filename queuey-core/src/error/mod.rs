@@ -102,14 +102,12 @@ pub enum Error {
         /// The target queue.
         queue: String,
     },
-    /// The queue does not exist, so the broker returned the job.
-    #[error(
-        "job {job_id} was returned: there is no queue `{queue}`; declare it (`Producer::new`) and enqueue again"
-    )]
+    /// The queue does not exist, so the broker returned the job. Or an event has reached no queue.
+    #[error("{}", describe_unroutable(*.job_id, .queue))]
     Unroutable {
         /// Id of the returned job.
         job_id: Uuid,
-        /// The queue that is missing.
+        /// The queue that is missing, or `exchange:{name}` for an event.
         queue: String,
     },
     /// The job was sent, but the broker neither confirmed nor rejected it. The job may be enqueued. If the
@@ -395,6 +393,20 @@ pub enum BuildError {
         /// The layer's name.
         layer: &'static str,
     },
+}
+
+/// Start of the name that stands for an exchange in place of a queue.
+pub(crate) const EXCHANGE_PREFIX: &str = "exchange:";
+
+fn describe_unroutable(id: Uuid, queue: &str) -> String {
+    match queue.strip_prefix(EXCHANGE_PREFIX) {
+        Some(exchange) => format!(
+            "event {id} has reached no queue: exchange `{exchange}` is missing, or has no subscriber for its key"
+        ),
+        None => format!(
+            "job {id} was returned: there is no queue `{queue}`; declare it (`Producer::new`) and enqueue again"
+        ),
+    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ pub(crate) mod job_error;
 pub(crate) mod context;
 pub(crate) mod batch;
 pub(crate) mod next_job;
+mod origin;
 pub(crate) mod extract;
 pub(crate) mod answer;
 pub(crate) mod layer;

@@ -9,7 +9,10 @@ use std::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{Place, QueueConfig, QueueSet, Rate, RetryPolicy};
+use binding::Binding;
 
+pub(crate) mod arguments;
+pub(crate) mod binding;
 pub(crate) mod payload;
 #[cfg(feature = "contract")]
 pub(crate) mod generate;
@@ -103,6 +106,16 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// reported at the start. Default: `false`.
     const HAS_ORDER_KEY: bool = false;
 
+    /// The events of other services that become this job. Their body is its JSON. Default: none.
+    const BINDINGS: &'static [Binding] = &[];
+
+    /// Returns the value from which the id of a job derives if the job comes from another service. Default: `None`,
+    /// which uses the property `message-id`.
+    fn job_event_id(job: &Self) -> Option<String> {
+        let _ = job;
+        None
+    }
+
     /// Returns the queue of a job: [`QUEUE`](Self::QUEUE), which is the default, or one of
     /// [`OTHER_QUEUES`](Self::OTHER_QUEUES).
     fn queue_of(job: &Self) -> Self::Queue {
@@ -182,6 +195,7 @@ pub struct JobRegistration {
     pub(crate) queues: fn() -> Vec<NamedQueue>,
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
+    pub(crate) bindings: &'static [Binding],
     pub(crate) place: Place,
     #[cfg(feature = "contract")]
     pub(crate) payload: payload_type::PayloadType,
@@ -221,6 +235,7 @@ impl JobRegistration {
             queues: named_queues::<J>,
             job_type: JobType::of::<J>(),
             has_order_key: J::HAS_ORDER_KEY,
+            bindings: J::BINDINGS,
             place: Place { file, line },
             #[cfg(feature = "contract")]
             payload: payload_type::PayloadType::of::<J>(),

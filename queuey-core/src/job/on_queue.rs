@@ -51,6 +51,11 @@ impl<J: Job> Job for OnQueue<J> {
     const QUEUE: J::Queue = J::QUEUE;
     const OTHER_QUEUES: &'static [J::Queue] = J::OTHER_QUEUES;
     const HAS_ORDER_KEY: bool = J::HAS_ORDER_KEY;
+    const BINDINGS: &'static [super::Binding] = J::BINDINGS;
+
+    fn job_event_id(job: &Self) -> Option<String> {
+        J::job_event_id(job)
+    }
 
     fn queue_of(job: &Self) -> J::Queue {
         job.queue

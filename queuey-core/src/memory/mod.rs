@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, QueueName, Result,
-    backend::{Inbox, LocalLocks, Lock, ShardTransport},
+    backend::{Inbox, IntakeTransport, LocalLocks, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     operate::Operate,
@@ -38,6 +38,7 @@ mod schedules;
 mod history;
 mod delivery;
 mod operate;
+mod exchanges;
 mod shard;
 mod shard_consumer;
 mod shard_transport;
@@ -102,6 +103,7 @@ struct Shared {
     cancel_streams: cancel::StreamMap,
     permits: permits::PermitQueues,
     locks: LocalLocks,
+    exchanges: exchanges::Exchanges,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Signal>,
 }
@@ -125,7 +127,7 @@ impl MemoryBackend {
     }
 
     /// Returns true if, at one instant, these queues have no ready, delayed or unsettled messages. Malformed
-    /// messages count too.
+    /// messages and intake queues count too.
     #[track_caller]
     pub fn is_idle(&self, queues: &[impl QueueName]) -> bool {
         let mut declared = Vec::with_capacity(queues.len());
@@ -133,8 +135,15 @@ impl MemoryBackend {
         for queue in queues {
             declared.extend(self.0.expect_with_shards(queue.queue_name()));
         }
-        let activity_counts =
-            || declared.iter().map(|queue| queue.activity_if_idle()).collect::<Option<Vec<u64>>>();
+        let names = Vec::from_iter(queues.iter().map(QueueName::queue_name));
+        let activity_counts = || {
+            let intakes = self.0.exchanges.borrow().activity_if_idle(&names);
+            declared
+                .iter()
+                .map(|queue| queue.activity_if_idle())
+                .chain([intakes])
+                .collect::<Option<Vec<u64>>>()
+        };
         // The queues are checked one by one, and a job may move between them meanwhile. Equal activity counts
         // in two passes rule that out.
         activity_counts().is_some_and(|first| activity_counts().as_ref() == Some(&first))
@@ -280,6 +289,9 @@ impl Shared {
         }
         let queues = self.queues.read();
         let Some(queue) = queues.get(&envelope.queue) else {
+            if let Some(route) = envelope.event_route() {
+                return exchanges::publish_event(&self.exchanges, envelope, route);
+            }
             let queue = envelope.queue.clone();
             return Err(match delay {
                 None => Error::Unroutable { job_id: envelope.job_id, queue },
@@ -359,6 +371,10 @@ impl Backend for MemoryBackend {
     }
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>> {
         Some(Arc::new(self.clone()))
     }
 

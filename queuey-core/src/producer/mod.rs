@@ -12,6 +12,7 @@ use crate::{
 };
 
 mod options;
+mod events;
 mod hooks;
 mod rounds;
 mod publisher;

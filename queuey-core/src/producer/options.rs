@@ -8,6 +8,7 @@ use crate::{
     Envelope, Error, Job, QueueConfig, QueueSet, Result,
     cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
+    job::binding::Event,
     monitoring::observe::Operation,
     producer::hooks::Hooks,
 };
@@ -146,6 +147,25 @@ impl EnqueueOptions {
             envelope.job_id = own_id.unwrap_or_else(|| id_with_due_time(due_at_ms));
         }
         Ok((envelope, delay))
+    }
+
+    /// Returns the checked envelope of an event after `hooks`, and its delay.
+    #[doc(hidden)]
+    pub fn into_event<E: Event>(self, event: &E, hooks: &Hooks) -> Result<(Envelope, Duration)> {
+        let when = self.when.resolve();
+        let has_tag = self.metadata.iter().any(|(key, _)| key.starts_with(TAG_PREFIX));
+        let delay = match when {
+            PublishMode::Now if self.expires_after.is_none() && !has_tag => Duration::ZERO,
+            PublishMode::After(delay) if self.expires_after.is_none() && !has_tag => delay,
+            _ => {
+                let why =
+                    "other services know no deferral, tag or `expires_after`; remove the option".to_owned();
+                return Err(Error::InvalidOption { job_type: E::EVENT_NAME.to_owned(), why });
+            }
+        };
+        let any_priority = || QueueConfig::new("").max_priority(u8::MAX);
+        let envelope = hooks.apply(self.change(Envelope::of_event(event)?, when, &any_priority))?;
+        envelope.check_event().map(|()| (envelope, delay))
     }
 
     /// Returns the job as an envelope with these options, and the delay to publish it with.

@@ -25,6 +25,7 @@ use crate::{
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
         shutdown::{StopSignals, close_backend, drain, next_stop_request, run_until_stopped},
+        sources::spawn_movers,
     },
 };
 
@@ -46,6 +47,8 @@ mod backlog;
 mod prefetch;
 mod answer_times;
 mod delivery;
+mod moving;
+mod sources;
 mod order;
 mod receive;
 mod pause;
@@ -254,6 +257,7 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     info!(queues = ?shared.settings.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
     shared.health.liveness.set_stage(RunStage::Working);
     let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules, &shared.outages);
+    spawn_movers(backend, shared);
     let stopped = main_loop(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A consumer failure also leads to a graceful shutdown.
     shared.shutdown.cancel();

@@ -7,8 +7,10 @@ use tokio::time::Instant;
 
 use crate::{
     Delivery, QueueConfig, QueueKind,
+    backend::Intake,
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
+    events::{JobReaders, Program, Reader},
     handler::layer::Layers,
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
@@ -30,6 +32,7 @@ pub(crate) struct Settings {
     /// Finds any queue of the set, by its name or by the name that it drains.
     pub(crate) find_queue: fn(&str) -> Option<QueueConfig>,
     pub(crate) registry: Registry,
+    pub(crate) sources: Vec<ConsumedSource>,
     pub(crate) layers: Layers,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,
     /// Observers of the worker as a whole.
@@ -44,6 +47,26 @@ pub(crate) struct Settings {
     pub(crate) shutdown_timeout: Duration,
     /// True if the worker closes the backend after its run.
     pub(crate) close_backend: bool,
+}
+
+/// An intake queue that this worker consumes.
+pub(crate) struct ConsumedSource {
+    pub(crate) intake: Intake,
+    pub(crate) reader: Reader,
+    /// Index of the queue that it belongs to.
+    pub(crate) queue: usize,
+    /// True if its jobs have keys, and the broker may deliver to several workers at once.
+    pub(crate) needs_lock: bool,
+}
+
+impl Program for Settings {
+    fn readers(&self, job: &str) -> Option<JobReaders> {
+        self.registry.find(job).map(|handler| handler.readers)
+    }
+
+    fn queue(&self, name: &str) -> Option<QueueConfig> {
+        (self.find_queue)(name)
+    }
 }
 
 /// A queue this worker consumes.

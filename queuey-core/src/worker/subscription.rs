@@ -16,6 +16,7 @@ pub(crate) enum Topic {
     Queue,
     OldQueue,
     Shards,
+    Source,
     Schedules,
     Permits,
     ControlLog,
@@ -30,6 +31,7 @@ impl Topic {
             Topic::Queue => ("queue", 5),
             Topic::OldQueue => ("old queue", 30),
             Topic::Shards => ("shards", 5),
+            Topic::Source => ("source", 5),
             Topic::Schedules => ("schedule queue", 5),
             Topic::Permits => ("permit queue", 1),
             Topic::ControlLog => ("control log", 10),
@@ -117,7 +119,7 @@ impl Resubscribe {
     }
 
     /// Returns `true` if there was an outage.
-    fn end_outage(&mut self) -> bool {
+    pub(crate) fn end_outage(&mut self) -> bool {
         let had_failed = self.failed_at.take().is_some();
         if had_failed {
             self.outages.0.lock().remove(&self.key);

@@ -1,20 +1,20 @@
 //! Validation of job types and their keys.
 
-use syn::{Attribute, Data, Fields, Member, ext::IdentExt};
+use syn::{Data, Member, ext::IdentExt};
 
 use crate::{
     errors::Errors,
-    keys::{Key, reject_attribute},
+    keys::{Key, reject_inner_attributes},
 };
 
-use super::parse::Job;
+use super::{bindings, parse::Job};
 
 impl Job<'_> {
     /// Reports every rule that the job breaks.
     pub(super) fn check(&self, errors: &mut Errors) {
         self.check_item(errors);
         // A misplaced attribute may contain the queue, so don't also report the queue as missing.
-        if !self.reject_inner_attributes(errors) {
+        if !reject_inner_attributes(self.item, "job", errors) {
             self.check_queue(errors);
         }
         self.check_name(errors);
@@ -24,6 +24,7 @@ impl Job<'_> {
         if self.rate.is_absent() && !self.unknown.may_be_misspelled("rate") {
             errors.push_if(self.rate_by.span_if(|_| true), "`rate_by` needs a rate: add `rate = \"10/m\"`");
         }
+        self.check_bindings(errors);
         self.schedules.iter().for_each(|schedule| schedule.check(errors));
         if let Some(retry) = self.retry.given() {
             retry.value.check(retry.key, errors);
@@ -49,21 +50,22 @@ impl Job<'_> {
         }
     }
 
-    /// Reports each `#[job]` on a field or variant. Returns `true` if there was any.
-    fn reject_inner_attributes(&self, errors: &mut Errors) -> bool {
-        let in_fields =
-            |fields: &Fields| fields.iter().flat_map(|field| field.attrs.clone()).collect::<Vec<_>>();
-        let inner: Vec<Attribute> = match &self.item.data {
-            Data::Struct(data) => in_fields(&data.fields),
-            Data::Enum(data) => {
-                let variants = data.variants.iter();
-                variants
-                    .flat_map(|variant| [variant.attrs.clone(), in_fields(&variant.fields)].concat())
-                    .collect()
-            }
-            Data::Union(_) => Vec::new(),
-        };
-        reject_attribute(&inner, "job", "`#[job(…)]` belongs on the type, above `struct` or `enum`", errors)
+    /// Reports the mistakes in `on(…)`, and the keys that conflict with it.
+    fn check_bindings(&self, errors: &mut Errors) {
+        let Some(first) = self.bindings.first() else { return };
+        bindings::check(&self.bindings, errors);
+        self.bindings.iter().for_each(|on| self.check_field("id", &on.id, errors));
+        if self.name.is_absent() && !self.unknown.may_be_misspelled("name") {
+            errors.push_at(
+                first.span,
+                "a job with `on(…)` needs a name, from which its intake queue and its ids derive: add \
+                 `name = \"…\"` to `#[job(…)]`",
+            );
+        }
+        errors.push_if(
+            self.answer.key_span(),
+            "the publisher of an event waits for no answer: leave out `answer`, or give `on(…)` a job of its own",
+        );
     }
 
     /// Reports the mistakes in a list of queues, or a missing `queue` key unless it may have been misspelled.

@@ -10,7 +10,7 @@ use crate::{
     paths::{RuntimePath, generated_ident, generated_span},
 };
 
-use super::parse::Job;
+use super::{bindings, parse::Job};
 
 impl Job<'_> {
     /// Generates the `Job` impl, and registers the job and its schedules with `inventory`.
@@ -28,6 +28,7 @@ impl Job<'_> {
             let names = aliases.iter().map(|(name, _)| name);
             quote!(const ALIASES: &'static [&'static #rt::str] = &[#(#names),*];)
         });
+        let bindings = bindings::expand(&self.bindings, rt);
         let options = self.expand_options(rt);
         let location = rt.location(self.item.ident.span());
         let schedules = (!self.schedules.is_empty()).then(|| {
@@ -45,6 +46,7 @@ impl Job<'_> {
                 #queue
                 const NAME: &'static #rt::str = #name;
                 #aliases
+                #bindings
                 #options
             }
             #question
@@ -120,7 +122,13 @@ impl Job<'_> {
             .given()
             .map(read)
             .map(|key| quote!(fn job_rate_key(__job: &Self) -> #rt::Option<#rt::String> { #key }));
-        methods.chain(key).chain(rate_key).collect()
+        let event_id = self
+            .bindings
+            .iter()
+            .find_map(|on| on.id.given())
+            .map(read)
+            .map(|id| quote!(fn job_event_id(__job: &Self) -> #rt::Option<#rt::String> { #id }));
+        methods.chain(key).chain(rate_key).chain(event_id).collect()
     }
 
     /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at

@@ -1,5 +1,6 @@
 //! `#[derive(Job)]`.
 
+mod bindings;
 mod check;
 mod expand;
 mod parse;

@@ -4,6 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use syn::{DeriveInput, Member, Path};
 
 use super::{
+    bindings::Bindings,
     queues::Queues,
     schedule::{self, Schedule},
 };
@@ -30,6 +31,7 @@ pub(super) struct Job<'a> {
     pub(super) rate: Key<String>,
     pub(super) rate_by: Key<Member>,
     pub(super) key: Key<Member>,
+    pub(super) bindings: Vec<Bindings>,
     pub(super) schedules: Vec<Schedule>,
     pub(super) runtime: Key<Path>,
     pub(super) unknown: UnknownKeys,
@@ -51,6 +53,7 @@ impl<'a> Job<'a> {
             rate: keys.take("rate", |value| value.rate()),
             rate_by: keys.take("rate_by", |value| value.member()),
             key: keys.take("key", |value| value.member()),
+            bindings: keys.take_lists("on", "exchange = \"events\", key = \"user.created\"", Bindings::parse),
             schedules: keys.take_repeated(Schedule::parse),
             runtime: keys.take("crate", paths::read_crate_path),
             unknown: keys.finish(),

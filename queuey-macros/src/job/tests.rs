@@ -336,3 +336,78 @@ fn macro_rules_fragments_are_accepted_as_values() {
 fn invisible(tokens: impl ToTokens) -> Group {
     Group::new(Delimiter::None, tokens.into_token_stream())
 }
+
+fn with_events(keys: &str) -> String {
+    format!(r#"#[job(queue = Q::A, name = "j", {keys})] struct J {{ a: u8 }}"#)
+}
+
+#[test]
+fn each_mistake_in_on_is_one_error() {
+    let long = "é".repeat(128);
+    for (keys, wanted) in [
+        ("on", "`on`: expected `on(exchange = \"events\", key = \"user.created\")`"),
+        (r#"on = "events""#, "`on`: expected `on(exchange"),
+        (r#"exchange = "e""#, "it belongs in `#[job(on(…))]`"),
+        ("version = 2", "expected one of queue, name"),
+        (r#"on(key = "k")"#, "has no exchange"),
+        (r#"on(exchange = "", key = "k")"#, "read the queue with `Source::queue`"),
+        (r#"on(exchange = "e")"#, "`key = \"#\"` for all topics, or `key = \"\"` for a fanout exchange"),
+        (r#"on(exchange = "e", declare = "topic")"#, "has no routing key"),
+        (r#"on(exchange = "e", declare = "fan")"#, "`declare`: expected \"topic\" or"),
+        (r#"on(exchange = "e", routing_key = "k")"#, "did you mean `key`?"),
+        (r#"on(exchange = "e", key = "k", kind = "topic")"#, "did you mean `declare`?"),
+        (r#"on(exchange = "e", key = [])"#, "or a list of them, found `[]`"),
+        (r#"on(exchange = "e", key = ["k", a])"#, "`key`: expected a routing key"),
+        (r#"on(exchange = "e", key = "k", key = "l")"#, "duplicate key `key`"),
+        (&format!(r#"on(exchange = "{long}", key = "k")"#), "`exchange` has 256 bytes"),
+        (&format!(r#"on(exchange = "e", key = "{long}")"#), "`key` has 256 bytes"),
+        (r#"on(exchange = "e", key = ["k", "k"])"#, "bound twice"),
+        (r#"on(exchange = "e", key = ""), on(exchange = "e", declare = "fanout")"#, "bound twice"),
+        (
+            r#"on(exchange = "e", key = "k", declare = "topic"), on(exchange = "e", declare = "fanout")"#,
+            "`e` is already declared as \"topic\"",
+        ),
+        (r#"on(exchange = "amq.topic", key = "k", declare = "topic")"#, "leave out `declare`"),
+        (r#"on(exchange = "e", key = "a.*", declare = "direct")"#, "a direct exchange has no wildcards"),
+        (
+            r#"on(exchange = "e", key = "a.#"), on(exchange = "e", key = "k", declare = "direct")"#,
+            "a direct exchange has no wildcards",
+        ),
+        (r#"on(exchange = "e", key = "*.user*")"#, "`user*` is no pattern"),
+        (r#"on(exchange = "e", key = "k", id = b)"#, "`id`: `J` has no such field"),
+        (
+            r#"on(exchange = "e", key = "k", id = a), on(exchange = "f", key = "k", id = a)"#,
+            "a job has one `id`",
+        ),
+        (r#"on(exchange = "e", key = "k"), answer = u8"#, "leave out `answer`"),
+    ] {
+        let errors = errors(&with_events(keys));
+        assert!(errors.len() == 1 && errors[0].contains(wanted), "{keys}: {errors:#?}");
+    }
+    for (name, wanted) in [("", "needs a name"), (r#"nam = "j""#, "did you mean `name`?")] {
+        let errors =
+            errors(&format!(r#"#[job(queue = Q::A, on(exchange = "e", key = "k"), {name})] struct J;"#));
+        assert!(errors.len() == 1 && errors[0].contains(wanted), "{name}: {errors:#?}");
+    }
+}
+
+#[test]
+fn each_key_of_each_on_is_one_binding() {
+    let keys = r#"on(exchange = "e", key = ["a.*", "b.#"], id = a), on(exchange = "f", declare = "fanout")"#;
+    assert_expands(&with_events(keys), &expect![[r##"
+        #[automatically_derived] impl q::__private::Job for J {
+            type Queue = Q;
+            const QUEUE: Q = <Q>::A;
+            const NAME: &'static q::__private::str = "j";
+            const BINDINGS: &'static[q::__private::Binding] = &[q::__private::Binding::constant("e", "a.*", q::__private::Option::None), q::__private::Binding::constant("e", "b.#", q::__private::Option::None), q::__private::Binding::constant("f", "", q::__private::Option::Some(q::__private::ExchangeKind::Fanout))];
+            fn job_event_id(__job: &Self) -> q::__private::Option<q::__private::String> {
+                q::__private::order_key(&__job.a)
+            }
+        }
+        const _: () = {
+            q::__private::inventory::submit! {
+                q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!())
+            }
+        };
+    "##]]);
+}

@@ -12,7 +12,7 @@ use uuid::Uuid;
 /// A message to publish.
 #[derive(Clone)]
 pub(crate) struct Message {
-    /// The exchange of a delay level, or empty for the default exchange.
+    /// The exchange of a delay level or an event, or empty for the default exchange.
     pub(crate) exchange: ShortString,
     /// Routing key: the queue name, or the route through the delay levels.
     pub(crate) key: ShortString,
@@ -21,10 +21,22 @@ pub(crate) struct Message {
     /// Attempt number for logs. A message that replaces a delivery has the number of that delivery. Other
     /// jobs have the number in their envelope.
     pub(crate) attempt: u32,
+    pub(crate) purpose: Purpose,
     /// Builds the properties for one publish. lapin consumes them, and a stored copy for republishing would
     /// double their allocations.
     pub(crate) build_properties: Arc<dyn Fn() -> BasicProperties + Send + Sync>,
     pub(crate) body: Arc<[u8]>,
+}
+
+/// The destination that a message must reach.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// One queue.
+    Queue,
+    /// Any queue that is bound to its exchange.
+    Event,
+    /// Only its exchange.
+    OptionalEvent,
 }
 
 impl Message {
@@ -39,6 +51,7 @@ impl Message {
             key: short_name(queue)?,
             id: job_id(&properties),
             attempt: 0,
+            purpose: Purpose::Queue,
             build_properties: Arc::new(move || properties.clone()),
             body: body.into(),
         })
@@ -90,7 +103,11 @@ impl Message {
 
     /// Returns the error for a missing destination queue.
     pub(crate) fn unroutable(&self) -> Error {
-        Error::Unroutable { job_id: self.id, queue: self.queue().to_string() }
+        let queue = match self.purpose {
+            Purpose::Queue => self.queue().to_string(),
+            Purpose::Event | Purpose::OptionalEvent => format!("exchange:{}", self.exchange),
+        };
+        Error::Unroutable { job_id: self.id, queue }
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
-    backend::{Inbox, LocalLocks, Lock, ShardTransport},
+    backend::{Inbox, IntakeTransport, LocalLocks, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     operate::Operate,
@@ -26,6 +26,7 @@ mod declare;
 mod batch;
 mod health;
 mod cancel;
+mod intakes;
 mod locks;
 mod operate;
 mod partitions;
@@ -91,6 +92,7 @@ struct Shared {
     rates: SideConnection,
     /// Connection for streams that have no replica on the node of the consume connection.
     other_node: SideConnection,
+    intakes: SideConnection,
     shard_counts: shard_counts::ShardCounts,
     /// The locks of this backend. The broker would grant each of them again to the same connection.
     locks: LocalLocks,
@@ -172,6 +174,7 @@ impl RabbitMqBackend {
         let (consuming, consumers) = (OnceCell::new(), Arc::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             rates: SideConnection::new("rates", &dialler, &context.closed),
+            intakes: SideConnection::new("sources", &dialler, &context.closed),
             other_node: SideConnection::new("streams", &dialler, &context.closed),
             context,
             dialler,
@@ -241,6 +244,9 @@ impl Shared {
     fn encode(&self, envelope: &Envelope) -> Result<Message> {
         self.ensure_open()?;
         envelope.check()?;
+        if let Some(route) = envelope.event_route() {
+            return Message::event(envelope, &route);
+        }
         self.warn_of_priority(envelope);
         let durable = self.context.topology.is_durable(&envelope.queue);
         Message::job(envelope, &envelope.queue, durable)?.routed_to_shard(envelope)
@@ -409,6 +415,10 @@ impl Backend for RabbitMqBackend {
     }
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>> {
         Some(Arc::new(self.clone()))
     }
 

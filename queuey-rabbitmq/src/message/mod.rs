@@ -17,13 +17,15 @@ use uuid::Uuid;
 
 mod counters;
 mod foreign;
+mod events;
 mod received;
 
 pub(crate) use counters::{Counters, Return};
+pub(crate) use events::read_foreign;
 pub(crate) use received::{ForeignMessage, Received, ReceivedHeaders, count};
 
 use crate::{
-    amqp::message::{Message, short_name},
+    amqp::message::{Message, Purpose, short_name},
     topology::headers::{
         HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
         HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_NONCE, HEADER_NOT_BEFORE_MS,
@@ -64,6 +66,7 @@ impl Message {
             key: short_name(queue)?,
             id: envelope.job_id,
             attempt: envelope.attempt,
+            purpose: Purpose::Queue,
             build_properties: Arc::new(job_properties(envelope, durable, nonce)),
             body: envelope.to_bytes().into(),
         })

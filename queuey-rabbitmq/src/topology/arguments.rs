@@ -273,6 +273,16 @@ pub(crate) fn shard_specs(config: &QueueConfig, options: &RabbitMqOptions) -> Re
     Ok(specs)
 }
 
+/// Returns the spec of a subscription's intake queue. One worker at a time moves its messages, which keeps their order.
+pub(super) fn intake_spec(intake: &queuey_core::backend::Intake) -> Result<QueueSpec> {
+    let spec = QueueSpec::new(&intake.name, true, intake.queue.kind)?
+        .with(ARG_SINGLE_ACTIVE_CONSUMER, AMQPValue::Boolean(true));
+    Ok(match intake.queue.kind {
+        QueueKind::Quorum => spec.with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(i32::MAX.into())),
+        _ => spec,
+    })
+}
+
 /// Maximum number of messages in a record of shard counts. Readers merge them into one.
 pub(crate) const MAX_COUNT_MESSAGES: u16 = 1_000;
 

@@ -31,6 +31,7 @@ mod declare;
 mod compare;
 mod delay_permissions;
 mod startup;
+mod intakes;
 
 pub use arguments::{
     ARG_CONSUMER_TIMEOUT, ARG_DEAD_LETTER_EXCHANGE, ARG_DEAD_LETTER_ROUTING_KEY, ARG_DEAD_LETTER_STRATEGY,
@@ -54,6 +55,7 @@ pub(crate) use arguments::{
     consumer_timeout, control_log_spec, hold_queue_spec, job_consumer_arguments, permit_consumer_arguments,
     permit_queue_spec, schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
 };
+pub(crate) use intakes::{declare_exchange, declare_intake};
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
     warn_of_missing_levels,

@@ -13,11 +13,13 @@ use tokio::time::Instant;
 
 mod assertions;
 mod batch;
+mod events;
 
 #[doc(hidden)]
 pub use assertions::{AsMemory, Wanted, check};
 pub use assertions::{Settled, enqueued, settled};
 pub use batch::{run_batch, run_batch_with};
+pub use events::{inject, published};
 pub use queuey_core::contract::{Contract, check_contract};
 
 use assertions::BackendDump;

@@ -141,6 +141,10 @@ impl Backend for Recorded {
         self.backend.try_lock(queue, name)
     }
 
+    fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
+        self.backend.intake_transport()
+    }
+
     fn shard_transport(&self) -> Option<Arc<dyn queuey::ShardTransport>> {
         self.backend.shard_transport()
     }

@@ -6,6 +6,7 @@ use crate::{
     Backend, BackendProbe, BatchHandler, DeadLetterHook, Job, JobHandler, Layer, Origin, QueueSet, Result,
     RetryPolicy, SameSet,
     backend::erase,
+    events::Source,
     observe::Observer,
     propagator::{Propagation, Propagator},
     recurring::{JobSchedule, ScheduledJob},
@@ -21,6 +22,7 @@ mod bounds;
 mod batches;
 mod rates;
 mod prepare;
+mod sources;
 mod prefetches;
 mod options;
 
@@ -105,6 +107,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         J::Queue: SameSet<Q>,
     {
         self.options.scheduled.push(ScheduledJob::new(schedule, Location::caller().into()));
+        self
+    }
+
+    /// Runs the messages in a queue of another program as jobs. Default: only the events that jobs subscribe to.
+    pub fn source(mut self, source: Source<Q>) -> Self {
+        self.options.sources.push(source.0);
         self
     }
 

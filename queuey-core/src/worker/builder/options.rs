@@ -15,6 +15,7 @@ use crate::{
     Backend, BackendProbe, BoxFuture, BuildError, Error, Origin, QueueConfig, QueueSet, Result, RetryPolicy,
     control::control_name,
     dead_letter::ErasedHook,
+    events::ErasedSource,
     handler::{extract::States, layer::ErasedLayer, required_layers::register_layers},
     job::JobRegistration,
     observe::{Observers, Scope},
@@ -26,6 +27,7 @@ use crate::{
             bounds::{check_nonzero_limits, check_retry_delays},
             prefetches::{apply_overrides, resolve_auto},
             prepare::prepare_broker,
+            sources::{collect_sources, prepare_sources},
             warnings::warn_of_risky_settings,
         },
         cancel::follower::prepare_cancellations,
@@ -83,6 +85,7 @@ pub(super) struct WorkerOptions {
     pub(super) discover_handlers: bool,
     pub(super) states: States,
     pub(super) scheduled: Vec<ScheduledJob>,
+    pub(super) sources: Vec<ErasedSource>,
     /// Errors found during the builder calls. `build()` adds the rest.
     pub(super) errors: Vec<BuildError>,
     pub(super) concurrency: Option<usize>,
@@ -112,6 +115,7 @@ impl Default for WorkerOptions {
             discover_handlers: false,
             states: States::default(),
             scheduled: Vec::new(),
+            sources: Vec::new(),
             errors: Vec::new(),
             concurrency: None,
             prefetches: Vec::new(),
@@ -180,7 +184,9 @@ impl WorkerOptions {
             let prefetched = || queues.iter().map(|queue| usize::from(queue.config.total_prefetch())).sum();
             let concurrency = self.concurrency.unwrap_or_else(prefetched).max(1);
             resolve_auto(&mut queues, &registry, concurrency);
+            let sources = collect_sources(self.sources, &queues, &registry, &set.names)?;
             prepare_broker(&*backend, &queues, &registry, &schedules).await?;
+            prepare_sources(&*backend, &sources, &queues, &registry).await?;
             let control = match log {
                 _ if self.pause_by_markers => Some(ControlLog::new(None)),
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
@@ -196,6 +202,7 @@ impl WorkerOptions {
                 batch_queues: Vec::new(),
                 find_queue: set.find_queue,
                 registry,
+                sources,
                 layers,
                 dead_letter_hook: self.hook,
                 observers: self.observers,

@@ -9,6 +9,7 @@ use crate::{
     BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueConfig, QueueSet,
     Rate, RetryPolicy,
     error::truncate_for_log,
+    events::{Binding, JobReaders},
     job::payload::{is_dropped, read_payload, read_with_ignored},
     job::{JobType, NamedQueue, named_queues},
     observe::Observers,
@@ -41,6 +42,8 @@ pub(crate) struct RegisteredHandler {
     /// Rust type that payloads are decoded to.
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
+    pub(crate) bindings: &'static [Binding],
+    pub(crate) readers: JobReaders,
     /// Retry policy, unless the handler returns one for an individual job.
     pub(crate) policy: RetryPolicy,
     pub(crate) timeout: Option<Duration>,
@@ -156,6 +159,8 @@ impl RegisteredHandler {
             origin,
             job_type: JobType::of::<H::Job>(),
             has_order_key: H::Job::HAS_ORDER_KEY,
+            bindings: H::Job::BINDINGS,
+            readers: JobReaders::of::<H::Job>(),
             policy,
             timeout: handler.timeout().or_else(H::Job::timeout),
             expires_after: H::Job::expires_after(),

@@ -6,7 +6,6 @@
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
-    time::Duration,
 };
 
 use futures_util::{StreamExt, stream};
@@ -15,17 +14,14 @@ use tracing::warn;
 
 use super::counts::Surveyor;
 use crate::{
-    Backend, DeadLetterCause, Delivery, DeliveryStream, Envelope, Error, QueueConfig, Result, Settlement,
-    backend::RetryPause,
+    Backend, DeadLetterCause, Delivery, DeliveryStream, Envelope, QueueConfig, Result, Settlement,
     error::format_error_chain,
     worker::{
+        moving::{Moved, RETRY_PAUSE},
         settle::{context::DeliveryContext, judge::Verdict, operations::apply_verdict},
         shared::WorkerShared,
     },
 };
-
-/// Pauses after a failed publish to a shard.
-const RETRY_PAUSE: RetryPause = RetryPause::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// Returns a stream that moves `deliveries` to the shards, and yields only their errors. Returns `deliveries`
 /// unchanged if the queue has no shards.
@@ -92,16 +88,14 @@ async fn publish_and_ack(
         jobs.iter().map(|job| for_shard(job.envelope().clone(), shared, queue, shards)).collect();
     let (results, mut failed, mut refused) = (backend.publish_many(&envelopes).await, Vec::new(), Vec::new());
     for (job, result) in jobs.into_iter().zip(results) {
-        let Err(error) = result else {
-            let _ = job.settle(Settlement::Ack).await;
-            continue;
-        };
-        let (job_id, reason) = (job.envelope().job_id, format_error_chain(&error));
-        if matches!(error, Error::TooLarge { .. } | Error::InvalidOption { .. }) {
-            refused.push((job, reason));
-        } else {
-            warn!(queue = config.name, %job_id, reason, "cannot move the job to its shard; retrying");
-            failed.push(job);
+        match Moved::from(result) {
+            Moved::Confirmed => _ = job.settle(Settlement::Ack).await,
+            Moved::Refused(reason) => refused.push((job, reason)),
+            Moved::Failed(error) => {
+                let (job_id, reason) = (job.envelope().job_id, format_error_chain(&error));
+                warn!(queue = config.name, %job_id, reason, "cannot move the job to its shard; retrying");
+                failed.push(job);
+            }
         }
     }
     // The acks come first, because a dead-letter hook may be slow.

@@ -3,10 +3,14 @@
 use std::time::Duration;
 
 use crate::{
-    DeadLetterCause, Delivery, Settlement, clock,
+    DeadLetterCause, Delivery, Envelope, Settlement,
+    backend::Continuation,
+    clock,
     duration::format_short,
+    events::{Failure, unread},
     worker::{
         log::log,
+        settings::Settings,
         settle::{context::DeliveryContext, judge::Verdict},
     },
 };
@@ -18,6 +22,9 @@ const UNHANDLED_DELAY_RANGE: (Duration, Duration) = (Duration::from_secs(5), Dur
 /// dead letter.
 pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Delivery) -> Verdict {
     let (DeliveryContext { shared, queue, .. }, envelope) = (context, delivery.envelope());
+    if let Some(verdict) = read_again(&shared.settings, envelope) {
+        return verdict;
+    }
     let job_type = context.job.job_type;
     let reason = format!("no handler for job `{job_type}` in this worker");
     let now = clock::now_ms();
@@ -44,6 +51,27 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
             Verdict { settlement: Settlement::Defer { next, delay }, reason }
         }
         None => Verdict::dead(DeadLetterCause::NoHandler, reason),
+    }
+}
+
+/// Replaces a message that was unreadable by its job, or makes it a dead letter. Returns `None` for any other job,
+/// and if this worker lacks the message's source or handler.
+fn read_again(settings: &Settings, wrapped: &Envelope) -> Option<Verdict> {
+    let (name, message) = unread::unwrap(wrapped)?;
+    let source = settings.sources.iter().find(|source| source.intake.name == name)?;
+    match source.reader.read(&message, Some(wrapped.job_id), settings) {
+        Ok((mut next, delay)) => {
+            next.replays = wrapped.replays;
+            let queue = (settings.find_queue)(&next.queue);
+            let settlement =
+                Settlement::Continue(Box::new(Continuation { next, delay, is_deferred: false, queue }));
+            Some(Verdict { settlement, reason: String::new() })
+        }
+        Err(Failure::Unreadable(why)) => Some(Verdict::dead(
+            DeadLetterCause::Decode,
+            format!("cannot read the message from queue `{name}`: {why}"),
+        )),
+        Err(Failure::Unhandled) => None,
     }
 }
 

@@ -22,7 +22,10 @@ use super::{
     request_queue::{RequestQueue, Routes},
     window::{Confirm, LARGE_BODY_BYTES, PublishWindow},
 };
-use crate::{amqp::message::job_id, error::clone_reason};
+use crate::{
+    amqp::message::{Purpose, job_id},
+    error::clone_reason,
+};
 
 /// Interval for checking request timeouts and late confirms.
 const TIMEOUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -123,7 +126,8 @@ impl Writer {
             // The liveness probe is suspended while a large body is in flight.
             let large = (message.body.len() > LARGE_BODY_BYTES).then(|| lease.live.large_publishes.clone());
             self.window.push(request, now, async move {
-                let confirmation = channel.publish(&message, true).await?;
+                let confirmation =
+                    channel.publish(&message, message.purpose != Purpose::OptionalEvent).await?;
                 drop(large);
                 let acked = confirmation.is_ack();
                 let returned = confirmation.take_message().map(|returned| job_id(&returned.properties));

@@ -1,0 +1,87 @@
+//! Reads tasks in Celery's message protocol 2.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
+use serde_json::{Value, value::RawValue};
+
+use super::{CAUSE_KEY, Failure, Message, Program, body, reading::Decoded};
+use crate::{Envelope, error::truncate_for_log, job::arguments::Arguments};
+
+/// Positional arguments, named arguments, and the tasks that follow.
+type TaskBody = (Vec<Box<RawValue>>, BTreeMap<String, Box<RawValue>>, Option<BTreeMap<String, Value>>);
+
+pub(super) fn decode(message: &Message, program: &dyn Program) -> Result<Decoded, Failure> {
+    let Some(task) = message.header("task") else {
+        return Err(
+            "it has no header `task`, so it is no Celery task of protocol 2; set `task_protocol = 2`"
+                .to_owned()
+                .into(),
+        );
+    };
+    if let Some(kind) = message.content_type.as_deref().filter(|kind| !kind.contains("json")) {
+        let format = if kind.contains("python-serialize") { "pickle" } else { kind };
+        return Err(format!(
+            "it is serialized with {:?}; send the task with `serializer=\"json\"`",
+            truncate_for_log(format)
+        )
+        .into());
+    }
+    let (mut positional, mut named, following): TaskBody = serde_json::from_str(&body::text(message)?)
+        .map_err(|_| "its body is not the JSON `[args, kwargs, embed]` of protocol 2".to_owned())?;
+    let is_set = |value: &Value| !value.is_null() && value.as_array().is_none_or(|tasks| !tasks.is_empty());
+    let has = |part: &&str| following.as_ref().and_then(|parts| parts.get(*part)).is_some_and(is_set);
+    if let Some(part) = ["chain", "chord", "callbacks", "errbacks"].into_iter().find(has) {
+        return Err(format!("it has the field `{part}`, and queuey can't run or notify the tasks that follow; send it as a single task").into());
+    }
+    positional.iter_mut().chain(named.values_mut()).for_each(unwrap_python_types);
+    let readers = program.readers(task).ok_or(Failure::Unhandled)?;
+    Ok((readers.arguments)(Arguments { positional: &positional, named: &named })?)
+}
+
+/// Replaces the objects in which Celery wraps UUIDs, times and decimals by their texts.
+fn unwrap_python_types(argument: &mut Box<RawValue>) {
+    fn unwrap(value: &mut Value) {
+        let inner = value.get("__value__").filter(|_| value.get("__type__").is_some());
+        match (inner.map(|inner| inner.get("hex").unwrap_or(inner).clone()), value) {
+            (Some(inner), value) => *value = inner,
+            (None, Value::Array(items)) => items.iter_mut().for_each(unwrap),
+            (None, Value::Object(fields)) => fields.values_mut().for_each(unwrap),
+            (None, _) => {}
+        }
+    }
+    if argument.get().contains("\"__type__\"")
+        && let Ok(mut value) = serde_json::from_str(argument.get())
+    {
+        unwrap(&mut value);
+        serde_json::value::to_raw_value(&value).into_iter().for_each(|unwrapped| *argument = unwrapped);
+    }
+}
+
+/// Gives a job the times `eta` and `expires`, and the cause, of its task. Returns its delay.
+pub(super) fn apply_headers(message: &Message, job: &mut Envelope) -> Result<Duration, String> {
+    if let Some(parent) = message.header("parent_id").filter(|id| id.len() <= 255) {
+        job.metadata.insert(CAUSE_KEY.to_owned(), parent.to_owned());
+    }
+    let now = job.enqueued_at_ms;
+    let due = read_time(message, "eta")?.filter(|eta| *eta > now);
+    job.due_at_ms = due;
+    if let Some(expires) = read_time(message, "expires")? {
+        let limit = expires.saturating_sub(due.unwrap_or(now));
+        job.set_expires_after(Duration::from_millis(limit));
+        if limit == 0 {
+            job.due_at_ms = Some(now.min(expires).saturating_sub(1));
+            return Ok(Duration::ZERO);
+        }
+    }
+    Ok(Duration::from_millis(due.map_or(0, |due| due - now)))
+}
+
+/// Returns a header in milliseconds since the Unix epoch, rounded up. A time without an offset is in UTC.
+fn read_time(message: &Message, header: &str) -> Result<Option<u64>, String> {
+    let Some(value) = message.headers.get(header).filter(|value| !value.is_null()) else { return Ok(None) };
+    let in_utc = |text: &str| TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
+    let time = value.as_str().and_then(|text| text.parse::<Timestamp>().ok().or_else(|| in_utc(text)));
+    let time = time.ok_or_else(|| format!("its header `{header}` is no time in ISO 8601"))?;
+    Ok(Some(u128::try_from(time.as_nanosecond()).unwrap_or(0).div_ceil(1_000_000) as u64))
+}

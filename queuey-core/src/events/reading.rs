@@ -1,0 +1,202 @@
+//! Turns a message into the envelope of a job. No I/O.
+
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::Duration,
+};
+
+use serde_json::{Value, value::RawValue};
+use uuid::Uuid;
+
+use super::{CAUSE_KEY, Message, body, celery};
+use crate::{
+    BoxError, Envelope, Job, QueueConfig, QueueSet, TraceContext,
+    envelope::event::CAUSE_HEADER,
+    error::{format_error_chain, redact_values, truncate_for_log},
+    job::{arguments::Arguments, payload::read_payload},
+};
+
+/// Metadata key of the exchange that a job's message was published to.
+pub const EXCHANGE_KEY: &str = "queuey.exchange";
+
+/// Metadata key of the routing key of a job's message.
+pub const ROUTING_KEY: &str = "queuey.routing_key";
+
+/// Start of the metadata key of each header of a job's message.
+pub const HEADER_PREFIX: &str = "queuey.header.";
+
+/// Maximum size of the headers that a job keeps. The shortest headers come first.
+const MAX_HEADER_BYTES: usize = 8 * 1024;
+
+/// Headers that a job has in another form. Celery repeats the arguments in two of them.
+const OMITTED_HEADERS: [&str; 5] = ["traceparent", "tracestate", CAUSE_HEADER, "argsrepr", "kwargsrepr"];
+
+const JOB_ID_NAMESPACE: Uuid = Uuid::from_u128(0x3b0e_61a7_52c4_5d19_8f73_c2a9_4e16_d05b);
+
+/// A job without the properties of its message, and the id that it has in a field.
+pub(crate) struct Decoded(Envelope, Option<String>);
+
+/// Reason why a message is no job.
+pub(crate) enum Failure {
+    Unreadable(String),
+    /// The message names a job for which this worker has no handler.
+    Unhandled,
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Failure::Unreadable(why)
+    }
+}
+
+/// Makes a job of a message.
+pub(crate) type JobReader = Arc<dyn Fn(&Message) -> Result<Decoded, String> + Send + Sync>;
+
+/// The ways to decode one job type.
+#[derive(Clone, Copy)]
+pub(crate) struct JobReaders {
+    pub(crate) json: fn(&Message) -> Result<Decoded, String>,
+    pub(super) arguments: fn(Arguments<'_>) -> Result<Decoded, String>,
+}
+
+/// The parts of a worker that reading depends on.
+pub(crate) trait Program {
+    /// Returns the readers of the job with this name or alias, if it has a handler.
+    fn readers(&self, job: &str) -> Option<JobReaders>;
+
+    fn queue(&self, name: &str) -> Option<QueueConfig>;
+}
+
+/// The way in which a source chooses and decodes jobs.
+#[derive(Clone)]
+pub(crate) enum Reader {
+    /// Each message is the job with this name.
+    Job(&'static str, JobReader),
+    Celery,
+}
+
+impl JobReaders {
+    pub(crate) fn of<J: Job>() -> Self {
+        JobReaders {
+            json: |message| {
+                let payload = json_payload(message)?;
+                let job: J =
+                    read_payload(payload.get()).map_err(|error| describe_mismatch(J::NAME, &error))?;
+                let mut envelope = Envelope::raw(J::NAME, J::queue_of(&job).name(), payload);
+                envelope.set_order_key_of(&job).map_err(|error| error.to_string())?;
+                Ok(Decoded(envelope, J::job_event_id(&job)))
+            },
+            arguments: |arguments| {
+                Decoded::of(&J::deserialize(arguments).map_err(|error| describe_mismatch(J::NAME, &error))?)
+            },
+        }
+    }
+}
+
+impl Decoded {
+    fn of<J: Job>(job: &J) -> Result<Self, String> {
+        Ok(Decoded(Envelope::new(job).map_err(|error| format_error_chain(&error))?, J::job_event_id(job)))
+    }
+
+    /// Calls a function of the application with the unpacked message.
+    pub(super) fn map<J: Job>(
+        message: &Message,
+        map: &dyn Fn(&Message) -> Result<J, BoxError>,
+    ) -> Result<Self, String> {
+        let job = match body::unpack(message)? {
+            std::borrow::Cow::Borrowed(_) => map(message),
+            std::borrow::Cow::Owned(body) => map(&Message { body, ..message.clone() }),
+        };
+        Self::of(&job.map_err(|error| format_error_chain(&*error))?)
+    }
+}
+
+/// Returns the body as JSON with all its digits. An empty body counts as `null`.
+fn json_payload(message: &Message) -> Result<Box<RawValue>, String> {
+    let text = body::text(message)?;
+    if text.trim().is_empty() {
+        return Ok(RawValue::NULL.to_owned());
+    }
+    RawValue::from_string(text).map_err(|error| match &message.content_type {
+        Some(kind) => format!("it is not JSON ({error}); its content type is {:?}", truncate_for_log(kind)),
+        None => format!("it is not JSON ({error})"),
+    })
+}
+
+fn describe_mismatch(job: &str, error: &serde_json::Error) -> String {
+    format!("it doesn't fit job `{job}`: {}", redact_values(&error.to_string()))
+}
+
+impl Reader {
+    /// Returns the job of a message and its delay. `fallback_id` is its id unless the message has one.
+    pub(crate) fn read(
+        &self,
+        message: &Message,
+        fallback_id: Option<Uuid>,
+        program: &dyn Program,
+    ) -> Result<(Envelope, Duration), Failure> {
+        let decoding = AssertUnwindSafe(|| match self {
+            Reader::Job(_, read) => Ok(read(message)?),
+            Reader::Celery => celery::decode(message, program),
+        });
+        let Decoded(mut job, own_id) =
+            catch_unwind(decoding).map_err(|_| "its decoding panics".to_owned())??;
+        job.job_id =
+            self.job_id(&job.job_type, own_id.as_deref(), message).or(fallback_id).unwrap_or(job.job_id);
+        copy_properties(message, &mut job);
+        if let Some(priority @ 1..) = message.priority {
+            let highest = program.queue(&job.queue).and_then(|queue| queue.highest_priority());
+            job.priority = priority.min(highest.unwrap_or(0));
+        }
+        let delay = if matches!(self, Reader::Celery) {
+            celery::apply_headers(message, &mut job)?
+        } else {
+            Duration::ZERO
+        };
+        Ok((job, delay))
+    }
+
+    /// Returns the name of a message's job, or of its task.
+    pub(super) fn job_name<'a>(&self, message: &'a Message) -> &'a str {
+        match self {
+            Reader::Job(name, _) => name,
+            Reader::Celery => message.header("task").unwrap_or("celery"),
+        }
+    }
+
+    /// Returns the id that all copies of a message share, or `None` if the message has none.
+    pub(super) fn job_id(&self, job: &str, own_id: Option<&str>, message: &Message) -> Option<Uuid> {
+        let task_id = message.header("id").filter(|_| matches!(self, Reader::Celery));
+        let id = task_id.or(own_id).or(message.message_id.as_deref()).filter(|id| !id.is_empty())?;
+        let derived = || Uuid::new_v5(&JOB_ID_NAMESPACE, format!("{job}\0{id}").as_bytes());
+        Some(task_id.and_then(|id| id.parse().ok()).unwrap_or_else(derived))
+    }
+}
+
+/// Gives a job the route, the headers, the correlation id, the cause and the trace of its message.
+fn copy_properties(message: &Message, job: &mut Envelope) {
+    job.correlation_id = message.correlation_id.clone().filter(|id| !id.is_empty());
+    job.trace =
+        message.header("traceparent").and_then(|id| TraceContext::new(id, message.header("tracestate")));
+    let kept = message
+        .headers
+        .iter()
+        .filter(|(name, value)| !value.is_null() && !OMITTED_HEADERS.contains(&name.as_str()));
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let mut headers =
+        Vec::from_iter(kept.map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), text(value))));
+    headers.sort_by_key(|(name, value)| name.len() + value.len());
+    let mut size = 0;
+    job.metadata.extend(headers.into_iter().take_while(|(name, value)| {
+        size += name.len() + value.len();
+        size <= MAX_HEADER_BYTES
+    }));
+    let cause = message.header(CAUSE_HEADER).filter(|id| id.len() <= 255);
+    let own = [
+        (EXCHANGE_KEY, Some(&*message.exchange)),
+        (ROUTING_KEY, Some(&message.routing_key)),
+        (CAUSE_KEY, cause),
+    ];
+    job.metadata.extend(own.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))));
+}

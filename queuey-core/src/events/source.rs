@@ -1,0 +1,95 @@
+//! Queues of other programs, and the way in which their messages become jobs.
+
+use std::{fmt, marker::PhantomData, sync::Arc};
+
+use super::{Binding, JobReader, JobReaders, Message, Reader, reading::Decoded};
+use crate::{BoxError, Job, QueueSet, backend::IntakeOwner};
+
+/// A queue of another program whose messages become jobs of the set `Q`. Pass it to
+/// [`WorkerBuilder::source`](crate::WorkerBuilder::source).
+#[must_use = "a source does nothing until it is passed to a worker"]
+pub struct Source<Q>(pub(crate) ErasedSource, PhantomData<fn() -> Q>);
+
+/// A [`Source`] without its queue set.
+pub(crate) struct ErasedSource {
+    pub(crate) name: String,
+    pub(crate) bindings: Vec<Binding>,
+    pub(crate) owner: IntakeOwner,
+    pub(crate) reader: Reader,
+    /// The queue that gets unreadable messages. `None` for the worker's first queue with a handler.
+    pub(crate) queue: Option<&'static str>,
+}
+
+/// The result of [`Source::queue`], which has yet to choose a job.
+#[derive(Debug)]
+#[must_use = "choose the job with `json` or `map`"]
+pub struct ExistingQueue(String);
+
+impl Source<()> {
+    /// Names a queue that exists on the broker.
+    pub fn queue(name: impl Into<String>) -> ExistingQueue {
+        ExistingQueue(name.into())
+    }
+}
+
+impl ExistingQueue {
+    /// Reads each body as the JSON of a `J`.
+    pub fn json<J: Job>(self) -> Source<J::Queue> {
+        self.with_reader::<J>(Arc::new(JobReaders::of::<J>().json))
+    }
+
+    /// Makes a job of each message with a function, which must not block. It gets an unpacked body. After an error, the
+    /// message becomes a dead letter.
+    pub fn map<J: Job, E: Into<BoxError>>(
+        self,
+        map: impl Fn(&Message) -> Result<J, E> + Send + Sync + 'static,
+    ) -> Source<J::Queue> {
+        self.with_reader::<J>(Arc::new(move |message| {
+            Decoded::map(message, &|own| map(own).map_err(Into::into))
+        }))
+    }
+
+    fn with_reader<J: Job>(self, read: JobReader) -> Source<J::Queue> {
+        Source::new(self.0, Reader::Job(J::NAME, read), Some(J::QUEUE.name()))
+    }
+}
+
+impl<Q: QueueSet> Source<Q> {
+    /// Runs the Celery tasks of a queue. A task's name is the name or an alias of its job, and its arguments fill the
+    /// job's fields.
+    pub fn celery(queue: impl Into<String>) -> Self {
+        Self::new(queue.into(), Reader::Celery, None)
+    }
+
+    fn new(name: String, reader: Reader, queue: Option<&'static str>) -> Self {
+        Source(
+            ErasedSource { name, bindings: Vec::new(), owner: IntakeOwner::Other, reader, queue },
+            PhantomData,
+        )
+    }
+
+    /// Creates the queue if it is missing: durable, and without arguments. Default: it must exist.
+    pub fn declare(mut self) -> Self {
+        self.0.owner = IntakeOwner::Either;
+        self
+    }
+
+    /// Binds the queue to an exchange. Default: its bindings stay as they are.
+    pub fn bind(mut self, binding: Binding) -> Self {
+        self.0.bindings.push(binding);
+        self
+    }
+
+    /// Sets the queue whose health includes this source, and whose dead letters include its unreadable messages.
+    /// Default: the queue of the job, and for Celery the worker's first queue with a handler.
+    pub fn belongs_to(mut self, queue: Q) -> Self {
+        self.0.queue = Some(queue.name());
+        self
+    }
+}
+
+impl<Q> fmt::Debug for Source<Q> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Source").field("queue", &self.0.name).finish_non_exhaustive()
+    }
+}

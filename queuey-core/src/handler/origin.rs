@@ -1,0 +1,36 @@
+//! The message or the job that has caused a job.
+
+use crate::{
+    EnqueueOptions, JobContext,
+    events::{CAUSE_KEY, EXCHANGE_KEY, HEADER_PREFIX, ROUTING_KEY},
+};
+
+impl JobContext {
+    /// Returns the exchange of the job's message, or `None` unless the job comes from another service.
+    pub fn exchange(&self) -> Option<&str> {
+        self.metadata.get(EXCHANGE_KEY).map(String::as_str)
+    }
+
+    /// Returns the routing key of the job's message, or `None` unless the job comes from another service.
+    pub fn routing_key(&self) -> Option<&str> {
+        self.metadata.get(ROUTING_KEY).map(String::as_str)
+    }
+
+    /// Returns a header of the job's message. A value that is no text is JSON. A job keeps 8 KiB of headers.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.metadata.get(&format!("{HEADER_PREFIX}{name}")).map(String::as_str)
+    }
+
+    /// Returns the id of the job that has [caused](EnqueueOptions::caused_by) this job or its event, if it is known.
+    pub fn cause(&self) -> Option<&str> {
+        self.metadata.get(CAUSE_KEY).map(String::as_str)
+    }
+}
+
+impl EnqueueOptions {
+    /// Records the running job as the cause of a job or an event, and passes its correlation id on. Default: no cause.
+    pub fn caused_by(self, job: &JobContext) -> Self {
+        let options = self.metadata(CAUSE_KEY, job.job_id.to_string());
+        job.correlation_id.iter().fold(options, |options, id| options.correlation_id(&**id))
+    }
+}

@@ -1,0 +1,96 @@
+//! Collects and declares the sources of a worker: those of its builder, and the subscriptions of its jobs.
+
+use std::sync::Arc;
+
+use crate::{
+    Backend, Error, QueueConfig, Result,
+    backend::Intake,
+    events::{ErasedSource, Reader},
+    worker::{
+        handlers::registry::Registry,
+        settings::{ConsumedQueue, ConsumedSource},
+    },
+};
+
+/// Returns the sources. Fails for a source that the worker can't serve.
+pub(super) fn collect_sources(
+    added: Vec<ErasedSource>,
+    queues: &[ConsumedQueue],
+    registry: &Registry,
+    own_names: &[&str],
+) -> Result<Vec<ConsumedSource>> {
+    let index_of = |name: &str| queues.iter().position(|queue| queue.name == name);
+    let mut sources = Vec::new();
+    for handler in registry.iter().filter(|handler| !handler.bindings.is_empty()) {
+        let Some(queue) = index_of(handler.queue).filter(|_| handler.queue == handler.queues[0].0) else {
+            continue;
+        };
+        let intake = Intake::of_job(handler.job, queues[queue].config.clone(), handler.bindings);
+        let reader = Reader::Job(handler.job, Arc::new(handler.readers.json));
+        sources.push(ConsumedSource { intake, reader, queue, needs_lock: false });
+    }
+    for ErasedSource { name, bindings, owner, reader, queue } in added {
+        let invalid = |why: String| Err(Error::InvalidQueue { name: name.clone(), why });
+        let first_handled =
+            || queues.iter().position(|own| registry.iter().any(|handler| handler.queue == own.name));
+        let Some(queue) = queue.map_or_else(first_handled, index_of) else {
+            return invalid("its source belongs to a queue that this worker doesn't consume; add that queue, or call `belongs_to`".to_owned());
+        };
+        if name.trim().is_empty() {
+            return invalid("a source needs the name of a queue".to_owned());
+        }
+        if own_names.contains(&name.as_str()) || sources.iter().any(|other| other.intake.name == name) {
+            return invalid(
+                "it is a source, and also a queue of jobs or another source; give each its own queue"
+                    .to_owned(),
+            );
+        }
+        let needs_lock = match &reader {
+            Reader::Job(job, _) => match registry.find(job) {
+                Some(handler) => handler.has_order_key,
+                None => return invalid(format!("its messages become the job `{job}`, which has no handler")),
+            },
+            Reader::Celery => registry.iter().any(|handler| handler.has_order_key),
+        };
+        let intake = Intake { name, queue: queues[queue].config.clone(), bindings, owner };
+        sources.push(ConsumedSource { intake, reader, queue, needs_lock });
+    }
+    Ok(sources)
+}
+
+/// Declares the intake queues, and the queues that their jobs go to.
+pub(super) async fn prepare_sources(
+    backend: &dyn Backend,
+    sources: &[ConsumedSource],
+    queues: &[ConsumedQueue],
+    registry: &Registry,
+) -> Result<()> {
+    if sources.is_empty() {
+        return Ok(());
+    }
+    let transport = backend.intake_transport();
+    let transport =
+        transport.ok_or_else(|| Error::backend("this backend does not support events and sources"))?;
+    let is_fed = |job: &str| {
+        sources.iter().any(|source| !matches!(source.reader, Reader::Job(name, _) if name != job))
+    };
+    let targets =
+        registry.iter().filter(|handler| is_fed(handler.job)).flat_map(|handler| handler.queues.iter());
+    let mut others: Vec<QueueConfig> = Vec::new();
+    for (name, config) in targets {
+        if queues.iter().all(|queue| queue.name != *name) && !others.contains(config) {
+            others.push(config.clone());
+        }
+    }
+    if !others.is_empty() {
+        backend.declare(&others).await?;
+    }
+    for ConsumedSource { intake, needs_lock, .. } in sources {
+        transport.declare_intake(intake).await?;
+        if *needs_lock {
+            // Checks the permission, with a name that no source has.
+            backend.try_lock(&intake.queue.name, "").await?;
+        }
+    }
+    Ok(())
+}

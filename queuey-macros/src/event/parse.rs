@@ -1,0 +1,36 @@
+//! Parsing of `#[event(…)]` attributes.
+
+use syn::{DeriveInput, Path};
+
+use super::template::Template;
+use crate::{
+    errors::Errors,
+    keys::{Key, Keys, UnknownKeys},
+    paths,
+};
+
+/// A type that derives `Event`, with its parsed keys.
+pub(super) struct Event<'a> {
+    pub(super) item: &'a DeriveInput,
+    pub(super) exchange: Key<String>,
+    pub(super) key: Key<Template>,
+    pub(super) name: Key<String>,
+    pub(super) allow_no_subscriber: Key<bool>,
+    pub(super) runtime: Key<Path>,
+    pub(super) unknown: UnknownKeys,
+}
+
+impl<'a> Event<'a> {
+    pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
+        let mut keys = Keys::from_attributes(&item.attrs, "event", &[], errors);
+        Event {
+            item,
+            exchange: keys.take("exchange", |value| value.text("an exchange such as \"events\"", Some)),
+            key: keys.take("key", Template::read),
+            name: keys.take("name", |value| value.text("a name such as \"OrderShipped\"", Some)),
+            allow_no_subscriber: keys.take("allow_no_subscriber", |value| value.boolean()),
+            runtime: keys.take("crate", paths::read_crate_path),
+            unknown: keys.finish(),
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Declares intake queues, their bindings, and exchanges on request. Nothing of another program is ever changed.
+
+use lapin::{
+    options::{ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
+    types::FieldTable,
+};
+use queuey_core::{
+    backend::{Intake, IntakeOwner},
+    events::ExchangeKind,
+};
+
+use super::{
+    arguments::intake_spec,
+    queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
+};
+use crate::{
+    amqp::{
+        channels::{Channel, Channels},
+        message::short_name,
+    },
+    options::TopologyMode,
+};
+
+/// Declares an intake queue with its bindings. Only checks that the queue exists in the mode `Verify`.
+pub(crate) async fn declare_intake(
+    channels: &Channels,
+    intake: &Intake,
+    mode: TopologyMode,
+) -> Result<(), DeclareError> {
+    if mode == TopologyMode::Assume {
+        return Ok(());
+    }
+    let (mut channel, name) = (channels.take_spare(), short_name(&intake.name).map_err(local_refusal)?);
+    let (may_declare, failed) =
+        (mode == TopologyMode::Declare, |error| DeclareError::of(error, &intake.name));
+    if may_declare && intake.owner == IntakeOwner::Subscription {
+        let spec = intake_spec(intake).map_err(local_refusal)?;
+        declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await?;
+    } else {
+        match ensure_channel(&mut channel, channels)
+            .await?
+            .declare_passive(name.clone())
+            .await
+            .map_err(failed)
+        {
+            Err(DeclareError::Refused { missing: true, .. })
+                if may_declare && intake.owner == IntakeOwner::Either =>
+            {
+                let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+                let opened = ensure_channel(&mut channel, channels).await?;
+                opened.queue_declare(name.clone(), durable, FieldTable::default()).await.map_err(failed)?;
+            }
+            Err(DeclareError::Refused { missing: true, .. }) => {
+                return Err(local_refusal(intake.missing_queue()));
+            }
+            found => drop(found?),
+        }
+    }
+    for binding in intake.bindings.iter().filter(|_| may_declare) {
+        if let Some(kind) = binding.declare {
+            declare_exchange(&mut channel, channels, &binding.exchange, kind).await?;
+        }
+        let (exchange, key) = (short_name(&binding.exchange), short_name(&binding.key));
+        let (exchange, key) = (exchange.map_err(local_refusal)?, key.map_err(local_refusal)?);
+        let opened = ensure_channel(&mut channel, channels).await?;
+        let bound = opened.queue_bind(
+            name.clone(),
+            exchange,
+            key,
+            QueueBindOptions::default(),
+            FieldTable::default(),
+        );
+        bound.await.map_err(|error| match failed(error) {
+            DeclareError::Refused { missing: true, .. } => local_refusal(intake.missing_exchange(binding)),
+            other => other,
+        })?;
+    }
+    channels.keep_spare(channel);
+    Ok(())
+}
+
+/// Creates a durable exchange if it is missing. An existing exchange may have any settings.
+pub(crate) async fn declare_exchange(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    name: &str,
+    kind: ExchangeKind,
+) -> Result<(), DeclareError> {
+    let exchange = short_name(name).map_err(local_refusal)?;
+    let kind = match kind {
+        ExchangeKind::Topic => lapin::ExchangeKind::Topic,
+        ExchangeKind::Fanout => lapin::ExchangeKind::Fanout,
+        _ => lapin::ExchangeKind::Direct,
+    };
+    for passive in [true, false] {
+        let options = ExchangeDeclareOptions { passive, durable: true, ..ExchangeDeclareOptions::default() };
+        let opened = ensure_channel(channel, channels).await?;
+        let declared =
+            opened.exchange_declare(exchange.clone(), kind.clone(), options, FieldTable::default()).await;
+        match declared.map_err(|error| DeclareError::of(error, name)) {
+            Err(DeclareError::Refused { missing: true, .. }) if passive => {}
+            declared => return declared,
+        }
+    }
+    Ok(())
+}
