@@ -17,6 +17,7 @@ pub use core::{
 pub use std::{format, string::String, time::Duration};
 
 pub use inventory;
+pub use serde::Serialize;
 
 pub use crate::{
     __path as path,

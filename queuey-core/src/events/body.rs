@@ -39,6 +39,25 @@ pub(super) fn unpack(message: &Message) -> Result<Cow<'_, [u8]>, String> {
     }
 }
 
+/// Returns a copy of a message with its unpacked `body`, and without the names of compressions.
+pub(super) fn without_compression(message: &Message, body: Vec<u8>) -> Message {
+    let content_encoding = encodings(message).find(|word| !COMPRESSIONS.contains(&word.as_str()));
+    let mut copy = Message { body, content_encoding, ..message.clone() };
+    copy.headers.remove("compression");
+    copy
+}
+
+impl Message {
+    /// Returns the body as text, according to its compression, its byte order mark and its `charset`.
+    ///
+    /// # Errors
+    ///
+    /// A description of the reason for which the body is no text.
+    pub fn text(&self) -> Result<String, String> {
+        text(self)
+    }
+}
+
 /// Returns the text of a message, without a byte order mark. The error names the cause.
 pub(super) fn text(message: &Message) -> Result<String, String> {
     let body = unpack(message)?;

@@ -1,6 +1,7 @@
 //! Turns a message into the envelope of a job. No I/O.
 
 use std::{
+    borrow::Cow,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     time::Duration,
@@ -42,6 +43,8 @@ pub(crate) enum Failure {
     Unreadable(String),
     /// The message names a job for which this worker has no handler.
     Unhandled,
+    /// The application has no use for the message.
+    Unwanted,
 }
 
 impl From<String> for Failure {
@@ -51,12 +54,12 @@ impl From<String> for Failure {
 }
 
 /// Makes a job of a message.
-pub(crate) type JobReader = Arc<dyn Fn(&Message) -> Result<Decoded, String> + Send + Sync>;
+pub(crate) type JobReader = Arc<dyn Fn(&Message) -> Result<Decoded, Failure> + Send + Sync>;
 
 /// The ways to decode one job type.
 #[derive(Clone, Copy)]
 pub(crate) struct JobReaders {
-    pub(crate) json: fn(&Message) -> Result<Decoded, String>,
+    pub(crate) json: fn(&Message) -> Result<Decoded, Failure>,
     pub(super) arguments: fn(Arguments<'_>) -> Result<Decoded, String>,
 }
 
@@ -88,7 +91,7 @@ impl JobReaders {
                 Ok(Decoded(envelope, J::job_event_id(&job)))
             },
             arguments: |arguments| {
-                Decoded::of(&J::deserialize(arguments).map_err(|error| describe_mismatch(J::NAME, &error))?)
+                Decoded::of::<J>(&arguments.read().map_err(|error| describe_mismatch(J::NAME, &error))?)
             },
         }
     }
@@ -102,13 +105,13 @@ impl Decoded {
     /// Calls a function of the application with the unpacked message.
     pub(super) fn map<J: Job>(
         message: &Message,
-        map: &dyn Fn(&Message) -> Result<J, BoxError>,
-    ) -> Result<Self, String> {
+        map: &dyn Fn(&Message) -> Result<Option<J>, BoxError>,
+    ) -> Result<Self, Failure> {
         let job = match body::unpack(message)? {
-            std::borrow::Cow::Borrowed(_) => map(message),
-            std::borrow::Cow::Owned(body) => map(&Message { body, ..message.clone() }),
+            Cow::Borrowed(_) => map(message),
+            Cow::Owned(body) => map(&body::without_compression(message, body)),
         };
-        Self::of(&job.map_err(|error| format_error_chain(&*error))?)
+        Ok(Self::of(&job.map_err(|error| format_error_chain(&*error))?.ok_or(Failure::Unwanted)?)?)
     }
 }
 
@@ -137,7 +140,7 @@ impl Reader {
         program: &dyn Program,
     ) -> Result<(Envelope, Duration), Failure> {
         let decoding = AssertUnwindSafe(|| match self {
-            Reader::Job(_, read) => Ok(read(message)?),
+            Reader::Job(_, read) => read(message),
             Reader::Celery => celery::decode(message, program),
         });
         let Decoded(mut job, own_id) =

@@ -44,6 +44,14 @@ impl ExistingQueue {
         self,
         map: impl Fn(&Message) -> Result<J, E> + Send + Sync + 'static,
     ) -> Source<J::Queue> {
+        self.filter_map(move |message| map(message).map(Some))
+    }
+
+    /// Like [`map`](Self::map), but drops each message for which the function returns `None`.
+    pub fn filter_map<J: Job, E: Into<BoxError>>(
+        self,
+        map: impl Fn(&Message) -> Result<Option<J>, E> + Send + Sync + 'static,
+    ) -> Source<J::Queue> {
         self.with_reader::<J>(Arc::new(move |message| {
             Decoded::map(message, &|own| map(own).map_err(Into::into))
         }))

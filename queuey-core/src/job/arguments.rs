@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::{
-    Deserializer,
+    Deserialize, Deserializer,
     de::{
         DeserializeSeed, Error as _, IntoDeserializer, MapAccess, Visitor,
         value::{SeqDeserializer, StrDeserializer, U64Deserializer},
     },
     forward_to_deserialize_any,
 };
+use serde_ignored::Path;
 use serde_json::{Error, value::RawValue};
 
 /// Positional arguments fill the fields of a struct in their order, and named arguments fill them by name.
@@ -18,7 +19,18 @@ pub(crate) struct Arguments<'a> {
     pub(crate) named: &'a BTreeMap<String, Box<RawValue>>,
 }
 
-impl Arguments<'_> {
+impl<'a> Arguments<'a> {
+    /// Deserializes a job. Fails for an argument without a field, whose value would be lost.
+    pub(crate) fn read<J: Deserialize<'a>>(self) -> Result<J, Error> {
+        let mut ignored = None;
+        let job = serde_ignored::deserialize(self, |path| {
+            if let Path::Map { parent: Path::Root, key } = path {
+                ignored.get_or_insert(key);
+            }
+        })?;
+        ignored.map_or(Ok(job), |name| Err(without_field(&name)))
+    }
+
     fn check_count(&self, max: usize) -> Result<(), Error> {
         match self.positional.len() {
             count if count > max => {
@@ -29,9 +41,12 @@ impl Arguments<'_> {
     }
 
     fn check_unnamed(&self) -> Result<(), Error> {
-        let unexpected = |name| Err(Error::custom(format!("the job has no field for the argument `{name}`")));
-        self.named.keys().next().map_or(Ok(()), unexpected)
+        self.named.keys().next().map_or(Ok(()), |name| Err(without_field(name)))
     }
+}
+
+fn without_field(argument: &str) -> Error {
+    Error::custom(format!("the job has no field for the argument `{argument}`"))
 }
 
 impl<'de> Deserializer<'de> for Arguments<'de> {

@@ -11,6 +11,7 @@ use super::{MemoryBackend, body::Body, queue::check_size};
 use crate::{
     BoxFuture, Envelope, Error, Result,
     backend::{EventRoute, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport},
+    error::EXCHANGE_PREFIX,
     events::{ExchangeKind, Message},
     signal::Signal,
 };
@@ -161,7 +162,7 @@ impl MemoryBackend {
     pub fn publish_message(&self, message: &Message) -> Result<()> {
         self.0.ensure_open()?;
         check_size(message.body().len())?;
-        let queue = format!("{}{}", crate::error::EXCHANGE_PREFIX, message.exchange);
+        let queue = format!("{EXCHANGE_PREFIX}{}", message.exchange);
         let is_routed = change(&self.0.exchanges, |state| state.route(message)) == Some(true);
         is_routed.then_some(()).ok_or(Error::Unroutable { job_id: uuid::Uuid::nil(), queue })
     }
@@ -190,7 +191,10 @@ pub(super) fn publish_event(exchanges: &Exchanges, event: &Envelope, route: Even
     };
     change(exchanges, |state| {
         if !state.route(&message).is_some_and(|is_routed| is_routed || !route.mandatory) {
-            return Err(Error::Unroutable { job_id: event.job_id, queue: event.queue.clone() });
+            return Err(Error::Unroutable {
+                job_id: event.job_id,
+                queue: format!("{EXCHANGE_PREFIX}{}", message.exchange),
+            });
         }
         state.events.drain(..state.events.len().saturating_sub(MAX_EVENTS - 1));
         state.events.push_back(message);
@@ -279,7 +283,7 @@ impl IntakeConsumer for Consumer {
     fn ack(&mut self) -> BoxFuture<'_, ()> {
         let count = self.delivered.as_mut().map_or(0, std::mem::take);
         change(&self.exchanges, |state| {
-            drop(state.queues.entry(self.queue.clone()).or_default().messages.drain(..count))
+            drop(state.queues.entry(self.queue.clone()).or_default().messages.drain(..count));
         });
         Box::pin(async {})
     }
@@ -297,7 +301,7 @@ impl Drop for Consumer {
     fn drop(&mut self) {
         if self.delivered.is_some() {
             change(&self.exchanges, |state| {
-                state.queues.entry(self.queue.clone()).or_default().is_consumed = false
+                state.queues.entry(self.queue.clone()).or_default().is_consumed = false;
             });
         }
     }

@@ -75,7 +75,17 @@ fn message(variant: &Variant) -> Option<String> {
         }
         Ok(format)
     });
-    Some(format.unwrap()?.value().split(['{', '}']).step_by(2).collect::<Vec<_>>().join("…"))
+    // The page quotes the texts of a message that a function builds.
+    Some(
+        format
+            .unwrap()
+            .filter(|format| format.value() != "{}")?
+            .value()
+            .split(['{', '}'])
+            .step_by(2)
+            .collect::<Vec<_>>()
+            .join("…"),
+    )
 }
 
 /// Returns `true` if `row` has the beginning of `message` in double quotes: at least three words.

@@ -12,7 +12,7 @@ use crate::{
     Backend, Envelope, Error, Malformed, Result,
     backend::{IntakeConsumer, IntakeTransport, Lock},
     error::format_error_chain,
-    events::{MAX_BODY_BYTES, Message, unread},
+    events::{Failure, MAX_BODY_BYTES, Message, unread},
     worker::{
         moving::{Moved, RETRY_PAUSE},
         settings::ConsumedSource,
@@ -104,7 +104,7 @@ impl Mover<'_> {
                 messages = consumer.receive() => messages?,
             };
             let (mut items, mut pause, mut has_failed) = (Vec::new(), RETRY_PAUSE, false);
-            items.extend(messages.iter().map(|message| (message, self.read(message))));
+            items.extend(messages.iter().filter_map(|message| Some((message, self.read(message)?))));
             while !items.is_empty() {
                 let Some(error) = self.publish(&mut items).await else { continue };
                 tries.record_failure(&Error::backend(format!(
@@ -124,15 +124,16 @@ impl Mover<'_> {
         }
     }
 
-    fn read(self, message: &Message) -> Result<(Envelope, Duration), String> {
-        let ConsumedSource { intake, reader, .. } = self.source;
-        match message.body().len() {
-            size if size > MAX_BODY_BYTES => {
-                Err(format!("the body has {size} bytes; {MAX_BODY_BYTES} is the maximum"))
-            }
-            _ => Ok(reader
-                .read(message, None, &*self.shared.settings)
-                .unwrap_or_else(|_| (unread::wrap(message, intake, reader), Duration::ZERO))),
+    /// Returns the second part of an [`Item`], or `None` for a message that the application drops.
+    fn read(self, message: &Message) -> Option<Result<(Envelope, Duration), String>> {
+        let (ConsumedSource { intake, reader, .. }, size) = (self.source, message.body().len());
+        if size > MAX_BODY_BYTES {
+            return Some(Err(format!("the body has {size} bytes; {MAX_BODY_BYTES} is the maximum")));
+        }
+        match reader.read(message, None, &*self.shared.settings) {
+            Ok(job) => Some(Ok(job)),
+            Err(Failure::Unwanted) => None,
+            Err(_) => Some(Ok((unread::wrap(message, intake, reader), Duration::ZERO))),
         }
     }
 

@@ -71,6 +71,7 @@ fn read_again(settings: &Settings, wrapped: &Envelope) -> Option<Verdict> {
             DeadLetterCause::Decode,
             format!("cannot read the message from queue `{name}`: {why}"),
         )),
+        Err(Failure::Unwanted) => Some(Verdict::discard("its source drops the message")),
         Err(Failure::Unhandled) => None,
     }
 }
