@@ -154,7 +154,8 @@ impl<Q: QueueSet> Outbox<Q> {
         event: &E,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        let (envelope, delay) = options.into_event(event, &self.hooks)?;
+        let (mut envelope, delay) = options.into_event(event, &self.hooks)?;
+        rows::EVENT_LABEL.clone_into(&mut envelope.queue);
         let id = envelope.job_id;
         self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| id)
     }

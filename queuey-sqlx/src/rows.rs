@@ -95,6 +95,9 @@ impl Selection {
     }
 }
 
+/// The label of all events, so that a relay finds them without knowing their exchanges.
+pub(crate) const EVENT_LABEL: &str = "exchange:";
+
 /// Returns the label of the rows of a queue.
 pub(crate) fn label(queue: &str) -> String {
     serde_json::Value::from(queue).to_string().split('"').nth(1).unwrap_or_default().to_owned()

@@ -206,7 +206,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 /// Describes a failed publish. The usual text for a missing queue advises another enqueue, which would add a duplicate.
 fn describe(error: &QueueError) -> String {
     match error {
-        QueueError::Unroutable { queue, .. } if !queue.starts_with("exchange:") => {
+        QueueError::Unroutable { queue, .. } if !queue.starts_with(rows::EVENT_LABEL) => {
             format!("there is no queue `{queue}`; declare it (`Producer::new`)")
         }
         error => format_error_chain(error),

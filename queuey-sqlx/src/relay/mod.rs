@@ -204,10 +204,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Ok(Selection { only: self.own_labels(), ..scope })
     }
 
-    /// Returns the labels of the relay's rows, or `None` if it takes all rows. Every relay takes malformed rows.
+    /// Returns the labels of the relay's rows, or `None` if it takes all rows. Every relay takes events and malformed rows.
     fn own_labels(&self) -> Option<Vec<String>> {
         let names = self.sets.iter().flatten().flat_map(|queue| queue.drains.iter().chain([&queue.name]));
-        (!self.sets.is_empty()).then(|| names.map(|name| label(name)).chain([String::new()]).collect())
+        (!self.sets.is_empty()).then(|| {
+            names.map(|name| label(name)).chain(["", crate::rows::EVENT_LABEL].map(String::from)).collect()
+        })
     }
 
     async fn run_main(&self, stop: &CancellationToken) {
