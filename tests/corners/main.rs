@@ -21,6 +21,7 @@ mod failures;
 mod shutdowns;
 mod contract;
 mod drains;
+mod events;
 mod stress;
 
 pub(crate) type Log<T> = Arc<Mutex<Vec<T>>>;

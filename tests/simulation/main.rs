@@ -15,6 +15,7 @@ mod memory;
 mod checker;
 mod report;
 mod slow_links;
+mod events;
 
 use std::{collections::BTreeMap, ops::Range, thread};
 

@@ -141,3 +141,13 @@ fn a_part_that_serde_hides_needs_a_sample() {
     assert_fails(file.check(&samples[..3], "update"), "no sample has a value in `/owner`");
     file.check(&samples, "update").unwrap();
 }
+
+#[test]
+fn a_binding_that_would_stay_on_the_broker_fails() {
+    release!(one { job(name = "work", on(exchange = "events", key = "a")) [] pub struct Work; });
+    release!(two { job(name = "work", on(exchange = "events", key = ["a", "b"])) [] pub struct Work; });
+    release!(renamed { job(name = "task", alias = "work", on(exchange = "events", key = "a")) [] pub struct Work; });
+    super::verdict(&one::jobs(), &two::jobs(), false).unwrap();
+    assert_fails(super::verdict(&two::jobs(), &one::jobs(), false), "the key `b` of exchange `events`");
+    assert_fails(super::verdict(&one::jobs(), &renamed::jobs(), false), "`main.intake.work`");
+}

@@ -65,7 +65,7 @@ impl Connection {
         let _ = self.up.send((Instant::now() + self.one_way, Box::new(action)));
     }
 
-    fn send_down(&self, action: impl FnOnce() + Send + 'static) {
+    pub(super) fn send_down(&self, action: impl FnOnce() + Send + 'static) {
         let _ = self.down.send((Instant::now() + self.one_way, Box::new(action)));
     }
 

@@ -29,6 +29,7 @@ mod watched;
 mod connection;
 mod delivery;
 mod protocols;
+mod intakes;
 
 /// Silence after which the broker closes a connection.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -199,6 +200,9 @@ impl Backend for Link {
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<queuey::backend::Lock>>> {
         Box::pin(self.call(self.broker.try_lock(queue, name)))
+    }
+    fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
+        Some(Arc::new(self.clone()))
     }
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         self.broker.prepare_schedules(queues)
