@@ -13,7 +13,7 @@ use std::{
 /// The cases in `ui/<macro>/pass/` or `ui/<macro>/fail/` of every macro.
 fn cases(folder: &str) -> Vec<PathBuf> {
     let mut cases = Vec::new();
-    for name in ["queues", "job", "handler"] {
+    for name in ["queues", "job", "handler", "event"] {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("ui").join(name).join(folder);
         let files =
             fs::read_dir(folder).expect("every macro has cases").map(|file| file.expect("a file").path());

@@ -88,7 +88,8 @@ fn only_the_fields_of_a_generic_type_get_a_bound() {
                 q::__private::format!("{}.{{x}}.{}", __event.a, __event.b)
             }
         }
-    "##]].assert_eq(&golden::lines(&expansion));
+    "##]]
+    .assert_eq(&golden::lines(&expansion));
 }
 
 #[test]

@@ -394,7 +394,9 @@ fn each_mistake_in_on_is_one_error() {
 #[test]
 fn each_key_of_each_on_is_one_binding() {
     let keys = r#"on(exchange = "e", key = ["a.*", "b.#"], id = a), on(exchange = "f", declare = "fanout")"#;
-    assert_expands(&with_events(keys), &expect![[r##"
+    assert_expands(
+        &with_events(keys),
+        &expect![[r##"
         #[automatically_derived] impl q::__private::Job for J {
             type Queue = Q;
             const QUEUE: Q = <Q>::A;
@@ -409,5 +411,6 @@ fn each_key_of_each_on_is_one_binding() {
                 q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!())
             }
         };
-    "##]]);
+    "##]],
+    );
 }

@@ -96,6 +96,30 @@ pub struct Build {
     pub project: u32,
 }
 
+/// A job for events.
+#[derive(Debug, Serialize, Deserialize, Job)]
+#[job(queue = AppQueues::Mails, name = "welcome", on(exchange = "all", declare = "fanout"))]
+#[job(on(exchange = "events", key = ["user.*", "guest.*"], id = event))]
+pub struct Welcome {
+    /// The id of the event.
+    pub event: u64,
+}
+
+/// An event with a fixed key.
+#[derive(Debug, Serialize, queuey::Event)]
+#[event(exchange = "events", key = "cache.cleared", allow_no_subscriber = true)]
+pub struct Cleared;
+
+/// An event with fields in its key.
+#[derive(Debug, Serialize, queuey::Event)]
+#[event(exchange = "events", key = "{table}.{id}")]
+pub struct Changed<'a, T> {
+    /// The table.
+    pub table: &'a str,
+    /// The row.
+    pub id: T,
+}
+
 /// A crate-private job whose queue is never chosen.
 #[derive(Debug, Serialize, Deserialize, Job)]
 #[job(queue = [Farm::X86], name = "clean", alias = "tidy")]

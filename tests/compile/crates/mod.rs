@@ -122,7 +122,7 @@ pub(crate) fn dependency(name: &str, package: &str, rest: &str) -> String {
 /// Manifest line for serde.
 pub(crate) const SERDE: &str = "serde = { version = \"1\", features = [\"derive\"] }\n";
 
-/// Returns a program that uses all three macros. It imports the runtime from `at` and the macros from
+/// Returns a program that uses `Queues`, `Job` and `handler`. It imports the runtime from `at` and the macros from
 /// `derives`, and passes `key` to each macro.
 fn program(at: &str, derives: &str, key: &str) -> String {
     let comma = if key.is_empty() { "" } else { ", " };

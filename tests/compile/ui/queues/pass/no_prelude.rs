@@ -67,8 +67,15 @@ enum Farm {
 #[derive(::std::default::Default, ::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
 #[job(queue = [Farm::Arm, Farm::X86], name = "build", alias = ["make", "compile"], expires_after = "1m")]
 #[job(key = project, every = "1h", overlap = false)]
+#[job(on(exchange = "git", key = "pushed", id = project), on(exchange = "all", declare = "fanout"))]
 struct Build {
     project: u32,
+}
+
+#[derive(::serde::Serialize, ::queuey::Event)]
+#[event(exchange = "farm", key = "built.{project}", allow_no_subscriber = true)]
+struct Built<T> {
+    project: T,
 }
 
 #[::queuey::handler(concurrency = 3, timeout = "5s")]
@@ -90,5 +97,6 @@ fn main() {
     ::std::assert_eq!(<Send as ::queuey::Job>::NAME, "mails.send");
     ::std::assert_eq!(<Build as ::queuey::Job>::ALIASES, ["make", "compile"]);
     ::std::assert_eq!(::queuey::Job::queue_of(&Build { project: 1 }.on(BuildQueue::X86)), Farm::X86);
+    ::std::assert_eq!(::queuey::Event::routing_key(&Built { project: 1 }), "built.1");
     let _ = (Send, Image::Resize, Tidy);
 }
