@@ -22,6 +22,8 @@ pub(crate) struct Context {
     pub(crate) assume_yes: bool,
     /// Queues from the embedding program and from `--spec`.
     pub(crate) known_queues: Vec<QueueConfig>,
+    /// `false` with `--spec`, whose file lacks the jobs of its queues.
+    pub(crate) knows_jobs: bool,
     /// Connections of the command, to close at its end.
     connections: RefCell<Vec<RabbitMqBackend>>,
 }
@@ -41,6 +43,7 @@ impl Context {
             dead_suffix: options.dead_suffix.clone(),
             assume_yes: options.yes,
             known_queues,
+            knows_jobs: options.spec.is_none(),
             connections: RefCell::default(),
         }
     }
@@ -138,6 +141,7 @@ impl Context {
         let hint = "; name a queue instead: `queuey dead ls QUEUE`, or give `--spec` or `--mgmt-url`";
         let queues = self.list_queues(hint).await?;
         let dead = |name: &str| name.strip_suffix(&self.dead_suffix).map(str::to_owned);
-        Ok(queues.iter().filter_map(|queue| dead(&queue.name)).collect())
+        let others = queues.iter().filter(|queue| queue.intake_owner(&queues).is_none());
+        Ok(others.filter_map(|queue| dead(&queue.name)).collect())
     }
 }

@@ -1,4 +1,4 @@
-//! Counts the jobs in the shards of an ordered queue.
+//! Counts the jobs in the shards and intake queues of a queue.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(crate) fn total_ready(shards: &[Shard]) -> u64 {
     shards.iter().map(|shard| shard.level.ready).sum()
 }
 
-/// Returns the number of ready jobs in the shards that exist.
+/// Returns the number of ready jobs in the shards or intake queues that exist.
 pub(crate) async fn count_ready(backend: &impl Operate, shards: &BTreeSet<String>) -> Result<u64> {
     let mut ready = 0;
     for shard in shards {
@@ -30,9 +30,17 @@ pub(crate) async fn count_ready(backend: &impl Operate, shards: &BTreeSet<String
     Ok(ready)
 }
 
-/// Returns the number of unacknowledged jobs of `queue` and its shards. `None` if a count is missing.
+/// Returns the number of unacknowledged jobs of `queue` and its parts. `None` if a count is missing.
 pub(crate) fn count_in_flight(listed: &[QueueSeen], queue: &str) -> Option<u64> {
     let own = listed.iter().find(|seen| seen.name == queue)?;
-    let shards = listed.iter().filter(|seen| seen.shard_owner() == Some(queue));
-    shards.chain([own]).map(|seen| seen.messages_unacknowledged).sum()
+    listed_parts(listed, queue).chain([own]).map(|seen| seen.messages_unacknowledged).sum()
+}
+
+/// Returns the shards and the intake queues of `queue`.
+pub(crate) fn listed_parts<'a>(
+    listed: &'a [QueueSeen],
+    queue: &'a str,
+) -> impl Iterator<Item = &'a QueueSeen> {
+    let similar = listed.iter().filter(move |seen| seen.name.starts_with(queue));
+    similar.filter(move |seen| seen.intake_owner(listed).or(seen.shard_owner()) == Some(queue))
 }

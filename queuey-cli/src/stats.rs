@@ -11,7 +11,8 @@ use queuey_core::{
     outbox::{OutboxSurvey, QueueRows},
 };
 use queuey_ops::{
-    Fleet, Management, QueueSeen, QueueWorkers, Rates, describe_silent, held_for, recorded_shards,
+    Fleet, Management, QueueSeen, QueueWorkers, Rates, describe_silent, find_intakes, held_for,
+    recorded_shards,
 };
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
@@ -245,7 +246,9 @@ impl Sources<'_> {
                 "if `{name}` has shards that only an earlier version has declared, their jobs are missing; give `--spec`"
             );
         }
-        let ready = level.ready + count_ready(&*self.backend, &shards).await?;
+        let mut parts = find_intakes(name, &self.context.known_queues, listed.unwrap_or_default());
+        parts.extend(shards.iter().cloned());
+        let ready = level.ready + count_ready(&*self.backend, &parts).await?;
         let mut rates: Vec<Rates> = Vec::new();
         if listed_queue.is_some() {
             // All jobs of an ordered queue pass through its shards.

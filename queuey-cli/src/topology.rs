@@ -3,8 +3,14 @@
 use std::io::{self, Write};
 
 use clap::Subcommand;
-use queuey_core::operate::{Difference, Operate};
-use queuey_ops::{Plan, Planned, Standing, clean_up, clean_up_only, declare, plan};
+use queuey_core::{
+    backend::Intake,
+    operate::{Difference, Operate},
+};
+use queuey_ops::{
+    Management, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, plan,
+    plan_with_jobs,
+};
 use serde_json::{Value, json};
 
 use crate::{Context, Exit, Failure, Result, spec};
@@ -52,7 +58,7 @@ pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<
         TopologyCommand::Declare { dry_run: false, delays } => run_declare(*delays, context).await,
         _ => {
             let management = context.management()?;
-            let plan = plan(&context.connect().await?, &context.known_queues, Some(&management)).await?;
+            let plan = compare(&context.connect().await?, &management, context).await?;
             let is_shown = |one: &&Planned| match command {
                 TopologyCommand::Verify => one.state.is_wrong(),
                 TopologyCommand::Declare { .. } => one.state == Standing::Create,
@@ -69,15 +75,26 @@ pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<
     }
 }
 
+async fn compare(backend: &impl Operate, management: &Management, context: &Context) -> Result<Plan> {
+    Ok(match context.knows_jobs {
+        true => plan_with_jobs(backend, &context.known_queues, Some(management)).await?,
+        false => plan(backend, &context.known_queues, Some(management)).await?,
+    })
+}
+
 fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Context) -> Result<()> {
     let difference =
         |one: &Difference| json!({ "argument": one.argument, "found": one.found, "wanted": one.wanted });
     let object = |one: &Planned| {
-        json!({
+        let mut object = json!({
             "state": one.state.as_str(), "queue": one.queue, "detail": one.detail,
             "differences": one.differences.iter().map(difference).collect::<Value>(),
             "ready": one.ready, "consumers": one.consumers, "held": one.held,
-        })
+        });
+        if let Some(binding) = &one.binding {
+            object["binding"] = json!({ "exchange": binding.exchange, "key": binding.key });
+        }
+        object
     };
     context.output.list(&COLUMNS, plan.queues.iter().filter(is_shown).map(object))?;
     for warning in &plan.warnings {
@@ -92,13 +109,22 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Conte
 async fn run_declare(delays: bool, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("creating queues")?;
     let (backend, management) = (context.connect().await?, context.management()?);
-    let before = plan(&backend, &context.known_queues, Some(&management)).await?;
-    let missing = before.queues.iter().filter(|one| one.state == Standing::Create).count();
-    if missing > 0 || delays {
+    let before = compare(&backend, &management, context).await?;
+    let with_jobs = context.known_queues.iter().filter(|_| context.knows_jobs);
+    let intakes = Vec::from_iter(with_jobs.flat_map(Intake::of_queue).map(|intake| intake.name));
+    let missing = Vec::from_iter(before.queues.iter().filter(|one| one.state == Standing::Create));
+    let may_bind =
+        missing.iter().any(|one| one.binding.is_some()) || !intakes.is_empty() && before.unseen.is_some();
+    if !missing.is_empty() || delays || may_bind {
+        let queues = missing.iter().filter(|one| one.binding.is_none()).count();
+        let bindings = if may_bind { ", and all missing bindings" } else { "" };
         let also = if delays { ", and all missing delay queues" } else { "" };
-        context.confirm(&format!("Create {missing} queues{also}?")).await?;
+        context.confirm(&format!("Create {queues} queues{bindings}{also}?")).await?;
     }
-    let made = declare(&backend, &context.known_queues, Some(&management)).await?;
+    let made = match context.knows_jobs {
+        true => declare_with_jobs(&backend, &context.known_queues, Some(&management)).await?,
+        false => declare(&backend, &context.known_queues, Some(&management)).await?,
+    };
     let count = |state| made.queues.iter().filter(|one| one.state == state).count();
     let changed = count(Standing::Change);
     print_plan(
@@ -120,7 +146,8 @@ async fn run_declare(delays: bool, context: &Context) -> Result<Exit> {
     context
         .output
         .report_as_message(&format!("created: {created}; existing with different arguments: {changed}"));
-    Ok(if changed > 0 { Exit::PartlyDone } else { Exit::Done })
+    let has_failed = intakes.iter().any(|name| is_skipped(name));
+    Ok(if changed > 0 || has_failed { Exit::PartlyDone } else { Exit::Done })
 }
 
 /// Runs `topology prune`, which deletes the delay and schedule queues left over from deleted queues.

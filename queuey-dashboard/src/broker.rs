@@ -83,7 +83,9 @@ impl Broker {
     /// Returns the names of the known queues, and of the listed queues that have a dead-letter queue.
     pub(crate) fn work_queues(&self, listed: Option<&[QueueSeen]>) -> BTreeSet<String> {
         let suffix = self.backend.dead_letter_queue("");
-        let owners = listed.into_iter().flatten().filter_map(|queue| queue.name.strip_suffix(&suffix));
+        let listed = listed.unwrap_or_default();
+        let others = listed.iter().filter(|queue| queue.intake_owner(listed).is_none());
+        let owners = others.filter_map(|queue| queue.name.strip_suffix(&suffix));
         owners.chain(self.known.iter().map(|queue| &*queue.name)).map(str::to_owned).collect()
     }
 

@@ -6,7 +6,7 @@ use queuey_core::{
     backend::now_ms,
     control::{BlockedKey, WorkerReport},
 };
-use queuey_ops::{Activity, QueueSeen, QueueWorkers, describe_silent, find_shards, held_for};
+use queuey_ops::{Activity, QueueSeen, QueueWorkers, describe_silent, find_intakes, find_shards, held_for};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
@@ -36,6 +36,9 @@ pub(crate) struct Queue {
     pub(crate) figures: Figures,
     /// Names and figures of an ordered queue's shards. `figures` has their sum.
     pub(crate) shards: Vec<(String, Figures)>,
+    /// Names and figures of the intake queues. `figures` includes their ready messages and those in flight.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) intakes: Vec<(String, Figures)>,
     pub(crate) dead: Option<u64>,
     pub(crate) workers: Option<u64>,
     /// Time that the most recently started job had waited.
@@ -169,6 +172,14 @@ impl Sources<'_> {
             return Ok(None);
         }
         let (mut figures, log) = (figures.unwrap_or_default(), self.workers.log_of(name));
+        let mut intakes = Vec::new();
+        for intake in find_intakes(name, &self.broker.known, self.listed.unwrap_or_default()) {
+            let Some(waiting) = self.figures(&intake).await? else { continue };
+            // Its rates would count each message twice, and its consumers stay during a pause.
+            let Figures { ready, in_flight, .. } = figures.plus(&waiting);
+            (figures.ready, figures.in_flight) = (ready, in_flight);
+            intakes.push((intake, waiting));
+        }
         let workers = self.workers_of(name, figures.consumers.filter(|_| log.is_some())).await?;
         figures.delayed = figures.delayed.map(|delayed| delayed + workers.delayed);
         figures.oldest_ms = figures.oldest_ms.max(workers.oldest_waiting_ms);
@@ -187,6 +198,7 @@ impl Sources<'_> {
             may_have_schedules: !self.is_unlisted(&format!("{name}.cron")),
             figures,
             shards,
+            intakes,
             dead,
             log,
         }))

@@ -45,6 +45,7 @@ mod policy_scope;
 mod policies;
 mod failover;
 mod shards;
+mod intakes;
 mod outbox;
 mod doctor;
 mod topology;
@@ -59,6 +60,7 @@ pub use edit::{Edit, EditWarning, check_edit};
 pub use encoding::{other_format, without_mark};
 pub use filter::{Filter, reason_group, reason_pattern};
 pub use fleet::{Fleet, Reached};
+pub use intakes::find_intakes;
 pub use job_search::{JobSearch, Sighting, Whereabouts, dead_job, parse_job_id};
 pub use letter::{DeadLetterInfo, Letter};
 pub use management::{Activity, Management, ManagementError, QueueSeen, Rates};
@@ -71,6 +73,6 @@ pub use search::Search;
 pub use shards::{Shard, existing_shards, find_shards, recorded_shards};
 pub use time::parse_time;
 pub use topology::{
-    CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, delayed_in_place, held_for,
-    is_stream, plan, prune,
+    CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, delayed_in_place,
+    held_for, is_stream, plan, plan_with_jobs, prune,
 };

@@ -45,6 +45,9 @@ fn letter_to_json(letter: &Letter, payload: bool) -> Value {
         if let Some(key) = job.order_key() {
             details["job"]["order_key"] = key.into();
         }
+        if let Some(cause) = job.metadata.get(queuey_core::events::CAUSE_KEY) {
+            details["job"]["caused_by"] = cause.as_str().into();
+        }
         let edits = Edit::all_of(letter);
         if !edits.is_empty() {
             details["before_edit"] = edits.iter().map(|edit| edit_to_json(edit, payload)).collect();
@@ -133,5 +136,27 @@ fn format_value(value: &Value) -> String {
             tagged.values().map(format_value).collect()
         }
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use queuey_core::{events::CAUSE_KEY, operate::Message};
+
+    use super::*;
+
+    #[test]
+    fn the_cause_of_a_job_has_its_own_label_only_if_there_is_one() {
+        let show =
+            |job: &Envelope| letter_to_json(&Letter::from_message(Message::new(job.to_bytes())), false);
+        let mut job = Envelope::raw("t", "q", Box::default());
+        assert_eq!(show(&job)["job"].get("caused_by"), None);
+        job.metadata.insert(CAUSE_KEY.to_owned(), "parent".to_owned());
+        job.correlation_id = Some("request".to_owned());
+        let text = format_details(&show(&job));
+        assert!(
+            text.contains("job.caused_by: parent") && text.contains("job.correlation_id: request"),
+            "{text}"
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey_core::operate::{Level, Operate};
-use queuey_ops::{Fleet, Management, existing_shards, is_quorum};
+use queuey_ops::{Fleet, Management, existing_shards, find_intakes, is_quorum};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
@@ -14,7 +14,7 @@ use crate::{
     Context, Exit, Failure, Result,
     fleet::{ControlLogArg, join_for_queue},
     output::format_count,
-    shards::{count_in_flight, count_ready, find_shards},
+    shards::{count_in_flight, count_ready, find_shards, listed_parts},
     signal::shutdown_signal,
 };
 
@@ -66,6 +66,12 @@ pub(crate) async fn run(
         let why = "the waiting jobs of an ordered queue can't be counted: this needs the management API";
         return Err(Failure::new(Exit::NoAccess, why));
     }
+    let intakes = find_intakes(queue, &context.known_queues, &listed);
+    if !intakes.is_empty() && matches!(source, InFlightSource::Workers(_)) {
+        message!(
+            "messages that a worker is moving to {queue} are not counted: this needs the management API"
+        );
+    }
     let deadline = Instant::now() + timeout;
     // Created outside the loop, so that no signal is missed between iterations.
     let signal = shutdown_signal();
@@ -80,8 +86,9 @@ pub(crate) async fn run(
             },
             None => 0,
         };
+        let arriving = count_ready(&*backend, &intakes).await?;
         let Level { ready, consumers, .. } = backend.level(queue).await?;
-        let ready = ready + count_ready(&*backend, &shards).await?;
+        let ready = arriving + ready + count_ready(&*backend, &shards).await?;
         polls_without_consumer = if ready > 0 && consumers == 0 { polls_without_consumer + 1 } else { 0 };
         // A worker that has just lost its connection has reconnected by then.
         if polls_without_consumer == POLLS_BEFORE_WARNING {
@@ -187,9 +194,8 @@ impl InFlightSource {
             InFlightSource::Management(management) => {
                 let queues = management.queues().await.ok()?;
                 let seen = queues.iter().find(|seen| seen.name == queue)?;
-                // A shard that was declared during the wait is known only here.
-                let mut shards = queues.iter().filter(|seen| seen.shard_owner() == Some(queue));
-                if shards.any(|seen| seen.messages_ready != Some(0)) {
+                // A shard or an intake queue that was declared during the wait is known only here.
+                if listed_parts(&queues, queue).any(|seen| seen.messages_ready != Some(0)) {
                     return None;
                 }
                 Some(UnreadyJobs {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use queuey_core::Envelope;
+use queuey_core::{Envelope, events::CAUSE_KEY};
 use queuey_ops::{Edit, Letter, reason_group};
 use serde::Serialize;
 
@@ -238,12 +238,14 @@ fn properties(job: &Envelope, key: Option<&str>, shows_key: bool, hidden: &Hidde
         ("Order key", key),
         ("Shard", shard.as_deref()),
         ("Correlation id", job.correlation_id.as_deref()),
+        ("Caused by", job.metadata.get(CAUSE_KEY).map(String::as_str)),
         ("Trace", job.trace.as_ref().map(|trace| trace.traceparent())),
     ];
     let present = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
     // The name of a unique key is a hash, from which a reader could guess a hidden value.
     let metadata =
         job.metadata.iter().filter(|(name, _)| hidden.is_empty() || !name.starts_with("queuey.unique"));
+    let metadata = metadata.filter(|(name, _)| *name != CAUSE_KEY);
     bounded(present.chain(metadata.map(|(name, value)| (&**name, &**value))))
 }
 
@@ -263,6 +265,16 @@ mod tests {
     /// Returns a different word without digits for each number.
     fn word(number: u64) -> String {
         number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect()
+    }
+
+    #[test]
+    fn the_cause_and_the_correlation_id_have_their_own_labels() {
+        let mut job = Envelope::raw("t", "q", Box::default());
+        job.metadata.insert(CAUSE_KEY.to_owned(), "parent".to_owned());
+        job.correlation_id = Some("request".to_owned());
+        let expected = [("Correlation id", "request"), ("Caused by", "parent")];
+        let shown = properties(&job, None, true, &Hidden::default());
+        assert_eq!(shown, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 
     #[test]

@@ -83,7 +83,11 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
         }
     });
     [
-        html! { strong { (queue.name) } " " (state(queue)) @if !queue.shards.is_empty() { (shards(queue)) } },
+        html! {
+            strong { (queue.name) } " " (state(queue))
+            (parts("shards", "shard", &queue.shards))
+            (parts("intakes", "intake queue", &queue.intakes))
+        },
         number(figures.ready),
         number(figures.in_flight),
         number(figures.delayed),
@@ -132,12 +136,15 @@ fn workers(queue: &Queue) -> Markup {
     }
 }
 
-fn shards(queue: &Queue) -> Markup {
+/// Lists the shards or the intake queues of a queue, if it has any.
+fn parts(key: &str, noun: &str, all: &[(String, Figures)]) -> Markup {
     html! {
-        details .more data-key="shards" {
-            summary { (counted(queue.shards.len() as u64, "shard")) }
-            @for (name, shard) in &queue.shards {
-                small { (name) ": " (number(shard.ready)) " ready, " (number(shard.in_flight)) " in flight" }
+        @if !all.is_empty() {
+            details .more data-key=(key) {
+                summary { (counted(all.len() as u64, noun)) }
+                @for (name, part) in all {
+                    small { (name) ": " (number(part.ready)) " ready, " (number(part.in_flight)) " in flight" }
+                }
             }
         }
     }

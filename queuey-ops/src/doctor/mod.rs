@@ -9,6 +9,7 @@ use uuid::Uuid;
 mod finding;
 mod cluster;
 mod in_place;
+mod intakes;
 mod outbox;
 mod permissions;
 mod shards;
@@ -50,6 +51,7 @@ pub async fn examine_with(
     let mut listed = None;
     let mut findings = check_broker(backend, management, &mut listed).await;
     findings.extend(shards::check(backend, known, listed.as_deref()).await);
+    findings.extend(intakes::check(backend, known, listed.as_deref().unwrap_or_default()).await);
     for Stranded { queue, is_consumed, detail } in
         find_stranded(backend, known, listed.as_deref().unwrap_or_default()).await
     {
@@ -60,7 +62,7 @@ pub async fn examine_with(
     findings
 }
 
-/// Runs all checks except those of shards and workers. Stores the queues in `listed` if the management API lists them.
+/// Runs all checks except those of shards, intake queues and workers. Stores the management API's queues in `listed`.
 async fn check_broker(
     backend: &dyn Operate,
     management: Option<&Management>,

@@ -7,6 +7,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use queuey_core::{
     backend::{CertificateFiles, Certificates, trim_address},
+    events::Binding,
     operate::Message,
 };
 use serde::de::DeserializeOwned;
@@ -24,7 +25,7 @@ mod activity;
 pub use activity::Activity;
 use client::build_client;
 pub use error::ManagementError;
-use responses::{FetchedMessage, Page, QueueStats, merge_queue_lists};
+use responses::{BindingSeen, FetchedMessage, Page, QueueStats, merge_queue_lists};
 pub(crate) use responses::{Node, Overview, Permissions, Policy, VirtualHost};
 pub use responses::{QueueSeen, Rates};
 
@@ -275,6 +276,15 @@ impl Management {
             Err(error) => return Err(error),
         }
         Ok(policies)
+    }
+
+    /// Returns the bindings of a queue, except that to the default exchange.
+    pub(crate) async fn bindings(&self, queue: &str) -> Result<Vec<Binding>, ManagementError> {
+        let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
+        let path = format!("queues/{}/{name}/bindings", self.encoded_vhost());
+        let seen: Vec<BindingSeen> = self.get(&path, "the bindings of the queue").await?;
+        let named = seen.into_iter().filter(|seen| !seen.source.is_empty());
+        Ok(named.map(|seen| Binding::new(seen.source, seen.routing_key)).collect())
     }
 
     fn encoded_vhost(&self) -> String {

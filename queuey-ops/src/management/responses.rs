@@ -28,6 +28,15 @@ pub struct QueueSeen {
     pub(crate) placement: Placement,
 }
 
+/// A binding of a queue.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct BindingSeen {
+    /// Name of the exchange.
+    pub(super) source: String,
+    pub(super) routing_key: String,
+}
+
 /// The nodes and the policies of a queue. The JSON types vary with the queue type and the broker's version.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]

@@ -70,8 +70,17 @@ pub(super) fn judge_stranded(planned: &mut Vec<Planned>, queue: String, detail: 
 }
 
 /// Creates an entry without differences and counts.
-fn entry(state: Standing, queue: String, detail: String) -> Planned {
-    Planned { state, queue, detail, differences: Vec::new(), ready: None, consumers: None, held: None }
+pub(super) fn entry(state: Standing, queue: String, detail: String) -> Planned {
+    Planned {
+        state,
+        queue,
+        detail,
+        differences: Vec::new(),
+        ready: None,
+        consumers: None,
+        held: None,
+        binding: None,
+    }
 }
 
 /// Counts the delayed jobs for `queue`, with one number for each queue that contains some. `None` if a queue
@@ -122,6 +131,7 @@ fn judge_declared(inspected: &Inspected, held: Option<&[u64]>) -> Planned {
         ready: level.map(|level| level.ready),
         consumers: level.map(|level| level.consumers),
         held: held.map(|held| held.iter().sum()),
+        binding: None,
     }
 }
 
@@ -165,7 +175,8 @@ fn judge_undeclared(
         let (state, detail) = known.judge_queue(queue)?;
         Some(Planned { ready: queue.messages_ready, ..entry(state, queue.name.clone(), detail) })
     };
-    listing.queues.iter().filter_map(to_planned).collect()
+    let others = listing.queues.iter().filter(|queue| queue.intake_owner(&listing.queues).is_none());
+    others.filter_map(to_planned).collect()
 }
 
 /// Queue names needed to classify an undeclared queue.
@@ -241,11 +252,11 @@ pub fn is_stream(queue: &QueueSeen) -> bool {
 }
 
 /// Returns the part of a name before the first dot, which identifies the application.
-fn name_prefix(name: &str) -> Option<&str> {
+pub(super) fn name_prefix(name: &str) -> Option<&str> {
     name.split_once('.').map(|(first, _)| first)
 }
 
-fn describe_ready(queue: &QueueSeen) -> String {
+pub(super) fn describe_ready(queue: &QueueSeen) -> String {
     let ready = describe_count(queue.messages_ready);
     match queue.delayed_in_place() {
         Some(delayed @ 1..) => format!("{ready} ready, {delayed} delayed in place"),
@@ -278,8 +289,10 @@ fn is_schedule_queue(queue: &QueueSeen) -> bool {
 /// empty, and a schedule queue if it has no unacknowledged messages.
 pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
     let existing: HashSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
+    // The name of an intake queue ends with that of a job, which may be `daily.cron`.
+    let others = queues.iter().filter(|queue| queue.intake_owner(queues).is_none());
     // Name of the deleted queue, and whether the remaining queue is certainly unused.
-    let left = queues.iter().filter_map(|queue| match queue.name.rsplit_once(".delay.") {
+    let left = others.filter_map(|queue| match queue.name.rsplit_once(".delay.") {
         Some((owner, _)) => Some((owner, queue.total_messages() == Some(0) && is_delay_level(queue))),
         None => {
             let owner = queue.name.strip_suffix(".cron").filter(|_| is_schedule_queue(queue))?;
@@ -301,6 +314,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::intakes::tests::{plain, single};
 
     fn level(name: &str, ttl: u64, messages: Option<u64>) -> QueueSeen {
         let arguments = json!({ "x-message-ttl": ttl, "x-dead-letter-strategy": "at-least-once" });
@@ -368,6 +382,16 @@ mod tests {
         assert_eq!(known.judge_queue(&queue("app.control.slow")), None);
         assert!(known.judge_queue(&queue("app.slow")).is_some());
         assert_eq!(owners_of_orphans(&[queue("app.control.slow")]), BTreeSet::new());
+    }
+
+    #[test]
+    fn an_intake_queue_is_neither_unknown_nor_an_orphan() {
+        let intakes = ["app.mails.intake.welcome", "app.mails.intake.daily.cron"].map(single);
+        let queues = [&[plain("app.mails"), plain("app.other")][..], &intakes].concat();
+        assert_eq!(owners_of_orphans(&queues), BTreeSet::new());
+        let listing = BrokerListing { queues, policies: Vec::new(), version: None };
+        let planned = judge_undeclared(&[(&QueueConfig::new("app.mails"), Vec::new())], &listing, ".dead");
+        assert_eq!(Vec::from_iter(planned.iter().map(|one| &*one.queue)), ["app.other"]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use queuey_core::{QueueConfig, QueueKind, Result, backend::shard_state_name, ope
 
 mod report;
 mod judge;
+mod intakes;
 mod stranded;
 mod cleanup;
 
@@ -60,6 +61,31 @@ pub async fn plan(
     known: &[QueueConfig],
     management: Option<&Management>,
 ) -> Result<Plan> {
+    compare(backend, known, management, false).await
+}
+
+/// Compares like [`plan`], and also the intake queues and bindings of this program's derived jobs. Others are
+/// [stale](Standing::Stale), so the program must contain all jobs of the `known` queues.
+///
+/// The bindings of an existing queue are checked only with the management API.
+///
+/// # Errors
+///
+/// The errors of [`plan`].
+pub async fn plan_with_jobs(
+    backend: &(impl Operate + ?Sized),
+    known: &[QueueConfig],
+    management: Option<&Management>,
+) -> Result<Plan> {
+    compare(backend, known, management, true).await
+}
+
+async fn compare(
+    backend: &(impl Operate + ?Sized),
+    known: &[QueueConfig],
+    management: Option<&Management>,
+    knows_jobs: bool,
+) -> Result<Plan> {
     let mut inspected = Vec::new();
     for queue in known {
         inspected.push((queue, backend.inspect(queue).await?));
@@ -87,8 +113,13 @@ pub async fn plan(
             false => judge::judge_stranded(&mut queues, queue, detail),
         }
     }
-    let unseen = listing.err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
-    Ok(Plan { queues, unseen, warnings })
+    let unseen =
+        listing.as_ref().err().map(|error| format!("other queues, delayed jobs and policies: {error}"));
+    let mut plan = Plan { queues, unseen, warnings };
+    if knows_jobs {
+        intakes::add_to_plan(&mut plan, backend, known, management, listed).await?;
+    }
+    Ok(plan)
 }
 
 /// Returns the warnings about slow failovers. There are none if the user may not list the nodes.
@@ -117,7 +148,30 @@ pub async fn declare(
     known: &[QueueConfig],
     management: Option<&Management>,
 ) -> Result<Plan> {
-    let mut plan = plan(backend, known, management).await?;
+    create_queues(backend, known, plan(backend, known, management).await?).await
+}
+
+/// Creates queues like [`declare`], and also the intake queues and bindings of this program's derived jobs. One
+/// that can't be created, such as a binding to a missing exchange, is marked as a [problem](Standing::Problem).
+///
+/// # Errors
+///
+/// The errors of [`declare`].
+pub async fn declare_with_jobs(
+    backend: &(impl Operate + ?Sized),
+    known: &[QueueConfig],
+    management: Option<&Management>,
+) -> Result<Plan> {
+    let mut plan = create_queues(backend, known, plan_with_jobs(backend, known, management).await?).await?;
+    intakes::declare(&mut plan, backend, known).await;
+    Ok(plan)
+}
+
+async fn create_queues(
+    backend: &(impl Operate + ?Sized),
+    known: &[QueueConfig],
+    mut plan: Plan,
+) -> Result<Plan> {
     for queue in known {
         let mut names = vec![queue.name.clone(), backend.dead_letter_queue(&queue.name)];
         names.extend(queue.shard_names().into_iter().flat_map(|shard| [shard_state_name(&shard), shard]));

@@ -1,6 +1,6 @@
 //! The result of comparing declared queues with the queues on the broker.
 
-use queuey_core::operate::Difference;
+use queuey_core::{events::Binding, operate::Difference};
 
 /// State of a queue on the broker compared with its declaration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,10 +18,12 @@ pub enum Standing {
     Unknown,
     /// The queue or policy can lose or delay jobs.
     Problem,
+    /// No job of the program needs this intake queue or binding, but it still receives messages.
+    Stale,
 }
 
 impl Standing {
-    /// Returns `fine`, `create`, `change`, `replaced`, `unknown` or `problem`.
+    /// Returns `fine`, `create`, `change`, `replaced`, `unknown`, `problem` or `stale`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Fine => "fine",
@@ -30,6 +32,7 @@ impl Standing {
             Self::Replaced => "replaced",
             Self::Unknown => "unknown",
             Self::Problem => "problem",
+            Self::Stale => "stale",
         }
     }
 
@@ -39,7 +42,7 @@ impl Standing {
     }
 }
 
-/// An entry of a [`Plan`]: a queue or a harmful policy.
+/// An entry of a [`Plan`]: a queue, a binding or a harmful policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Planned {
@@ -57,6 +60,8 @@ pub struct Planned {
     pub consumers: Option<u64>,
     /// Number of delayed jobs. Known only for declared queues, and only with the management API.
     pub held: Option<u64>,
+    /// The binding of the queue, if the entry is about one.
+    pub binding: Option<Binding>,
 }
 
 /// Comparison of a program's queues with those on the broker.

@@ -83,8 +83,9 @@ pub use queuey_ops::{
     Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Edit, EditWarning, Filter, Finding, Fingerprint,
     Fleet, Import, ImportReport, JobSearch, Letter, Management, ManagementError, Move, MoveReport, Plan,
     Planned, Progress, QueueSeen, QueueWorkers, Rate, Rates, Reached, Replay, ReplayReport, Retired, Scan,
-    Search, Severity, Sighting, Standing, SweepReport, Whereabouts, check_edit, clean_up, declare, examine,
-    examine_outbox, examine_with, import, peek, plan, prune, relocate, retire,
+    Search, Severity, Sighting, Standing, SweepReport, Whereabouts, check_edit, clean_up, declare,
+    declare_with_jobs, examine, examine_outbox, examine_with, import, peek, plan, plan_with_jobs, prune,
+    relocate, retire,
 };
 #[cfg(feature = "http")]
 pub use routes::router;

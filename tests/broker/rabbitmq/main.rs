@@ -24,6 +24,7 @@ mod hosted;
 mod idle;
 mod in_place;
 mod in_place_commands;
+mod intake_commands;
 mod leases;
 mod levels;
 mod linked;

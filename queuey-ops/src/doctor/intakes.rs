@@ -1,0 +1,42 @@
+//! Finds messages of other services that no worker moves to their queue.
+
+use std::collections::BTreeMap;
+
+use queuey_core::{Error, QueueConfig, backend::Intake, operate::Operate};
+
+use super::finding::{Finding, Severity, finding};
+use crate::management::QueueSeen;
+
+/// Checks the intake queues in `listed`, and those of this program's jobs on the `known` queues.
+pub(super) async fn check(
+    backend: &dyn Operate,
+    known: &[QueueConfig],
+    listed: &[QueueSeen],
+) -> Vec<Finding> {
+    let mut intakes = BTreeMap::new();
+    for seen in listed {
+        let Some(owner) = seen.intake_owner(listed) else { continue };
+        // Without its queue of jobs, it may be a queue of another library.
+        let has_owner = listed.iter().any(|other| other.name == owner);
+        intakes.insert(seen.name.clone(), if has_owner { Severity::Problem } else { Severity::Warning });
+    }
+    intakes.extend(known.iter().flat_map(Intake::of_queue).map(|intake| (intake.name, Severity::Problem)));
+    let mut findings = Vec::new();
+    for (name, severity) in intakes {
+        // The counts of the management API are some seconds old.
+        match backend.level(&name).await {
+            Ok(level) if level.ready > 0 && level.consumers == 0 => {
+                let detail = format!(
+                    "`{name}` has {} ready and no consumer; run a worker with a handler of its job, or delete the queue if the job is gone",
+                    level.ready
+                );
+                findings.push(finding(severity, "intake queues", detail));
+            }
+            Ok(_) | Err(Error::NoQueue(_)) => {}
+            Err(error) => {
+                findings.push(finding(Severity::Unseen, "intake queues", format!("`{name}`: {error}")));
+            }
+        }
+    }
+    findings
+}
