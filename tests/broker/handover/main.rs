@@ -5,6 +5,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
+mod events;
+
 use std::time::Duration;
 
 use futures_util::{StreamExt, future::join_all};

@@ -5,6 +5,7 @@
 
 mod broker;
 mod browser;
+mod clients;
 mod node;
 mod network;
 mod cluster;
@@ -17,6 +18,7 @@ mod rabbit;
 pub use admin::{Admin, Message, QueueState};
 pub use broker::{can_retry_in_place, shared_broker};
 pub use browser::{Browser, http_client};
+pub use clients::Client;
 pub use cluster::Cluster;
 pub use database_server::DatabaseServer;
 pub use graveyard::Graveyard;

@@ -1,0 +1,33 @@
+"""Publishes an event with pika, or prints the next message of a queue as JSON.
+
+with_pika.py URL publish EXCHANGE KEY BODY
+with_pika.py URL get QUEUE
+"""
+
+import json
+import sys
+
+import pika
+from pika.adapters.blocking_connection import BlockingChannel
+
+
+def publish(channel: BlockingChannel, exchange: str, key: str, body: str) -> None:
+    properties = pika.BasicProperties(
+        content_type="application/json; charset=utf-8",
+        message_id="user-1",
+        correlation_id="request-7",
+        headers={"tenant": "acme", "version": 2, "flags": {"beta": True}},
+    )
+    channel.confirm_delivery()
+    channel.basic_publish(exchange, key, body.encode(), properties, mandatory=True)
+
+
+def get(channel: BlockingChannel, queue: str) -> None:
+    method, properties, body = channel.basic_get(queue, auto_ack=True)
+    print(json.dumps({"key": method.routing_key, "body": json.loads(body), **vars(properties)}))
+
+
+if __name__ == "__main__":
+    url, command, *arguments = sys.argv[1:]
+    with pika.BlockingConnection(pika.URLParameters(url)) as connection:
+        {"publish": publish, "get": get}[command](connection.channel(), *arguments)
