@@ -75,6 +75,19 @@ fn answers_prints_a_price_and_a_reason() {
 }
 
 #[test]
+fn events_come_from_an_exchange_a_queue_and_a_handler() {
+    assert_lines(
+        run("events"),
+        &[
+            "welcome ada, from user.created",
+            "welcome grace, from signups",
+            "audit welcomed.ada, has a cause: true",
+            "audit welcomed.grace, has a cause: true",
+        ],
+    );
+}
+
+#[test]
 fn dashboard_serves_only_on_request() {
     assert_eq!(run("dashboard"), ["pass --serve to open the dashboard"]);
 }

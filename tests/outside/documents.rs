@@ -45,6 +45,9 @@ mod deployment {}
 #[doc = include_str!("../../docs/enqueueing.md")]
 mod enqueueing {}
 
+#[doc = include_str!("../../docs/events.md")]
+mod events {}
+
 #[doc = include_str!("../../docs/faq.md")]
 mod faq {}
 
@@ -101,6 +104,9 @@ mod order {}
 
 #[doc = include_str!("../../docs/performance.md")]
 mod performance {}
+
+#[doc = include_str!("../../docs/publishing.md")]
+mod publishing {}
 
 #[doc = include_str!("../../docs/rabbitmq.md")]
 mod rabbitmq {}
