@@ -44,7 +44,10 @@ pub(crate) fn defaults(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     Ok(vec![rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(1.0)), cpu(what, &ours, &theirs)])
 }
 
-async fn queuey<J: Job<Queue = BenchQueue> + From<u64>>(url: String, jobs: u64) -> Result<Measured> {
+pub(crate) async fn queuey<J: Job<Queue = BenchQueue> + From<u64>>(
+    url: String,
+    jobs: u64,
+) -> Result<Measured> {
     ours::fill::<J>(&url, jobs).await?;
     let backend = ours::connect(&url).await?;
     let tally = Arc::new(Tally::of(jobs));

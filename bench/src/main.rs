@@ -14,6 +14,7 @@ mod ours;
 mod overload;
 mod broker;
 mod enqueue;
+mod events;
 mod consume;
 mod link;
 mod prefetch;

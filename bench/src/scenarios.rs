@@ -26,13 +26,18 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario;
-    28 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
+    29 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("consume-defaults", "a no-op handler, with the default settings", OnABroker(consume::defaults)),
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
     scenario("enqueue-512", "512 such tasks", OnABroker(enqueue::from_512)),
     scenario("enqueue-many", "a thousand jobs a call", OnABroker(enqueue::many)),
     scenario("consume", "a no-op handler, prefetch 100, a plain queue", OnABroker(consume::plain)),
+    scenario(
+        "events",
+        "events of other services beside ordinary jobs",
+        OnABroker(crate::events::beside_jobs),
+    ),
     long(
         "prefetch",
         "an automatic prefetch beside fixed ones, over round trips and job lengths",
