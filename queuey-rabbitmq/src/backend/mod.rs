@@ -18,10 +18,10 @@ use queuey_core::{
     recurring::{Listing, Seated, TakingSeat},
 };
 use tokio::sync::OnceCell;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tracing::info;
+use tokio_util::sync::DropGuard;
 use uuid::Uuid;
 
+mod connect;
 mod declare;
 mod batch;
 mod health;
@@ -37,12 +37,8 @@ mod shard_counts;
 mod shards;
 
 use crate::{
-    address::Address,
     amqp::{
-        connection::{
-            ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, OpenConnections,
-            SideConnection,
-        },
+        connection::{ConnectionHandle, Dialler, SideConnection},
         message::{Message, short_name},
     },
     consumer::Consumers,
@@ -50,11 +46,10 @@ use crate::{
     control::{is_marked, join_control, prepare_control},
     delay::DelayRequest,
     delivery::{ConsumeTarget, SettleServices},
-    error::{failure, format_error_chain, is_refused_vhost},
-    options::RabbitMqOptions,
+    error::{failure, format_error_chain},
     replies::Replies,
     schedules::{schedules, take_seat},
-    topology::{ShardRoute, Topology},
+    topology::ShardRoute,
 };
 
 /// Time that `close` waits for pending acks to reach the broker.
@@ -103,94 +98,6 @@ struct Shared {
 }
 
 impl RabbitMqBackend {
-    /// Connects to the broker at `url` with the default options.
-    ///
-    /// # Errors
-    ///
-    /// See [`with_options`](Self::with_options).
-    pub async fn connect(url: &str) -> Result<Self> {
-        Self::with_options(url, RabbitMqOptions::default()).await
-    }
-
-    /// Connects to the broker at `amqp://user:password@host:port/vhost`. Use `amqps://` for TLS.
-    ///
-    /// User and password default to `guest`, the port to 5672 (5671 with TLS) and the virtual host to `/`.
-    /// Special characters must be percent-encoded.
-    ///
-    /// The address may end in parameters, as in `?heartbeat=30&connection_timeout=5000`. They override the options.
-    /// `certfile`, `keyfile` and `cacertfile` name PEM files, which are read for each connect. With
-    /// `auth_mechanism=external`, the certificate replaces user and password.
-    ///
-    /// The first connect is retried only with [`RabbitMqOptions::retry_first_connect`]. The backend reconnects
-    /// if it loses a connection later.
-    ///
-    /// # Errors
-    ///
-    /// - [`Error::InvalidAddress`] if an address can't be parsed, or needs a TLS feature that is off.
-    /// - [`Error::InvalidQueue`] if a queue suffix in `options` is empty, or both suffixes are equal.
-    /// - [`Error::AccessRefused`] if the broker refuses the login.
-    /// - [`Error::Backend`] for other invalid options and connection failures.
-    pub async fn with_options(url: &str, options: RabbitMqOptions) -> Result<Self> {
-        let mut addresses = options.all_addresses(url)?;
-        match Self::open(addresses.clone(), options.clone()).await {
-            // A trailing `/` names the virtual host with an empty name, but nearly always means the default one.
-            Err(error)
-                if is_refused_vhost(&error) && addresses.iter().any(|address| address.vhost.is_empty()) =>
-            {
-                addresses.iter_mut().filter(|one| one.vhost.is_empty()).for_each(|one| one.vhost.push('/'));
-                Self::open(addresses, options).await
-            }
-            opened => opened,
-        }
-    }
-
-    async fn open(addresses: Vec<Address>, options: RabbitMqOptions) -> Result<Self> {
-        let options = options.with_parameters(&addresses[0].parameters);
-        let dialler = Dialler {
-            addresses: addresses.into(),
-            credentials: options.credentials.clone(),
-            name: options.connection_name.clone(),
-            timeout: options.connect_timeout,
-            heartbeat: options.heartbeat_seconds(),
-            last: LastAddress::default(),
-            failed: FailedAddresses::default(),
-            open: OpenConnections::default(),
-        };
-        let options = Arc::new(options);
-        let closed = CancellationToken::new();
-        let context = BackendContext {
-            topology: Arc::new(Topology::new(options.clone())),
-            reporter: EventReporter::new(options.clone()),
-            closed: closed.clone(),
-            options,
-        };
-        let close_guard = closed.drop_guard();
-        let retries = context.options.retry_first_connect && context.options.reconnect.is_some();
-        let connection =
-            ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish"), retries)
-                .await?;
-        info!(broker = dialler.display_host(), vhost = dialler.addresses[0].vhost, "the backend is RabbitMQ");
-        let services = Arc::new(SettleServices::new(context.clone(), connection, &dialler));
-        let (consuming, consumers) = (OnceCell::new(), Arc::default());
-        Ok(RabbitMqBackend(Arc::new(Shared {
-            rates: SideConnection::new("rates", &dialler, &context.closed),
-            intakes: SideConnection::new("sources", &dialler, &context.closed),
-            other_node: SideConnection::new("streams", &dialler, &context.closed),
-            context,
-            dialler,
-            replies: Replies::new(services.connection.clone(), services.publisher.clone()),
-            services,
-            consuming,
-            consume_connect_failure: Mutex::default(),
-            consumers,
-            shard_counts: Default::default(),
-            locks: LocalLocks::default(),
-            server: server::Server::default(),
-            watched_queues: Arc::default(),
-            _close_guard: close_guard,
-        })))
-    }
-
     /// Runs `request` with the same timeout as a publish. Fails at once if the backend is closed.
     async fn with_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
         self.0.ensure_open()?;
