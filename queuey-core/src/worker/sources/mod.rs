@@ -3,7 +3,7 @@
 //! Each source has a task, which continues while its queue is paused. It acknowledges a group of messages only when
 //! the broker has confirmed all their jobs, and never returns a single message, which would change their order.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
@@ -57,7 +57,17 @@ type Item<'a> = (&'a Message, Result<(Envelope, Duration), String>);
 impl Mover<'_> {
     async fn run(self) {
         let mut tries = Resubscribe::new(&self.shared.outages, Topic::Source, &self.source.intake.queue.name);
-        while let Some((mut consumer, lock)) = self.until_shutdown(tries.next(|| self.subscribe())).await {
+        let mut is_declared = false;
+        while let Some(subscription) =
+            self.until_shutdown(tries.next(|| self.subscribe(take(&mut is_declared)))).await
+        {
+            let Some((mut consumer, lock)) = subscription else {
+                // The wait for the lock is outside `next`, because it would prolong an outage that is over.
+                tries.end_subscription();
+                is_declared = true;
+                self.until_shutdown(sleep(LOCK_INTERVAL)).await;
+                continue;
+            };
             if let Err(error) = self.move_all(&mut *consumer, &mut tries).await {
                 tries.record_failure(&error);
             }
@@ -74,16 +84,19 @@ impl Mover<'_> {
         }
     }
 
-    async fn subscribe(self) -> Result<(Box<dyn IntakeConsumer>, Option<Lock>)> {
+    /// Returns `None` if another worker has the lock of the source.
+    async fn subscribe(self, is_declared: bool) -> Result<Option<(Box<dyn IntakeConsumer>, Option<Lock>)>> {
         let (intake, mut lock) = (&self.source.intake, None);
-        self.transport.declare_intake(intake).await?;
-        while self.source.needs_lock && lock.is_none() {
+        if !is_declared {
+            self.transport.declare_intake(intake).await?;
+        }
+        if self.source.needs_lock {
             lock = self.backend.try_lock(&intake.queue.name, &format!("source {}", intake.name)).await?;
             if lock.is_none() {
-                sleep(LOCK_INTERVAL).await;
+                return Ok(None);
             }
         }
-        Ok((self.transport.consume_intake(intake).await?, lock))
+        Ok(Some((self.transport.consume_intake(intake).await?, lock)))
     }
 
     /// Moves messages until the shutdown. Fails if the subscription is lost.

@@ -6,6 +6,7 @@ mod clients;
 mod dead_letters;
 mod publishing;
 mod interrupted;
+mod sources;
 
 use std::{
     sync::Mutex,
