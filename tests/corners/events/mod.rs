@@ -12,6 +12,7 @@ use super::*;
 
 mod bodies;
 mod celery;
+mod health;
 mod publishing;
 mod subscribing;
 
