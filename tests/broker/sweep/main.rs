@@ -12,6 +12,7 @@
 
 mod point;
 mod scenario;
+mod events;
 
 use std::{collections::HashSet, env, fs, io::Write, panic::AssertUnwindSafe, path::PathBuf, time::Instant};
 

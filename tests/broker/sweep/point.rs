@@ -27,13 +27,15 @@ const FAULTS: [Fault; 5] = [
 /// random. Heartbeats get no fault.
 ///
 /// The first frame of each name, connection and direction is a fixed point, with one fault in rotation. A frame
-/// that only sets up a connection, a channel or a queue is a fixed point in just one scenario.
+/// that only sets up a connection, a channel or a queue is a fixed point in just one scenario. Events open
+/// several more connections, whose setup is left to the random points.
 pub(crate) fn points(recorded: &[(&Scenario, Vec<Frame>)], sample: usize) -> Vec<Point> {
     let (mut fixed, mut others, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
     for (scenario, frames) in recorded {
         for frame in frames.iter().filter(|frame| frame.name != "heartbeat") {
             let scope = concerns_a_job(frame).then_some(scenario.name);
-            let is_first = seen.insert((scope, frame.connection, frame.direction, frame.name));
+            let is_first = (scope.is_some() || !scenario.has_events())
+                && seen.insert((scope, frame.connection, frame.direction, frame.name));
             let turn = is_first.then(|| FAULTS[fixed.len() % FAULTS.len()]);
             for fault in FAULTS {
                 let point = Point { scenario: scenario.name.to_owned(), frame: *frame, fault };

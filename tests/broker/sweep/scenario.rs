@@ -21,6 +21,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use crate::events::Events;
+
 /// Delay of retries, deferrals and delayed jobs.
 pub(crate) const WAIT: Duration = Duration::from_secs(1);
 
@@ -72,12 +74,14 @@ enum Beside {
     Loss,
     /// All jobs become dead letters, then the first and the last are replayed.
     Replayed,
+    /// Events wait on a source when the worker starts.
+    Moved,
 }
 
-use Beside::{Alarms, Loss, NoJob, NoPlace, Nothing, OneCall, Redelivered, Replayed, Stop};
+use Beside::{Alarms, Loss, Moved, NoJob, NoPlace, Nothing, OneCall, Redelivered, Replayed, Stop};
 use QueueKind::{Classic, Quorum};
 
-pub(crate) static SCENARIOS: [Scenario; 26] = [
+pub(crate) static SCENARIOS: [Scenario; 28] = [
     scenario("success", Classic, &[How::Succeeds, How::Succeeds], Nothing),
     scenario("one-call", Classic, &[How::Succeeds; 5], OneCall),
     scenario("a-delay", Classic, &[How::IsDelayed], Nothing),
@@ -104,6 +108,8 @@ pub(crate) static SCENARIOS: [Scenario; 26] = [
     in_place("in-place-alarms", &[How::Succeeds, How::FailsOnce], Alarms),
     in_place("in-place-stop", &[How::IsSlow; 3], Stop),
     in_place("in-place-recovery", &[How::IsSlow], Loss),
+    scenario("events", Classic, &[], Moved),
+    scenario("events-quorum", Quorum, &[], Moved),
 ];
 
 const fn scenario(name: &'static str, kind: QueueKind, jobs: &'static [How], beside: Beside) -> Scenario {
@@ -129,6 +135,11 @@ impl Scenario {
         self.beside == Alarms
     }
 
+    /// Returns true if the worker moves events from a source.
+    pub(crate) fn has_events(&self) -> bool {
+        self.beside == Moved
+    }
+
     /// Runs the scenario on a new queue, and injects `fault` if given.
     pub(crate) async fn run(&self, broker: &str, fault: Option<(Frame, Fault)>) -> Ran {
         static RUNS: AtomicUsize = AtomicUsize::new(0);
@@ -144,8 +155,9 @@ impl Scenario {
                 reconnected.for_each(|connection| proxy.plan(Frame { connection, ..frame }, fault));
             }
         }
-        let run =
-            Run { scenario: self, broker, proxy, queue, ledger: Arc::default(), fatal: Mutex::default() };
+        let (ledger, fatal) = (Arc::<Ledger>::default(), Mutex::default());
+        let events = self.has_events().then(|| Events::new(queue, ledger.clone()));
+        let run = Run { scenario: self, broker, proxy, queue, ledger, fatal, events };
         tokio::select! {
             ran = run.until_its_end() => ran,
             () = run.tell_where_it_stands() => panic!("it takes for ever"),
@@ -161,13 +173,15 @@ struct Run<'a> {
     ledger: Arc<Ledger>,
     /// The jobs that were enqueued to become dead letters.
     fatal: Mutex<Vec<Uuid>>,
+    /// `None` if the scenario has no source.
+    events: Option<Events>,
 }
 
 /// The queue of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Queue {
-    name: &'static str,
-    kind: QueueKind,
+pub(crate) struct Queue {
+    pub(crate) name: &'static str,
+    pub(crate) kind: QueueKind,
 }
 
 impl QueueSet for Queue {
@@ -233,7 +247,16 @@ impl Run<'_> {
         if matches!(self.scenario.beside, Redelivered | Alarms) {
             admin.look_at_all(self.queue.name).await;
         }
+        if let Some(events) = &self.events {
+            events.fill_source(&admin).await;
+        }
         self.work(&worked_by).await;
+        if let Some(events) = &self.events {
+            // Duplicates may still wait. They run before this last event.
+            events.publish(&admin).await;
+            self.work_rest().await;
+            events.assert_moved(&admin).await;
+        }
         if self.scenario.beside == Replayed {
             self.replay(&backend).await;
         }
@@ -352,14 +375,19 @@ impl Run<'_> {
         tokio::join!(self.work_until(backend, &stop), beside);
         let _ = backend.close().await;
         if !all_ended() {
-            let (backend, stop) = (self.connect(self.broker).await, CancellationToken::new());
-            let rest = async {
-                until("the rest has ended", all_ended).await;
-                stop.cancel();
-            };
-            tokio::join!(self.work_until(&backend, &stop), rest);
-            backend.close().await.unwrap();
+            self.work_rest().await;
         }
+    }
+
+    /// Runs the unfinished jobs in a worker that bypasses the proxy.
+    async fn work_rest(&self) {
+        let (backend, stop) = (self.connect(self.broker).await, CancellationToken::new());
+        let rest = async {
+            until("the rest has ended", || self.ledger.open() == 0).await;
+            stop.cancel();
+        };
+        tokio::join!(self.work_until(&backend, &stop), rest);
+        backend.close().await.unwrap();
     }
 
     /// Replays the first and the last dead letter, retrying until the replay succeeds.
@@ -392,10 +420,13 @@ impl Run<'_> {
                 hook.dead(letter.envelope.job_id);
                 std::future::ready(())
             });
-            let worker = Worker::<Queue, _>::builder(backend.clone())
+            let mut worker = Worker::<Queue, _>::builder(backend.clone())
                 .queues(&[self.queue])
                 .handler(handler)
                 .on_dead_letter(hook);
+            if let Some(events) = &self.events {
+                worker = events.add_to(worker);
+            }
             match worker.build().await {
                 Ok(worker) => drop(worker.run_until(stop.clone().cancelled_owned()).await),
                 Err(_) => sleep(PAUSE).await,
