@@ -21,7 +21,7 @@ const MAX_TIMEOUT_MS: u64 = 10_000;
 
 const POLICY_NAME: &str = "queuey-failover";
 /// Pattern for all queues that have a single active consumer.
-const PATTERN: &str = r"\.(rate-permits|cron|s\d+\.\d+)$";
+const PATTERN: &str = r"\.(rate-permits|cron|s\d+\.\d+|intake\..+)$";
 
 /// Maximum number of queue names in a warning.
 const MAX_NAMES: usize = 3;
@@ -43,7 +43,8 @@ pub(crate) fn is_needed(version: Option<&str>, nodes: usize) -> bool {
 /// A queue has only one policy. So there is one command for each policy in use, which copies its keys.
 pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
     let scope = PolicyScope::new(host.policies, host.queues);
-    let existing = host.queues.iter().filter(|queue| has_single_consumer(queue)).map(|queue| &*queue.name);
+    let existing =
+        host.queues.iter().filter(|queue| has_single_consumer(queue, host.queues)).map(|queue| &*queue.name);
     let queues: BTreeSet<&str> = existing.chain(planned.iter().map(String::as_str)).collect();
     let policy_of = |queue: &str| scope.applying(queue).into_iter().find(|policy| !policy.is_operator_policy);
     let mut lacking = BTreeMap::<String, (Option<&Policy>, Vec<&str>)>::new();
@@ -56,13 +57,14 @@ pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
             lacking.entry(name).or_insert((current, Vec::new())).1.push(queue);
         }
     }
-    let has_policies = host.policies.iter().any(|policy| !policy.is_operator_policy);
+    let has_others =
+        host.policies.iter().any(|policy| !policy.is_operator_policy && policy.name != POLICY_NAME);
     let described = lacking.iter().map(|(name, (current, affected))| {
         // The command overwrites the policy of an earlier command, and must keep the queues of that policy.
         let covered =
             queues.iter().filter(|queue| policy_of(queue).is_some_and(|policy| policy.name == *name));
         // The general pattern could hide another policy on queues that are created later.
-        let pattern = match has_policies {
+        let pattern = match has_others || current.is_some() {
             true => exact_pattern(affected.iter().chain(covered).copied()),
             false => PATTERN.to_owned(),
         };
@@ -71,10 +73,14 @@ pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
     described.collect()
 }
 
-/// Returns `true` for a shard, and for a quorum queue that elects the leader of schedules or of a rate.
-fn has_single_consumer(queue: &QueueSeen) -> bool {
+/// Returns `true` for a shard, and for a quorum queue that is an intake queue or elects the leader of schedules or
+/// of a rate.
+fn has_single_consumer(queue: &QueueSeen, listed: &[QueueSeen]) -> bool {
     let name = &queue.name;
-    let is_ours = name.ends_with(".rate-permits") || name.ends_with(".cron") || shard_owner(name).is_some();
+    let is_ours = name.ends_with(".rate-permits")
+        || name.ends_with(".cron")
+        || shard_owner(name).is_some()
+        || queue.intake_owner(listed).is_some();
     is_ours && queue.is_quorum() && queue.argument("x-single-active-consumer").is_some()
 }
 
@@ -142,11 +148,22 @@ mod tests {
         let queues =
             [queue("q.cron", "quorum", None), queue("c.cron", "classic", None), queue("x", "quorum", None)];
         let found = warnings(&Host { name: "/", queues: &queues, policies: &[] }, &["q.s1.0".to_owned()]);
-        let command = r#"rabbitmqctl set_policy -p / queuey-failover '\.(rate-permits|cron|s\d+\.\d+)$' '{"consumer-disconnected-timeout":2000}' --apply-to quorum_queues --priority 0"#;
+        let command = r#"rabbitmqctl set_policy -p / queuey-failover '\.(rate-permits|cron|s\d+\.\d+|intake\..+)$' '{"consumer-disconnected-timeout":2000}' --apply-to quorum_queues --priority 0"#;
         assert_eq!(
             found,
             [format!("the failure of a node can stop `q.cron`, `q.s1.0` for over a minute: run `{command}`")]
         );
+    }
+
+    #[test]
+    fn an_intake_queue_extends_the_general_policy_of_an_earlier_version() {
+        let queues = [queue("q.intake.welcome", "quorum", None), queue("c.intake.welcome", "classic", None)];
+        let found = warn(&queues, &[policy(POLICY_NAME, KEY, 2_000)]);
+        let [found] = &found[..] else { panic!("{found:?}") };
+        assert!(found.contains("stop `q.intake.welcome` for") && found.contains(PATTERN), "{found}");
+        assert!(regex::Regex::new(PATTERN).unwrap().is_match("q.intake.welcome"));
+        let found = warn(&queues, &[policy("other", "max-length", 1)]);
+        assert!(found[0].contains(r"'^(q\.intake\.welcome)$'"), "{found:?}");
     }
 
     #[test]

@@ -7,7 +7,18 @@ use queuey_core::{
     backend::{Intake, shard_owner},
 };
 
-use crate::{management::QueueSeen, queue_role::owner_and_role};
+use crate::{
+    management::QueueSeen,
+    queue_role::{QueueRole, QueuesByRole, owner_and_role},
+};
+
+impl QueuesByRole {
+    /// Groups all queues of a virtual host.
+    pub(crate) fn of_listed(listed: &[QueueSeen], dead_suffix: &str) -> Self {
+        let names = listed.iter().map(|queue| queue.name.clone()).collect();
+        Self::with_intakes(names, &owned_intakes(listed), dead_suffix)
+    }
+}
 
 impl QueueSeen {
     /// Returns the queue of jobs that this queue is an intake queue of. `None` for any other queue. `listed` has
@@ -16,10 +27,14 @@ impl QueueSeen {
         let name = self.name.as_str();
         let (first, _) = Intake::split_name(name)?;
         self.argument("x-single-active-consumer")?;
-        let exists = |name: &str| listed.iter().any(|seen| seen.name == name);
-        let serves = owner_and_role(name, ".dead")
-            .map(|(owner, _)| owner)
-            .or_else(|| shard_owner(name.strip_suffix(".state").unwrap_or(name)));
+        // Queues of jobs and of dead letters lack the argument. Another intake queue may have such a name.
+        let exists = |name: &str| {
+            listed.iter().any(|seen| seen.name == name && seen.argument("x-single-active-consumer").is_none())
+        };
+        let serves = match owner_and_role(name, ".dead") {
+            Some((owner, QueueRole::Schedules | QueueRole::Permits)) => Some(owner),
+            _ => shard_owner(name),
+        };
         if serves.is_some_and(exists) || exists(&format!("{name}.dead")) {
             return None;
         }
@@ -37,6 +52,13 @@ pub fn find_intakes(queue: &str, known: &[QueueConfig], listed: &[QueueSeen]) ->
     let seen = listed.iter().filter(|seen| seen.name.starts_with(queue));
     let seen = seen.filter(|seen| seen.intake_owner(listed) == Some(queue));
     defined.map(|intake| intake.name).chain(seen.map(|seen| seen.name.clone())).collect()
+}
+
+/// Returns the names of the intake queues whose queue of jobs exists. Others may belong to another library.
+pub(crate) fn owned_intakes(listed: &[QueueSeen]) -> BTreeSet<&str> {
+    let exists = |owner: &str| listed.iter().any(|seen| seen.name == owner);
+    let owned = listed.iter().filter(|seen| seen.intake_owner(listed).is_some_and(exists));
+    owned.map(|seen| &*seen.name).collect()
 }
 
 #[cfg(test)]
@@ -62,6 +84,8 @@ pub(crate) mod tests {
             (single("q.intake.welcome"), Some("q")),
             (single("q.intake.daily.cron"), Some("q")),
             (single("gone.intake.welcome"), Some("gone")),
+            (single("gone.intake.mark.dead"), Some("gone")),
+            (single("gone.intake.virus.scan"), Some("gone")),
             (single("app.intake.orders.intake.welcome"), Some("app.intake.orders")),
             (single("app.intake.intake.welcome"), Some("app.intake")),
             (plain("q.intake.foreign"), None),
@@ -72,6 +96,13 @@ pub(crate) mod tests {
         ] {
             assert_eq!(queue.intake_owner(&listed), owner, "{}", queue.name);
         }
+    }
+
+    #[test]
+    fn an_intake_queue_is_no_auxiliary_queue_of_another_intake_queue() {
+        let intakes = ["", ".cron", ".dead", ".rate-permits", ".s1.0"].map(|end| format!("q.intake.a{end}"));
+        let listed = Vec::from_iter(intakes.iter().map(|name| single(name)).chain([plain("q")]));
+        assert_eq!(find_intakes("q", &[], &listed), BTreeSet::from(intakes));
     }
 
     #[test]

@@ -51,6 +51,19 @@ const HARMFUL_ON_SHARDS: [(&str, &str); 2] = [
     (DELAYED_RETRY, "lets later jobs overtake the jobs that a handover requeues"),
 ];
 
+/// Effect of a length limit on an intake queue. Unlike a producer, another service may ignore a refusal.
+const LOSES_EVENTS: &str = "drops events, or refuses them, which only a publisher with confirms notices";
+
+/// Policy keys that are harmful on intake queues, with their effects.
+const HARMFUL_ON_INTAKE_QUEUES: [(&str, &str); 6] = [
+    ("message-ttl", "drops events that wait for longer"),
+    ("expires", "deletes queues with their events and bindings"),
+    ("max-length", LOSES_EVENTS),
+    ("max-length-bytes", LOSES_EVENTS),
+    ("delivery-limit", "drops events, because each handover counts as a delivery"),
+    (DELAYED_RETRY, "lets later events overtake the events that a handover requeues"),
+];
+
 /// Effect of a policy that removes the message of a state queue.
 const LOSES_STATE: &str = "loses the attempts and due times of ordered jobs, or the former numbers of shards";
 
@@ -147,11 +160,12 @@ pub(crate) fn harmful_policies(
     };
     let (on_work, on_dead) =
         (on_this_version(HARMFUL_ON_WORK_QUEUES), on_this_version(HARMFUL_ON_DEAD_LETTER_QUEUES));
-    let groups: [QueueGroup<'_>; 7] = [
+    let groups: [QueueGroup<'_>; 8] = [
         ("work queues", &queues.work, &on_work),
         ("hold queues", &queues.hold, &HARMFUL_ON_DELAY_QUEUES),
         ("dead-letter queues", &queues.dead, &on_dead),
         ("shards", &queues.shards, &HARMFUL_ON_SHARDS),
+        ("intake queues", &queues.intakes, &HARMFUL_ON_INTAKE_QUEUES),
         ("state queues", &queues.states, &HARMFUL_ON_STATE_QUEUES),
         ("permit queues", &queues.permits, &HARMFUL_ON_PERMIT_QUEUES),
         ("cancel streams", &queues.cancel_streams, &HARMFUL_ON_CANCEL_STREAMS),
@@ -169,8 +183,8 @@ fn find_harms(scope: &PolicyScope<'_>, (kind, queues, harmful): QueueGroup<'_>) 
         for Policy { name, pattern, definition, .. } in scope.applying(queue) {
             // A full queue that refuses jobs loses none.
             let overflow = definition.get("overflow").and_then(Value::as_str).unwrap_or_default();
-            let refuses =
-                overflow.starts_with("reject-publish") && !["hold queues", "permit queues"].contains(&kind);
+            let refuses = overflow.starts_with("reject-publish")
+                && !["hold queues", "permit queues", "intake queues"].contains(&kind);
             let delays = definition.contains_key("delayed-retry-min") && !scope.is_classic(queue);
             for (index, &(key, harm)) in harmful.iter().enumerate() {
                 let is_inert = refuses && key.starts_with("max-length") || key == DELAYED_RETRY && !delays;

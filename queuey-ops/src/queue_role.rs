@@ -1,6 +1,6 @@
 //! Derives the role of a queue, and the queue it belongs to, from its name.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use queuey_core::backend::{SHARD_COUNTS_SUFFIX, shard_owner};
 
@@ -76,10 +76,19 @@ pub(crate) struct QueuesByRole {
     pub(crate) permits: Vec<String>,
     /// Streams of cancel logs.
     pub(crate) cancel_streams: Vec<String>,
+    /// Intake queues of subscriptions.
+    pub(crate) intakes: Vec<String>,
 }
 
 impl QueuesByRole {
-    /// Groups the names of all queues in a virtual host.
+    /// Groups `names` and `intakes`. The name of an intake queue ends with that of a job, so it may have any suffix.
+    pub(crate) fn with_intakes(mut names: Vec<String>, intakes: &BTreeSet<&str>, dead_suffix: &str) -> Self {
+        names.retain(|name| !intakes.contains(&**name));
+        let intakes = intakes.iter().map(|name| (*name).to_owned()).collect();
+        QueuesByRole { intakes, ..Self::new(&names, dead_suffix) }
+    }
+
+    /// Groups the names of queues other than intake queues.
     pub(crate) fn new(names: &[String], dead_suffix: &str) -> Self {
         let existing: HashSet<&str> = names.iter().map(String::as_str).collect();
         let (mut work, mut hold, mut dead) = (Vec::new(), Vec::new(), Vec::new());
@@ -105,7 +114,7 @@ impl QueuesByRole {
         let expected =
             work.iter().flat_map(|name| [format!("{name}.deferred.1000"), format!("{name}.delay.00")]);
         hold.splice(0..0, expected.filter(|name| !existing.contains(&**name)).collect::<Vec<_>>());
-        QueuesByRole { work, hold, dead, shards, states, permits, cancel_streams }
+        QueuesByRole { work, hold, dead, shards, states, permits, cancel_streams, intakes: Vec::new() }
     }
 }
 

@@ -68,8 +68,7 @@ fn eligible_work_queues<'a>(
     consumed: &BTreeSet<String>,
     dead_suffix: &str,
 ) -> Vec<&'a QueueSeen> {
-    let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
-    let QueuesByRole { work, shards, .. } = QueuesByRole::new(&names, dead_suffix);
+    let QueuesByRole { work, shards, .. } = QueuesByRole::of_listed(queues, dead_suffix);
     let is_work = |name| work.contains(name) && !shards.contains(name) || consumed.contains(name);
     queues.iter().filter(|queue| is_eligible(queue) && is_work(&queue.name)).collect()
 }

@@ -1,11 +1,14 @@
-//! Finds messages of other services that no worker moves to their queue.
+//! Finds messages of other services that no worker moves to their queue, and the exchanges that they come from.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use queuey_core::{Error, QueueConfig, backend::Intake, operate::Operate};
 
 use super::finding::{Finding, Severity, finding};
-use crate::management::QueueSeen;
+use crate::{
+    intakes::owned_intakes,
+    management::{Management, QueueSeen},
+};
 
 /// Checks the intake queues in `listed`, and those of this program's jobs on the `known` queues.
 pub(super) async fn check(
@@ -39,4 +42,26 @@ pub(super) async fn check(
         }
     }
     findings
+}
+
+/// Returns the exchanges that intake queues are bound to, or that this program's jobs subscribe to. Also returns a
+/// finding if the bindings can't be listed.
+pub(super) async fn bound_exchanges(
+    api: &Management,
+    known: &[QueueConfig],
+    listed: &[QueueSeen],
+) -> (BTreeSet<String>, Vec<Finding>) {
+    let mut bindings =
+        Vec::from_iter(known.iter().flat_map(Intake::of_queue).flat_map(|intake| intake.bindings));
+    let mut unseen = Vec::new();
+    for intake in owned_intakes(listed) {
+        match api.bindings(intake).await {
+            Ok(bound) => bindings.extend(bound),
+            Err(error) => {
+                unseen.push(finding(Severity::Unseen, "permissions", format!("`{intake}`: {error}")));
+                break;
+            }
+        }
+    }
+    (bindings.iter().map(|binding| binding.exchange.to_string()).collect(), unseen)
 }

@@ -49,7 +49,7 @@ pub async fn examine_with(
     known: &[QueueConfig],
 ) -> Vec<Finding> {
     let mut listed = None;
-    let mut findings = check_broker(backend, management, &mut listed).await;
+    let mut findings = check_broker(backend, management, known, &mut listed).await;
     findings.extend(shards::check(backend, known, listed.as_deref()).await);
     findings.extend(intakes::check(backend, known, listed.as_deref().unwrap_or_default()).await);
     for Stranded { queue, is_consumed, detail } in
@@ -66,6 +66,7 @@ pub async fn examine_with(
 async fn check_broker(
     backend: &dyn Operate,
     management: Option<&Management>,
+    known: &[QueueConfig],
     listed: &mut Option<Vec<QueueSeen>>,
 ) -> Vec<Finding> {
     probe_for_alarm(backend).await;
@@ -102,14 +103,15 @@ async fn check_broker(
         findings.extend(check_dead_letter_replication(&queues, &backend.dead_letter_queue("")));
         findings.extend(check_ack_timeouts(&queues, known_version.as_deref()));
         findings.extend(check_durability(&queues, &backend.dead_letter_queue("")));
-        let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
-        *listed = Some(queues);
-        QueuesByRole::new(&names, &backend.dead_letter_queue(""))
+        QueuesByRole::of_listed(listed.insert(queues), &backend.dead_letter_queue(""))
     });
     findings.extend(match api.permissions().await {
         Ok(granted) => {
             let listed = listed.as_deref().unwrap_or_default();
-            permissions::check(api.user(), &granted, listed, &backend.dead_letter_queue(""))
+            let (bound, errors) = intakes::bound_exchanges(api, known, listed).await;
+            let found =
+                permissions::check(api.user(), &granted, listed, &bound, &backend.dead_letter_queue(""));
+            [found, errors].concat()
         }
         Err(error) => unseen("permissions", error),
     });
@@ -197,8 +199,7 @@ fn check_ack_timeouts(queues: &[QueueSeen], version: Option<&str>) -> Option<Fin
 
 /// Reports non-durable work queues. Returns `None` if there are none.
 fn check_durability(queues: &[QueueSeen], dead_suffix: &str) -> Option<Finding> {
-    let names: Vec<_> = queues.iter().map(|queue| queue.name.clone()).collect();
-    let roles = QueuesByRole::new(&names, dead_suffix);
+    let roles = QueuesByRole::of_listed(queues, dead_suffix);
     let is_transient = |queue: &&QueueSeen| queue.durable == Some(false) && roles.work.contains(&queue.name);
     let names = quoted(queues.iter().filter(is_transient).map(|queue| &*queue.name))?;
     let detail = format!(
@@ -307,6 +308,34 @@ mod tests {
                 Policy { definition: definition.as_object().unwrap().clone(), ..policy(pattern, "") };
             let found = check_policies_on(Some("4.3.6"), &[policy], &there, &listed);
             assert_eq!(found[0].severity == Severity::Problem, is_harmful, "{pattern} {definition}");
+        }
+    }
+
+    #[test]
+    fn policies_that_lose_or_reorder_events_are_reported() {
+        let arguments = json!({ "x-queue-type": "quorum", "x-single-active-consumer": true });
+        let intake = |name: &str| json!({ "name": name, "arguments": arguments });
+        let listed =
+            json!([{ "name": "q" }, intake("q.intake.a"), intake("q.intake.a.dead"), intake("x.intake.a")]);
+        let listed: Vec<QueueSeen> = serde_json::from_value(listed).unwrap();
+        for (definition, is_harmful) in [
+            (json!({ "message-ttl": 1_000 }), true),
+            (json!({ "expires": 1_000 }), true),
+            (json!({ "max-length-bytes": 1_000 }), true),
+            (json!({ "max-length": 9, "overflow": "reject-publish" }), true),
+            (json!({ "delivery-limit": 5 }), true),
+            (json!({ "delayed-retry-type": "all", "delayed-retry-min": 1_000 }), true),
+            (json!({ "consumer-disconnected-timeout": 2_000 }), false),
+        ] {
+            let policy =
+                Policy { definition: definition.as_object().unwrap().clone(), ..policy("intake", "") };
+            let roles = QueuesByRole::of_listed(&listed, ".dead");
+            let found = check_policies_on(Some("4.3.6"), &[policy], &roles, &listed);
+            assert_eq!(
+                (found.len(), found[0].detail.contains("on 2 intake queues")),
+                (1, is_harmful),
+                "{found:?}"
+            );
         }
     }
 

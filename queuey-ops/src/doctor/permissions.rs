@@ -1,12 +1,13 @@
 //! Compares the permissions of a user with the table in `docs/security.md`.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use queuey_core::{backend::shard_owner, cancel::cancel_stream_names};
 use regex::Regex;
 
 use super::finding::{Finding, Severity, finding};
 use crate::{
+    intakes::owned_intakes,
     management::{Permissions, QueueSeen},
     queue_role::{QueueRole, owner_and_role},
 };
@@ -19,21 +20,28 @@ type Rights = &'static [&'static str];
 
 const ALL: Rights = &["configure", "write", "read"];
 const CONSUME: Rights = &["configure", "read"];
+const BIND: Rights = &["read"];
 
-/// Checks that the user has the permissions that workers need for the `listed` queues.
+/// Checks that the user has the permissions that workers need for the `listed` queues, and to bind intake queues
+/// to `exchanges`.
 pub(super) fn check(
     user: &str,
     granted: &Permissions,
     listed: &[QueueSeen],
+    exchanges: &BTreeSet<String>,
     dead_suffix: &str,
 ) -> Vec<Finding> {
-    let existing = listed.iter().map(|queue| &*queue.name).collect();
-    let mut needed: Vec<_> = listed.iter().flat_map(|queue| needs(queue, &existing, dead_suffix)).collect();
+    let intakes = owned_intakes(listed);
+    let others = || listed.iter().filter(|queue| !intakes.contains(&*queue.name));
+    let existing = others().map(|queue| &*queue.name).collect();
+    let mut needed: Vec<_> = others().flat_map(|queue| needs(queue, &existing, dead_suffix)).collect();
+    needed.extend(intakes.iter().map(|name| ((*name).to_owned(), ALL)));
     let (mut lacking, mut unseen) = (Vec::new(), Vec::new());
     if needed.is_empty() {
         unseen.push("found no work queue to check the permissions against".to_owned());
     }
     needed.push((DEFAULT_EXCHANGE.to_owned(), &["write"]));
+    needed.extend(exchanges.iter().map(|name| (name.clone(), BIND)));
     for (right, pattern) in
         [("configure", &*granted.configure), ("write", &*granted.write), ("read", &*granted.read)]
     {
@@ -88,6 +96,7 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+    use crate::intakes::tests::{plain, single};
 
     /// The documented minimum of the write permission for the queues of `examine`.
     const WRITE: &str = r"^(amq\.default|app\.(mails\.(deferred\..*|cron)|safe\.(delay\..*|s1\.0)|control))$";
@@ -103,7 +112,7 @@ mod tests {
         let listed: Vec<QueueSeen> =
             from_value(queues.chain([queue("control", "stream")]).collect()).unwrap();
         let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
-        check("me", &granted, &listed, ".dead").remove(0)
+        check("me", &granted, &listed, &BTreeSet::new(), ".dead").remove(0)
     }
 
     #[test]
@@ -128,9 +137,27 @@ mod tests {
     }
 
     #[test]
+    fn a_subscription_needs_all_permissions_on_its_intake_queue_and_read_on_its_exchange() {
+        let listed = [plain("q"), single("q.intake.a"), single("foreign.intake.a")];
+        let detail = |configure: &str, write: &str, read: &str| {
+            let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
+            check("me", &granted, &listed, &BTreeSet::from(["users".to_owned()]), ".dead").remove(0).detail
+        };
+        for (found, expected) in [
+            (detail("^q", "^q|default", "^q|users"), "has all"),
+            (detail("^q$", ".*", ".*"), "lacks `configure` on `q.intake.a`"),
+            (detail(".*", "default", ".*"), "lacks `write` on `q.intake.a`"),
+            (detail(".*", ".*", "users"), "lacks `read` on `q.intake.a`"),
+            (detail(".*", ".*", "^q"), "lacks `read` on `users`"),
+        ] {
+            assert!(found.contains(expected), "{found}");
+        }
+    }
+
+    #[test]
     fn an_unreadable_pattern_or_an_empty_broker_is_unseen() {
         assert_eq!(examine("(?!a)", ".*", ".*").severity, Severity::Unseen);
         let all = Permissions { configure: ".*".into(), write: ".*".into(), read: ".*".into() };
-        assert_eq!(check("me", &all, &[], ".dead")[0].severity, Severity::Unseen);
+        assert_eq!(check("me", &all, &[], &BTreeSet::new(), ".dead")[0].severity, Severity::Unseen);
     }
 }

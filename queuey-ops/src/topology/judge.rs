@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use queuey_core::{
     QueueConfig,
-    backend::SHARD_COUNTS_SUFFIX,
+    backend::{Intake, SHARD_COUNTS_SUFFIX},
     operate::{Difference, Inspected},
 };
 use serde_json::Value;
 
 use super::report::{Planned, Standing};
 use crate::{
+    intakes::owned_intakes,
     management::{Policy, QueueSeen},
     policies::harmful_policies,
     policy_scope::PolicyScope,
@@ -43,7 +44,10 @@ pub(super) fn judge(
         let mut names: Vec<String> = listing.queues.iter().map(|queue| queue.name.clone()).collect();
         let expected = inspections.iter().flat_map(|(_, both)| both.iter().map(|one| &one.queue));
         names.extend(expected.filter(|name| !names.contains(name)).cloned().collect::<Vec<_>>());
-        let roles = QueuesByRole::new(&names, dead_suffix);
+        let defined = Vec::from_iter(inspections.iter().flat_map(|(config, _)| Intake::of_queue(config)));
+        let mut intakes = owned_intakes(&listing.queues);
+        intakes.extend(defined.iter().map(|intake| &*intake.name));
+        let roles = QueuesByRole::with_intakes(names, &intakes, dead_suffix);
         let scope = PolicyScope::new(&listing.policies, &listing.queues);
         let harms = harmful_policies(&scope, &roles, listing.version.as_deref());
         planned.extend(harms.into_iter().map(|(policy, detail)| entry(Standing::Problem, policy, detail)));
@@ -392,6 +396,16 @@ mod tests {
         let listing = BrokerListing { queues, policies: Vec::new(), version: None };
         let planned = judge_undeclared(&[(&QueueConfig::new("app.mails"), Vec::new())], &listing, ".dead");
         assert_eq!(Vec::from_iter(planned.iter().map(|one| &*one.queue)), ["app.other"]);
+    }
+
+    #[test]
+    fn a_plan_reports_a_policy_that_drops_events() {
+        let policy = json!({ "name": "short", "pattern": "intake", "definition": { "message-ttl": 1 } });
+        let (queues, policy) =
+            (vec![plain("q"), single("q.intake.a")], serde_json::from_value(policy).unwrap());
+        let planned =
+            judge(&[], Some(&BrokerListing { queues, policies: vec![policy], version: None }), ".dead");
+        assert!(matches!(&planned[..], [one] if one.detail.contains("drops events")), "{planned:?}");
     }
 
     #[test]
