@@ -12,7 +12,8 @@ pub(crate) struct RetireArgs {
     /// The queue, such as myapp.emails
     queue: String,
     /// Delete the queue even if publish statistics or the management API are unavailable. Without that API,
-    /// delayed jobs of a classic queue, or of a queue that retries in place, go undetected and are lost
+    /// delayed jobs of a classic queue, or of a queue that retries in place, go undetected and are lost,
+    /// and intake queues may stay bound
     #[arg(long)]
     blind: bool,
 }
@@ -32,6 +33,11 @@ pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit> {
         0 => retire(&backend, Some(&management), queue, args.blind).await?,
         rows => Retired::Refused(vec![describe_rows(queue, rows)]),
     };
+    if args.blind && !matches!(retired, Retired::Refused(_)) && management.queues().await.is_err() {
+        message!(
+            "queuey: only the management API lists intake queues; if {queue} had subscriptions, retire each `{queue}.intake.*`, or it keeps filling"
+        );
+    }
     match retired {
         Retired::Refused(why) => {
             context.output.report(

@@ -1,12 +1,13 @@
 //! Deletes a queue after checking that it is unused.
 
 use queuey_core::{
-    Error, Result,
-    backend::shard_state_name,
+    Error, QueueConfig, Result,
+    backend::{Intake, shard_state_name},
     operate::{Level, Operate},
 };
 
 use crate::{
+    intakes::find_intakes,
     management::{Management, ManagementError},
     queue::peek::{count_ready, is_shard},
     shards::{count_in_name, listed_or_recorded},
@@ -48,6 +49,10 @@ struct QueueUsage {
     shard: Option<String>,
     /// The setting `shards` that the queue belongs to. `None` unless the queue is a shard.
     shard_count: Option<u16>,
+    /// Names of the queue's intake queues. Without the management API, only those of this program's jobs.
+    intakes: Vec<String>,
+    /// `true` if the management API shows that the queue is an intake queue.
+    is_intake: bool,
 }
 
 /// Errors from fetching a [`QueueUsage`]. `None` means that the counts are available.
@@ -80,12 +85,16 @@ impl UsageErrors {
 
 /// Deletes an unused queue and everything that belongs to it except its dead letters.
 ///
+/// A queue is kept while it has shards or intake queues. Retire those first. Retiring an intake queue ends its
+/// subscription.
+///
 /// Recent arrivals are unknown if the broker collects no statistics or started less than ten minutes ago. The
 /// queue is then kept, unless `blind` is set.
 ///
 /// `blind` also allows deletion without the management API. Delayed jobs and retries of a classic queue then
 /// go undetected and are lost, and so are the jobs that `retry_in_place` delays. If the API responds but
-/// omits their count, the queue is always kept.
+/// omits their count, the queue is always kept. Without the API, intake queues are detected only if this program
+/// has their jobs on `queue`.
 ///
 /// # Errors
 ///
@@ -115,12 +124,16 @@ pub async fn retire(
         return Ok(Retired::Refused(reasons));
     }
     let dead = backend.dead_letter_queue(queue);
-    let dead_letters = count_ready(backend, &dead).await?;
+    let dead_letters = if seen.is_intake { 0 } else { count_ready(backend, &dead).await? };
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
             return Ok(Retired::Refused(vec!["a job or a consumer arrived during the check".to_owned()]));
         }
         deleted => deleted?,
+    }
+    if seen.is_intake {
+        // A name such as `{queue}.cron` is that of another job's intake queue.
+        return Ok(Retired::Deleted { dead_letters });
     }
     // The queue is already deleted, so later errors are reported as a partial deletion.
     let mut left = delete_companions(backend, management, queue).await;
@@ -130,7 +143,9 @@ pub async fn retire(
             left.add(state, &error);
         }
     }
+    // A dead-letter queue with another name belongs to the deployment.
     if dead_letters == 0
+        && dead.strip_prefix(queue) == Some(&backend.dead_letter_queue(""))
         && let Err(error) = backend.delete(&dead).await
     {
         left.add(dead, &error);
@@ -154,6 +169,8 @@ async fn fetch_usage(
         usage.delayed = held_for(&queues, queue);
         usage.shard =
             queues.iter().find(|seen| seen.shard_owner() == Some(queue)).map(|seen| seen.name.clone());
+        usage.intakes = Vec::from_iter(find_intakes(queue, &[], &queues));
+        usage.is_intake = this.is_some_and(|seen| seen.intake_owner(&queues).is_some());
         usage.in_place = delayed_in_place(&queues, queue);
         if usage.unacknowledged.is_none() || usage.delayed.is_none() {
             let why = "the broker does not report the number of jobs of each queue that belongs to it; try again when all \
@@ -172,6 +189,9 @@ async fn fetch_usage(
     if usage.shard.is_none() && jobs.is_some() {
         usage.shard = listed_or_recorded(backend, queue, None).await?.pop().map(|shard| shard.name);
     }
+    if usage.intakes.is_empty() && jobs.is_some() {
+        usage.intakes = existing_intakes(backend, queue).await?;
+    }
     if is_shard(backend, queue).await {
         usage.shard_count = count_in_name(queue);
     }
@@ -179,6 +199,19 @@ async fn fetch_usage(
         usage.delayed = Some(count_in_delay_levels(backend, queue).await?);
     }
     Ok((usage, UsageErrors { jobs, arrivals }))
+}
+
+/// Returns the intake queues of this program's jobs on `queue` that exist. Needs no management API.
+async fn existing_intakes(backend: &(impl Operate + ?Sized), queue: &str) -> Result<Vec<String>> {
+    let mut existing = Vec::new();
+    for intake in Intake::of_queue(&QueueConfig::new(queue)) {
+        match backend.level(&intake.name).await {
+            Ok(_) => existing.push(intake.name),
+            Err(Error::NoQueue(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(existing)
 }
 
 /// Counts the jobs in the delay levels of `queue` without the management API. The count excludes hold queues
@@ -200,11 +233,21 @@ fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
             format!("run workers with `shards = {count}` or `drains_shards = {count}` until it is empty"),
             "stop them, or deploy them with other `shards` and without `drains_shards`",
         ),
+        None if usage.is_intake => (
+            "unbind it, and empty it with `Source::queue`".to_owned(),
+            "stop them, or deploy them without its job and without a source for it",
+        ),
         None => (
             "run a worker that consumes it, or move them".to_owned(),
             "stop them, or deploy them without `drains`",
         ),
     };
+    let stop_arrivals = match usage.is_intake {
+        true => "unbind it if no program needs its events",
+        false => "find out who still publishes to it",
+    };
+    let intakes =
+        usage.intakes.iter().map(|name| format!("it has the intake queue `{name}`; retire that first"));
     [
         (level.ready, "jobs are ready on it", &*run_them),
         (seen(*unacknowledged), "jobs are in flight", "wait until they end"),
@@ -219,15 +262,12 @@ fn reasons_to_keep(usage: &QueueUsage) -> Vec<String> {
             "keep a worker that consumes or `drains` it until they are due",
         ),
         (level.consumers, "workers consume it", stop_them),
-        (
-            seen(*recent_arrivals),
-            "jobs came within the last ten minutes",
-            "find out who still publishes to it",
-        ),
+        (seen(*recent_arrivals), "jobs came within the last ten minutes", stop_arrivals),
     ]
     .into_iter()
     .filter(|(number, ..)| *number > 0)
     .map(|(number, what, to_do)| format!("{what} ({number}): {to_do}"))
+    .chain(intakes)
     .collect()
 }
 

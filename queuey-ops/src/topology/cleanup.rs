@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use queuey_core::{
     Error, Result,
-    backend::shard_counts_name,
+    backend::{Intake, shard_counts_name},
     operate::{Message, Operate},
 };
 
 use super::judge;
 use crate::{
-    management::{Management, QueueSeen},
+    management::{Management, ManagementError, QueueSeen},
     queue_role::delay_queue_owner,
     shards::listed_or_recorded,
 };
@@ -77,8 +77,8 @@ async fn clean_up_selected(
     only: Option<&[String]>,
 ) -> Result<CleanUp> {
     let is_selected = |owner: &String| only.is_none_or(|only| only.contains(owner));
-    let find_owners = async || match management.queues().await {
-        Ok(queues) => Ok(Vec::from_iter(judge::owners_of_orphans(&queues).into_iter().filter(is_selected))),
+    let find_owners = async || match list_owners(management).await {
+        Ok(owners) => Ok(Vec::from_iter(owners.into_iter().filter(is_selected))),
         Err(error) => Err(Error::backend(error.to_string())),
     };
     let mut found = find_owners().await?;
@@ -100,6 +100,24 @@ async fn clean_up_selected(
         }
     }
     Ok(cleaned)
+}
+
+/// Returns the deleted queues whose leftover queues are all unused.
+async fn list_owners(management: &Management) -> Result<BTreeSet<String>, ManagementError> {
+    let queues = management.queues().await?;
+    let mut owners = judge::owners_of_orphans(&queues);
+    // `q.intake.daily.cron` has the same arguments as an intake queue of `q` and as the schedule queue of
+    // `q.intake.daily`. If both queues are gone, only its bindings show its role.
+    for queue in queues.iter().filter(|queue| Intake::split_name(&queue.name).is_some()) {
+        let Some(owner) = queue.name.strip_suffix(".cron").filter(|owner| owners.contains(*owner)) else {
+            continue;
+        };
+        let bindings = management.bindings(&queue.name).await?;
+        if bindings.iter().any(|binding| delay_queue_owner(&binding.exchange).is_none()) {
+            owners.remove(owner);
+        }
+    }
+    Ok(owners)
 }
 
 /// Auxiliary queues that could not be deleted, and the reasons.

@@ -4,15 +4,15 @@ use std::{ffi::OsString, process::ExitCode};
 
 use lapin::BasicProperties;
 use queuey::{
-    Backend, Job, QueueSet, Queues, RabbitMqBackend,
+    Backend, Job, QueueConfig, QueueSet, Queues, RabbitMqBackend,
     backend::Intake,
-    events::Binding,
-    ops::{Management, Standing, plan_with_jobs},
+    events::{Binding, ExchangeKind},
+    ops::{Management, Retired, Standing, plan_with_jobs, prune, retire},
 };
-use queuey_broker_tests::{Admin, Node, eventually};
+use queuey_broker_tests::{Admin, ClosedPort, Node, eventually, shared_broker, unique};
 use serde::{Deserialize, Serialize};
 
-use crate::command_line::run_for;
+use crate::command_line::{run, run_for};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "intake-commands")]
@@ -41,7 +41,7 @@ async fn the_commands_create_check_and_count_intake_queues() {
     assert_eq!(topology("declare").await, ExitCode::from(4));
     assert!(admin.exists(&welcome.name).await);
     assert_eq!(topology("verify").await, ExitCode::from(3));
-    transport.declare_exchange("users", queuey::events::ExchangeKind::Topic).await.unwrap();
+    transport.declare_exchange("users", ExchangeKind::Topic).await.unwrap();
     assert_eq!(topology("declare").await, ExitCode::SUCCESS);
 
     let removed = Intake::of_job("removed", Shop::Mails.config(), &[]);
@@ -70,4 +70,88 @@ async fn the_commands_create_check_and_count_intake_queues() {
     assert_eq!((ran.code, &ran.objects()[0]["ready"]), (3, &1.into()), "{}", ran.talk);
     let ran = run_for(&node, &known, &["doctor", "--json"]).await;
     assert!(ran.code == 3 && ran.data.contains(&format!("`{}` has 1 ready", welcome.name)), "{}", ran.data);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_is_retired_only_after_its_intake_queues() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
+    let (api, mails) =
+        (Management::new(node.url(), Some(&node.management_url())).unwrap(), Shop::Mails.config());
+    backend.declare(std::slice::from_ref(&mails)).await.unwrap();
+    let intakes = [Welcome::NAME, "daily", "daily.cron", "daily.dead"]
+        .map(|job| Intake::of_job(job, mails.clone(), &[Binding::new("amq.topic", job)]));
+    for intake in &intakes {
+        backend.intake_transport().unwrap().declare_intake(intake).await.unwrap();
+    }
+    let [welcome, daily, cron, dead] = intakes.map(|intake| intake.name);
+    admin.publish(&welcome, b"{}", BasicProperties::default()).await;
+    eventually("the message is ready", async || admin.ready(&welcome).await == 1).await;
+    let refusal = async |api, queue: &str| match retire(&backend, api, queue, true).await.unwrap() {
+        Retired::Refused(why) => why.join("\n"),
+        other => panic!("{queue}: {other:?}"),
+    };
+
+    let why = refusal(Some(&api), &mails.name).await;
+    assert!([&welcome, &daily, &cron, &dead].iter().all(|name| why.contains(&format!("`{name}`"))), "{why}");
+    assert!(refusal(None, &mails.name).await.contains(&welcome));
+    assert!(refusal(Some(&api), &welcome).await.contains("(1): unbind it"));
+
+    // The first attempts are refused until the broker has counted the messages of the new queue.
+    eventually("the intake queue is retired", async || {
+        retire(&backend, Some(&api), &daily, true).await.unwrap() == Retired::Deleted { dead_letters: 0 }
+    })
+    .await;
+    assert!(!admin.exists(&daily).await && admin.exists(&cron).await && admin.exists(&dead).await);
+    assert_eq!(admin.ready(&welcome).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retire_warns_of_intake_queues_if_it_lacks_the_management_api() {
+    let Some(url) = shared_broker() else { return };
+    let (queue, closed) = (unique("retire", "unlisted"), ClosedPort::new());
+    queuey::connect(&url).await.unwrap().declare(&[QueueConfig::new(&queue)]).await.unwrap();
+    let api = format!("http://{}", closed.address());
+    let ran = run(&url, &["queue", "retire", &queue, "--blind", "--yes", "--mgmt-url", &api]).await;
+    assert!(ran.code == 0 && ran.talk.contains(&format!("`{queue}.intake.*`")), "{}", ran.talk);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
+    backend.declare(&[QueueConfig::new("kept")]).await.unwrap();
+    let bound = [Binding::new("amq.topic", "key")];
+    // Without a binding, the last queue is the same as the schedule queue of a deleted `gone.intake.orders`.
+    for (queue, job, bindings) in [
+        ("kept", "daily", &bound[..]),
+        ("kept", "daily.cron", &[]),
+        ("gone", "daily.cron", &bound),
+        ("gone", "orders.cron", &[]),
+    ] {
+        let intake = Intake::of_job(job, QueueConfig::new(queue), bindings);
+        backend.intake_transport().unwrap().declare_intake(&intake).await.unwrap();
+    }
+    eventually("the broker has counted all messages", async || {
+        api.queues().await.unwrap().iter().all(|queue| queue.messages_unacknowledged.is_some())
+    })
+    .await;
+    assert_eq!(prune(&backend, &api, true).await.unwrap(), ["gone.intake.orders"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let (backend, known) = (RabbitMqBackend::connect(node.url()).await.unwrap(), [QueueConfig::new("work")]);
+    backend.declare(&known).await.unwrap();
+    node.ctl(&["set_policy", "short", "intake", r#"{"max-length":9}"#]).await;
+    let intake = Intake::of_job("welcome", known[0].clone(), &[Binding::new("amq.topic", "key")]);
+    backend.intake_transport().unwrap().declare_intake(&intake).await.unwrap();
+    node.ctl(&["set_permissions", "guest", ".*", ".*", "^work"]).await;
+    let ran = run_for(&node, &known, &["doctor", "--json"]).await;
+    node.ctl(&["set_permissions", "guest", ".*", ".*", ".*"]).await;
+    for expected in ["lacks `read` on `amq.topic`", "sets max-length 9 on 1 intake queues"] {
+        assert!(ran.code == 3 && ran.data.contains(expected), "{}{}", ran.data, ran.talk);
+    }
 }
