@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-use queuey::{BackendProbe, CheckState, Envelope, prelude::*, testing::run_one};
+use queuey::{BackendProbe, CheckState, Envelope, Event, prelude::*, testing::run_one};
 use queuey_broker_tests::{Node, Running, eventually, until};
 use queuey_sqlx::{
     Begun, Once, Outbox, Relay, Unique,
@@ -21,6 +21,7 @@ on_each_database!(shared:
     a_key_follows_its_job_to_another_queue,
     scopes_have_their_own_rows_and_keys,
     a_relay_with_queues_leaves_the_other_rows,
+    a_relay_with_queues_takes_all_events_of_its_scope,
 );
 
 reindex_on!(Billing Bill "billing.index");
@@ -141,6 +142,32 @@ async fn a_relay_with_queues_leaves_the_other_rows<DB: Db>(store: Store<DB>) {
     assert_eq!(
         (store.count("queuey_outbox").await, store.count("queuey_outbox where tries = 0").await),
         (2, 1)
+    );
+}
+
+#[derive(Serialize, Event)]
+#[event(exchange = "orders", key = "order.shipped")]
+struct Shipped {
+    order: u64,
+}
+
+async fn a_relay_with_queues_takes_all_events_of_its_scope<DB: Db>(store: Store<DB>) {
+    let mut tx = store.pool.begin().await.unwrap();
+    Outbox::<Work>::new().publish(&mut tx, &Shipped { order: 1 }).await.unwrap();
+    Outbox::<Billing>::new().publish(&mut tx, &Shipped { order: 2 }).await.unwrap();
+    Outbox::<Work>::new().scope("eu").publish(&mut tx, &Shipped { order: 3 }).await.unwrap();
+    tx.commit().await.unwrap();
+    store.enqueue(&Bill(1, 0), EnqueueOptions::now()).await;
+    let backend = memory().await;
+    backend.add_subscriber("orders", "order.*");
+    let relay = Relay::new(store.pool.clone(), backend.clone()).queues::<Work>();
+    assert_eq!(relay.run_once().await.unwrap(), 2);
+    let mut bodies = Vec::from_iter(backend.published_events().iter().map(|event| event.body().to_vec()));
+    bodies.sort();
+    assert_eq!(bodies, [br#"{"order":1}"#, br#"{"order":2}"#]);
+    assert_eq!(
+        (store.count("queuey_outbox").await, store.count("queuey_outbox where tries = 0").await),
+        (2, 2)
     );
 }
 

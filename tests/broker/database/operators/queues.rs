@@ -1,8 +1,8 @@
 //! The other commands with `--database`.
 
-use queuey::{Envelope, control::control_name, prelude::*};
+use queuey::{Envelope, Event, control::control_name, prelude::*};
 use queuey_broker_tests::{Admin, ClosedPort, Running, queue_set};
-use queuey_sqlx::{Once, Relay, Unique};
+use queuey_sqlx::{Once, Outbox, Relay, Unique};
 use serde_json::{Value, json};
 use sqlx::Sqlite;
 
@@ -47,6 +47,19 @@ async fn stats_and_doctor_show_rows_even_if_their_queue_is_missing() {
     assert!(findings(&cli, 0).await.is_empty());
     assert!(!cli.run(&format!("stats {queue} --json"), 0).await.out.contains("outbox"));
     Admin::new(&url).delete_all(queue, &[]).await;
+}
+
+#[tokio::test]
+async fn the_doctor_expects_no_queue_for_the_row_of_an_event() {
+    #[derive(Serialize, Event)]
+    #[event(exchange = "orders", key = "order.shipped")]
+    struct Shipped;
+    let store = Store::<Sqlite>::shared().await.unwrap();
+    let Some((cli, _)) = Cli::with_broker(&store.url) else { return };
+    let mut tx = store.pool.begin().await.unwrap();
+    Outbox::<Work>::new().publish_with(&mut tx, &Shipped, EnqueueOptions::after(HOUR)).await.unwrap();
+    tx.commit().await.unwrap();
+    assert!(cli.run("doctor", 0).await.out.contains("no row is late"));
 }
 
 #[tokio::test]
