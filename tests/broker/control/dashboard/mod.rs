@@ -10,6 +10,7 @@ mod audit;
 mod hidden;
 mod slow;
 mod rows;
+mod intakes;
 
 use std::time::Instant;
 
