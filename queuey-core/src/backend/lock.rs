@@ -1,18 +1,27 @@
-//! Locks that keep the runs of a schedule apart.
+//! Locks that keep the runs of a schedule apart, and give a source to one worker.
 
 use std::{collections::HashSet, fmt, sync::Arc};
 
 use parking_lot::Mutex;
 
+use crate::BoxFuture;
+
 /// A lock from [`Backend::try_lock`](crate::Backend::try_lock). Dropping it releases the lock.
 pub struct Lock {
     _guard: Box<dyn Send>,
+    pub(crate) lost: BoxFuture<'static, ()>,
 }
 
 impl Lock {
     /// Wraps a value whose drop releases the lock.
     pub fn new(guard: impl Send + 'static) -> Self {
-        Lock { _guard: Box::new(guard) }
+        Lock { _guard: Box::new(guard), lost: Box::pin(std::future::pending()) }
+    }
+
+    /// Sets a future that resolves when others may take the lock, for example after a lost connection. Default: never.
+    #[must_use]
+    pub fn lost_at(self, lost: impl Future<Output = ()> + Send + 'static) -> Self {
+        Lock { lost: Box::pin(lost), ..self }
     }
 }
 

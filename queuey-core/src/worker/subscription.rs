@@ -24,6 +24,11 @@ pub(crate) enum Topic {
 }
 
 impl Topic {
+    fn failure(self) -> String {
+        let verb = if self == Topic::Source { "use" } else { "subscribe to" };
+        format!("cannot {verb} the {}", self.name_and_max_pause().0)
+    }
+
     /// Returns the topic's name in logs, and its longest pause. The pause is short if waiting jobs depend on
     /// the subscription, and long if the topic may be missing for good.
     fn name_and_max_pause(self) -> (&'static str, Duration) {
@@ -41,23 +46,26 @@ impl Topic {
     }
 }
 
-/// The subscriptions of a worker that fail, by topic and by the name of their queue or log.
+/// A topic, the name of its queue or log, and a name that tells the sources of one queue apart.
+type Key = (Topic, String, String);
+
+/// The subscriptions of a worker that fail.
 #[derive(Default)]
-pub(crate) struct Outages(Mutex<BTreeMap<(Topic, String), (Instant, String)>>);
+pub(crate) struct Outages(Mutex<BTreeMap<Key, (Instant, String)>>);
 
 impl Outages {
     /// Returns the duration and a description of the first outage that `selects` accepts, if any.
     pub(crate) fn find(&self, selects: impl Fn(Topic, &str) -> bool) -> Option<(Duration, String)> {
         let all = self.0.lock();
-        let ((topic, _), (since, error)) = all.iter().find(|((topic, name), _)| selects(*topic, name))?;
-        Some((since.elapsed(), format!("cannot subscribe to the {}: {error}", topic.name_and_max_pause().0)))
+        let ((topic, ..), (since, error)) = all.iter().find(|((topic, name, _), _)| selects(*topic, name))?;
+        Some((since.elapsed(), format!("{}: {error}", topic.failure())))
     }
 }
 
 /// The tries to keep one subscription. Dropping the value ends its outage.
 pub(crate) struct Resubscribe {
     outages: Arc<Outages>,
-    key: (Topic, String),
+    key: Key,
     pause: RetryPause,
     /// Time of the last subscribe that succeeded. `None` if the next try needs no pause.
     subscribed_at: Option<Instant>,
@@ -67,9 +75,17 @@ pub(crate) struct Resubscribe {
 
 impl Resubscribe {
     pub(crate) fn new(outages: &Arc<Outages>, topic: Topic, name: &str) -> Self {
-        let (key, pause) =
-            ((topic, name.to_owned()), RetryPause::new(FIRST_PAUSE, topic.name_and_max_pause().1));
+        let (key, pause) = (
+            (topic, name.to_owned(), String::new()),
+            RetryPause::new(FIRST_PAUSE, topic.name_and_max_pause().1),
+        );
         Resubscribe { outages: outages.clone(), key, pause, subscribed_at: None, failed_at: None }
+    }
+
+    /// Gives this subscription an outage of its own, beside others of the same topic and queue.
+    pub(crate) fn part(mut self, name: &str) -> Self {
+        name.clone_into(&mut self.key.2);
+        self
     }
 
     /// Calls `open` until it succeeds. The pauses keep growing if the previous subscription was short-lived.
@@ -105,9 +121,9 @@ impl Resubscribe {
 
     /// Begins or updates the outage. Logs its beginning, unless the application has closed the backend.
     pub(crate) fn record_failure(&mut self, error: &Error) {
-        let (topic, text) = (self.key.0.name_and_max_pause().0, format_error_chain(error));
+        let text = format_error_chain(error);
         if self.failed_at.is_none() && !matches!(error, Error::ShutDown) {
-            warn!(queue = self.key.1, error = text, "cannot subscribe to the {topic}; retrying");
+            warn!(queue = self.key.1, error = text, "{}; retrying", self.key.0.failure());
         }
         let outage = (*self.failed_at.get_or_insert_with(Instant::now), text);
         self.outages.0.lock().insert(self.key.clone(), outage);

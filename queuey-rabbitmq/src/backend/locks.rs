@@ -43,7 +43,8 @@ impl Shared {
         match channel.queue_declare(name.clone(), options, FieldTable::default()).await {
             Ok(_) => {
                 guard.live.channels.keep_spare(Some(channel));
-                Ok(Some(Lock::new(guard)))
+                let lost = guard.live.lost.clone().cancelled_owned();
+                Ok(Some(Lock::new(guard).lost_at(lost)))
             }
             Err(error) => {
                 guard.local = None;

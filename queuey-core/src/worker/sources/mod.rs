@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use crate::{
@@ -56,19 +56,26 @@ type Item<'a> = (&'a Message, Result<(Envelope, Duration), String>);
 
 impl Mover<'_> {
     async fn run(self) {
-        let mut tries = Resubscribe::new(&self.shared.outages, Topic::Source, &self.source.intake.queue.name);
+        let intake = &self.source.intake;
+        let mut tries =
+            Resubscribe::new(&self.shared.outages, Topic::Source, &intake.queue.name).part(&intake.name);
         let mut is_declared = false;
         while let Some(subscription) =
             self.until_shutdown(tries.next(|| self.subscribe(take(&mut is_declared)))).await
         {
-            let Some((mut consumer, lock)) = subscription else {
+            let Some((mut consumer, mut lock)) = subscription else {
                 // The wait for the lock is outside `next`, because it would prolong an outage that is over.
                 tries.end_subscription();
                 is_declared = true;
                 self.until_shutdown(sleep(LOCK_INTERVAL)).await;
                 continue;
             };
-            if let Err(error) = self.move_all(&mut *consumer, &mut tries).await {
+            let moved = tokio::select! {
+                biased;
+                Some(()) = OptionFuture::from(lock.as_mut().map(|lock| &mut lock.lost)) => Ok(()),
+                moved = self.move_all(&mut *consumer, &mut tries) => moved,
+            };
+            if let Err(error) = moved {
                 tries.record_failure(&error);
             }
             consumer.close().await;
