@@ -68,6 +68,13 @@ impl<'a> Value<'a> {
         })
     }
 
+    /// Returns the path of a constant, whose name has no lowercase letter. `None` for any other value.
+    pub(crate) fn constant(&self) -> Option<proc_macro2::TokenStream> {
+        let Some(Expr::Path(path)) = self.expr else { return None };
+        let name = path.path.segments.last()?.ident.to_string();
+        (!name.contains(char::is_lowercase)).then(|| path.to_token_stream())
+    }
+
     /// Reads the text of a valid rate.
     pub(crate) fn rate(&self) -> syn::Result<String> {
         let expected = "a rate such as \"100/s\" or \"100/15m\", with a period of at most a day";

@@ -115,6 +115,8 @@ pub struct Intake {
     pub bindings: Vec<Binding>,
     /// The program that creates the queue.
     pub owner: IntakeOwner,
+    /// The arguments with which a missing queue of [`IntakeOwner::Either`] is created.
+    pub arguments: serde_json::Map<String, serde_json::Value>,
 }
 
 /// The program that creates an intake queue.
@@ -125,7 +127,7 @@ pub enum IntakeOwner {
     Subscription,
     /// Another program does.
     Other,
-    /// Another program may. If the queue is missing, queuey creates a durable queue without arguments.
+    /// Another program may. If the queue is missing, queuey creates a durable queue.
     Either,
 }
 
@@ -133,7 +135,13 @@ impl Intake {
     /// Describes the intake queue of a job type with these bindings.
     pub fn of_job(job: &str, queue: QueueConfig, bindings: &[Binding]) -> Self {
         let name = format!("{}{INTAKE_INFIX}{job}", queue.name);
-        Intake { name, queue, bindings: bindings.to_vec(), owner: IntakeOwner::Subscription }
+        Intake {
+            name,
+            queue,
+            bindings: bindings.to_vec(),
+            owner: IntakeOwner::Subscription,
+            arguments: Default::default(),
+        }
     }
 
     /// Returns the intake queues of this program's derived jobs on `queue`, sorted by name.

@@ -39,14 +39,14 @@ pub struct EventRoute {
 }
 
 impl Envelope {
-    pub(crate) fn of_event<E: Event>(event: &E) -> Result<Self> {
+    pub(crate) fn of_event<E: Event>(event: &E, exchange: String) -> Result<Self> {
         let payload = serde_json::value::to_raw_value(event).map_err(|error| Error::Serde {
             job_type: E::EVENT_NAME.to_owned(),
             why: "it can't be serialized".to_owned(),
             source: Some(error),
         })?;
-        let mut envelope = Envelope::raw(E::EVENT_NAME, format!("{EXCHANGE_PREFIX}{}", E::EXCHANGE), payload);
-        let (exchange, key) = (E::EXCHANGE.to_owned(), E::routing_key(event));
+        let mut envelope = Envelope::raw(E::EVENT_NAME, format!("{EXCHANGE_PREFIX}{exchange}"), payload);
+        let key = E::routing_key(event);
         envelope.set_field(FIELD, EventRoute { exchange, key, mandatory: !E::ALLOWS_NO_SUBSCRIBER });
         Ok(envelope)
     }

@@ -56,6 +56,15 @@ impl Message {
     pub fn text(&self) -> Result<String, String> {
         text(self)
     }
+
+    /// Parses the [text](Self::text) of the body as JSON.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the body is no text, or doesn't fit `T`.
+    pub fn json<T: serde::de::DeserializeOwned>(&self) -> Result<T, crate::BoxError> {
+        Ok(serde_json::from_str(&text(self)?)?)
+    }
 }
 
 /// Returns the text of a message, without a byte order mark. The error names the cause.

@@ -2,6 +2,8 @@
 
 use std::{fmt, marker::PhantomData, sync::Arc};
 
+use serde_json::{Map, Value};
+
 use super::{Binding, JobReader, JobReaders, Message, Reader, reading::Decoded};
 use crate::{BoxError, Job, QueueSet, backend::IntakeOwner};
 
@@ -15,6 +17,7 @@ pub(crate) struct ErasedSource {
     pub(crate) name: String,
     pub(crate) bindings: Vec<Binding>,
     pub(crate) owner: IntakeOwner,
+    pub(crate) arguments: Map<String, Value>,
     pub(crate) reader: Reader,
     /// The queue that gets unreadable messages. `None` for the worker's first queue with a handler.
     pub(crate) queue: Option<&'static str>,
@@ -70,16 +73,24 @@ impl<Q: QueueSet> Source<Q> {
     }
 
     fn new(name: String, reader: Reader, queue: Option<&'static str>) -> Self {
+        let (bindings, arguments) = Default::default();
         Source(
-            ErasedSource { name, bindings: Vec::new(), owner: IntakeOwner::Other, reader, queue },
+            ErasedSource { name, bindings, owner: IntakeOwner::Other, arguments, reader, queue },
             PhantomData,
         )
     }
 
-    /// Creates the queue if it is missing: durable, and without arguments. Default: it must exist.
+    /// Creates the queue if it is missing: durable, and with the given [arguments](Self::argument). Default: it must exist.
     pub fn declare(mut self) -> Self {
         self.0.owner = IntakeOwner::Either;
         self
+    }
+
+    /// Creates a missing queue like [`declare`](Self::declare), with an argument such as `x-dead-letter-exchange`. Give
+    /// all arguments with which another program declares the queue, or the broker refuses that program.
+    pub fn argument(mut self, name: &str, value: impl Into<Value>) -> Self {
+        self.0.arguments.insert(name.to_owned(), value.into());
+        self.declare()
     }
 
     /// Binds the queue to an exchange. Default: its bindings stay as they are.

@@ -19,7 +19,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.publish_with(event, EnqueueOptions::now())
     }
 
-    /// Publishes an event with an id, a correlation id, a cause, a priority, or metadata, which becomes its headers.
+    /// Publishes an event with an exchange, an id, a correlation id, a cause, a priority, or metadata as headers.
     ///
     /// # Errors
     ///

@@ -31,6 +31,7 @@ pub struct EnqueueOptions {
     metadata: Vec<(String, String)>,
     job_id: Option<Uuid>,
     expires_after: Option<Duration>,
+    exchange: Option<String>,
     /// True if several jobs have these options.
     is_shared: bool,
 }
@@ -113,6 +114,12 @@ impl EnqueueOptions {
         Self { expires_after: Some(limit), ..self }
     }
 
+    /// Publishes an event to this exchange, for names that come from configuration. A job refuses this option.
+    /// Default: the exchange of the event's type.
+    pub fn exchange(self, name: impl Into<String>) -> Self {
+        Self { exchange: Some(name.into()), ..self }
+    }
+
     /// Returns the options for each of several `jobs`. An id then fails each enqueue.
     #[doc(hidden)]
     pub fn shared_by(self, jobs: usize) -> Self {
@@ -151,7 +158,7 @@ impl EnqueueOptions {
 
     /// Returns the checked envelope of an event after `hooks`, and its delay.
     #[doc(hidden)]
-    pub fn into_event<E: Event>(self, event: &E, hooks: &Hooks) -> Result<(Envelope, Duration)> {
+    pub fn into_event<E: Event>(mut self, event: &E, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let when = self.when.resolve();
         let has_tag = self.metadata.iter().any(|(key, _)| key.starts_with(TAG_PREFIX));
         let delay = match when {
@@ -164,7 +171,9 @@ impl EnqueueOptions {
             }
         };
         let any_priority = || QueueConfig::new("").max_priority(u8::MAX);
-        let envelope = hooks.apply(self.change(Envelope::of_event(event)?, when, &any_priority))?;
+        let envelope =
+            Envelope::of_event(event, self.exchange.take().unwrap_or_else(|| E::EXCHANGE.to_owned()))?;
+        let envelope = hooks.apply(self.change(envelope, when, &any_priority))?;
         envelope.check_event().map(|()| (envelope, delay))
     }
 
@@ -195,6 +204,10 @@ impl EnqueueOptions {
     ) -> Result<Envelope> {
         if self.is_shared && self.job_id.is_some() {
             let why = "several jobs can't have one `job_id`; give each job its own options".to_owned();
+            return Err(Error::InvalidOption { job_type: envelope.job_type, why });
+        }
+        if self.exchange.is_some() {
+            let why = "only an event has an exchange; remove the option, or call `publish_with`".to_owned();
             return Err(Error::InvalidOption { job_type: envelope.job_type, why });
         }
         if self.priority.is_some() || matches!(when, PublishMode::Deferred(_)) {

@@ -19,10 +19,11 @@ impl Event<'_> {
         if !reject_inner_attributes(self.item, "event", errors) {
             self.check_required(errors);
         }
-        for (name, key) in [("exchange", &self.exchange), ("name", &self.name)] {
-            if let Some(given) = key.given() {
-                routing::check_length(name, given.value.len(), given.span, errors);
-            }
+        if let Some(given) = self.exchange.given() {
+            routing::check_length("exchange", given.value.name.len(), given.span, errors);
+        }
+        if let Some(given) = self.name.given() {
+            routing::check_length("name", given.value.len(), given.span, errors);
         }
         errors.push_if(
             self.name.span_if(|name| name.trim().is_empty()),

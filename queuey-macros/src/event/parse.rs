@@ -7,12 +7,13 @@ use crate::{
     errors::Errors,
     keys::{Key, Keys, UnknownKeys},
     paths,
+    routing::Exchange,
 };
 
 /// A type that derives `Event`, with its parsed keys.
 pub(super) struct Event<'a> {
     pub(super) item: &'a DeriveInput,
-    pub(super) exchange: Key<String>,
+    pub(super) exchange: Key<Exchange>,
     pub(super) key: Key<Template>,
     pub(super) name: Key<String>,
     pub(super) allow_no_subscriber: Key<bool>,
@@ -25,7 +26,7 @@ impl<'a> Event<'a> {
         let mut keys = Keys::from_attributes(&item.attrs, "event", &[], errors);
         Event {
             item,
-            exchange: keys.take("exchange", |value| value.text("an exchange such as \"events\"", Some)),
+            exchange: keys.take("exchange", Exchange::read),
             key: keys.take("key", Template::read),
             name: keys.take("name", |value| value.text("a name such as \"OrderShipped\"", Some)),
             allow_no_subscriber: keys.take("allow_no_subscriber", |value| value.boolean()),

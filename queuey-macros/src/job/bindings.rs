@@ -8,7 +8,7 @@ use crate::{
     errors::Errors,
     keys::{Given, Key, Keys, UnknownKeys},
     paths::RuntimePath,
-    routing,
+    routing::{self, Exchange},
     value::Value,
 };
 
@@ -16,7 +16,7 @@ use crate::{
 pub(super) struct Bindings {
     /// Span of the word `on`.
     pub(super) span: Span,
-    exchange: Key<String>,
+    exchange: Key<Exchange>,
     keys: Key<Vec<(String, Span)>>,
     declare: Key<&'static str>,
     pub(super) id: Key<Member>,
@@ -28,7 +28,7 @@ impl Bindings {
         let mut keys = Keys::from_list(list, errors);
         Bindings {
             span,
-            exchange: keys.take("exchange", |value| value.text("an exchange such as \"events\"", Some)),
+            exchange: keys.take("exchange", Exchange::read),
             keys: keys.take("key", read_keys),
             declare: keys.take("declare", |value| value.one_of(&["topic", "direct", "fanout"])),
             id: keys.take("id", |value| value.member()),
@@ -66,7 +66,7 @@ impl Bindings {
 
     /// Rejects an exchange that can't be bound or declared. `kind` is its first `declare` in the job.
     fn check_exchange(&self, kind: Option<&str>, errors: &mut Errors) {
-        let Some(Given { value: name, span, .. }) = self.exchange.given() else { return };
+        let Some(Given { value: Exchange { name, .. }, span, .. }) = self.exchange.given() else { return };
         if name.is_empty() {
             errors.push_at(
                 *span,

@@ -2,7 +2,7 @@
 
 use lapin::{
     options::{ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
-    types::FieldTable,
+    types::{AMQPValue, FieldTable},
 };
 use queuey_core::{
     backend::{Intake, IntakeOwner},
@@ -48,7 +48,7 @@ pub(crate) async fn declare_intake(
             {
                 let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
                 let opened = ensure_channel(&mut channel, channels).await?;
-                opened.queue_declare(name.clone(), durable, FieldTable::default()).await.map_err(failed)?;
+                opened.queue_declare(name.clone(), durable, arguments(intake)).await.map_err(failed)?;
             }
             Err(DeclareError::Refused { missing: true, .. }) => {
                 return Err(local_refusal(intake.missing_queue()));
@@ -77,6 +77,18 @@ pub(crate) async fn declare_intake(
     }
     channels.keep_spare(channel);
     Ok(())
+}
+
+fn arguments(intake: &Intake) -> FieldTable {
+    let mut table = FieldTable::default();
+    for (name, value) in &intake.arguments {
+        let text = || value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let plain = value.as_bool().map(AMQPValue::Boolean).or(value.as_i64().map(AMQPValue::LongLongInt));
+        if let Ok(name) = short_name(name) {
+            table.insert(name, plain.unwrap_or_else(|| AMQPValue::LongString(text().into())));
+        }
+    }
+    table
 }
 
 /// Creates a durable exchange if it is missing. An existing exchange may have any settings.

@@ -28,8 +28,7 @@ pub fn inject(backend: &MemoryBackend, exchange: &str, key: &str, body: &impl Se
 /// Panics if a body doesn't fit `E`.
 #[track_caller]
 pub fn published<E: Event + DeserializeOwned>(backend: &MemoryBackend) -> Vec<E> {
-    let is_own =
-        |event: &Message| event.exchange == E::EXCHANGE && event.kind.as_deref() == Some(E::EVENT_NAME);
+    let is_own = |event: &Message| event.kind.as_deref() == Some(E::EVENT_NAME);
     let mut events = Vec::new();
     for event in backend.published_events().into_iter().filter(is_own) {
         match serde_json::from_slice(event.body()) {

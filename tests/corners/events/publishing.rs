@@ -65,3 +65,16 @@ async fn an_event_that_amqp_cannot_carry_is_refused() {
     }
     assert!(backend.published_events().is_empty());
 }
+
+#[tokio::test]
+async fn the_options_choose_the_exchange_of_an_event_and_of_no_job() {
+    let backend = Arc::new(MemoryBackend::new());
+    backend.add_subscriber("staging.events", "#");
+    let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
+    let options = || EnqueueOptions::now().exchange("staging.events");
+    producer.publish_with(&changed("created"), options()).await.unwrap();
+    assert_eq!(backend.published_events()[0].exchange, "staging.events");
+    assert_eq!(published::<Changed>(&backend), [changed("created")]);
+    let refused = producer.enqueue_with(&Welcome { user: 1, name: String::new() }, options()).await;
+    assert!(matches!(refused, Err(Error::InvalidOption { .. })), "{refused:?}");
+}

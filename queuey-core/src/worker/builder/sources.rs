@@ -29,7 +29,7 @@ pub(super) fn collect_sources(
         let reader = Reader::Job(handler.job, Arc::new(handler.readers.json));
         sources.push(ConsumedSource { intake, reader, queue, needs_lock: false });
     }
-    for ErasedSource { name, bindings, owner, reader, queue } in added {
+    for ErasedSource { name, bindings, owner, arguments, reader, queue } in added {
         let invalid = |why: String| Err(Error::InvalidQueue { name: name.clone(), why });
         let first_handled =
             || queues.iter().position(|own| registry.iter().any(|handler| handler.queue == own.name));
@@ -52,7 +52,7 @@ pub(super) fn collect_sources(
             },
             Reader::Celery => registry.iter().any(|handler| handler.has_order_key),
         };
-        let intake = Intake { name, queue: queues[queue].config.clone(), bindings, owner };
+        let intake = Intake { name, queue: queues[queue].config.clone(), bindings, owner, arguments };
         sources.push(ConsumedSource { intake, reader, queue, needs_lock });
     }
     Ok(sources)

@@ -1,9 +1,10 @@
-//! The lock of an existing queue, and the renewal of bindings.
+//! The lock and the arguments of an existing queue, and the renewal of bindings.
 
 use std::time::Duration;
 
+use lapin::types::AMQPValue;
 use queuey::{CheckState, Source, backend::shard_counts_name, events::ExchangeKind, prelude::*};
-use queuey_broker_tests::{Direction, Proxy, Running, eventually, queue_set, until};
+use queuey_broker_tests::{Direction, Fault, Frame, Proxy, Running, eventually, queue_set, until};
 use tokio::time;
 
 use super::{Runs, Scene};
@@ -18,6 +19,13 @@ async fn behind_proxy<Q: QueueSet>(scene: &Scene) -> (Proxy, WorkerBuilder<Q>) {
     let proxy = Proxy::start(&scene.url).await;
     let backend = Arc::new(RabbitMqBackend::connect(proxy.url()).await.unwrap());
     (proxy, Worker::<Q>::builder(backend).control(false).close_backend_on_shutdown(true))
+}
+
+async fn delete_shards(scene: &Scene, queue: &QueueConfig) {
+    let shards = queue.shard_names().into_iter().flat_map(|shard| [format!("{shard}.state"), shard]);
+    for queue in shards.chain([shard_counts_name(scene.queue)]) {
+        scene.admin.delete(&queue).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,21 +70,73 @@ async fn one_worker_at_a_time_moves_keyed_jobs_and_the_waiting_worker_is_healthy
     assert_eq!(consumers().await, 1);
 
     tokio::join!(first.stop(), second.stop());
-    let shards = Set::Work.config().shard_names().into_iter();
-    let shards = shards.flat_map(|shard| [format!("{shard}.state"), shard]);
-    for queue in shards.chain([shard_counts_name(scene.queue)]) {
-        scene.admin.delete(&queue).await;
+    delete_shards(&scene, &Set::Work.config()).await;
+    scene.end(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_leaves_its_source_when_only_the_connection_of_the_lock_is_lost() {
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Clone, Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "book", key = account)]
+    struct Book {
+        account: u32,
     }
+    let Some(scene) = Scene::new(Set::Work, "test.lost-lock").await else { return };
+    scene.admin.declare(&scene.other, Default::default()).await.unwrap();
+    let (runs, proxy) = (Runs::<Book>::new(), Proxy::start(&scene.url).await);
+    let backend = Arc::new(RabbitMqBackend::connect(proxy.url()).await.unwrap());
+    let builder = Worker::<Set>::builder(backend.clone()).control(false).close_backend_on_shutdown(true);
+    let source = Source::queue(&scene.other).json::<Book>();
+    let worker = Running::start(builder.handler(runs.handler()).source(source)).await;
+    scene.admin.publish(&scene.other, br#"{"account":1}"#, Default::default()).await;
+    runs.at_least(1).await;
+
+    // Further locks reveal the connection, and then cut it.
+    let _probe = backend.try_lock(scene.queue, "probe").await.unwrap();
+    let last = *proxy.frames().iter().rfind(|frame| frame.name == "queue.declare").unwrap();
+    proxy.refuse_new().await;
+    proxy.plan(Frame { ordinal: last.ordinal + 1, ..last }, Fault::CutBefore);
+    let _ = backend.try_lock(scene.queue, "cut").await;
+    let consumers = async || scene.admin.queue(&scene.other).await.unwrap().consumers;
+    eventually("the source has no consumer", async || consumers().await == 0).await;
+    proxy.accept_new().await;
+    eventually("the worker has the source again", async || consumers().await == 1).await;
+
+    worker.stop().await;
+    delete_shards(&scene, &Set::Work.config()).await;
+    scene.end(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_publisher_can_declare_a_queue_that_a_source_has_created_with_its_arguments() {
+    queue_set!(Set { Work });
+    #[derive(Clone, Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "count")]
+    struct Count(u32);
+    let Some(scene) = Scene::new(Set::Work, "test.arguments").await else { return };
+    let source = Source::queue(&scene.other).map(|message| message.json().map(Count));
+    let source = source.argument("x-dead-letter-exchange", "dlx").argument("x-max-length", 9);
+    let (runs, (_proxy, builder)) = (Runs::<Count>::new(), behind_proxy::<Set>(&scene).await);
+    let worker = Running::start(builder.handler(runs.handler()).source(source)).await;
+    let mut arguments = lapin::types::FieldTable::default();
+    arguments.insert("x-dead-letter-exchange".into(), AMQPValue::LongString("dlx".into()));
+    arguments.insert("x-max-length".into(), AMQPValue::LongInt(9));
+    scene.admin.declare(&scene.other, arguments).await.unwrap();
+    scene.admin.publish(&scene.other, b"7", Default::default()).await;
+    assert_eq!(runs.at_least(1).await[0].0.0, 7);
+    worker.stop().await;
     scene.end(&[]).await;
 }
 
 #[tokio::test]
 async fn a_binding_returns_within_a_minute_after_its_exchange_was_recreated() {
     queue_set!(Set { Work });
+    const EXCHANGE: &str = "test.renewal";
     #[derive(Clone, Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, name = "greet", on(exchange = "test.renewal", key = "joined"))]
+    #[job(queue = Set::Work, name = "greet", on(exchange = EXCHANGE, key = "joined"))]
     struct Greet(u32);
-    let Some(scene) = Scene::new(Set::Work, "test.renewal").await else { return };
+    let Some(scene) = Scene::new(Set::Work, EXCHANGE).await else { return };
     let (runs, producer) = (Runs::<Greet>::new(), scene.producer::<Set>().await);
     producer.declare_exchange(scene.exchange, ExchangeKind::Direct).await.unwrap();
     let (proxy, builder) = behind_proxy::<Set>(&scene).await;

@@ -15,8 +15,10 @@ struct Shipped {
 #[event(name = "legacy.pair", allow_no_subscriber = true)]
 struct Pair(u8, char);
 
+const EVERYONE: &str = "everyone";
+
 #[derive(Serialize, Event)]
-#[event(exchange = "everyone", key = "", crate = "::queuey")]
+#[event(exchange = EVERYONE, key = "", crate = "::queuey")]
 enum Cache {
     Cleared,
 }
