@@ -149,7 +149,8 @@ impl<DB: Database> Tables<DB> {
         let (mut tx, mut is_changed) = (begin(&self.pool).await?, false);
         let Some(job) = self.lock_row(&mut tx, id).await? else { return Ok(false) };
         if let Some(queue) = queue {
-            let Some(mut job) = job else { return Ok(false) };
+            // An event would become a job without a handler.
+            let Some(mut job) = job.filter(|job| job.event_route().is_none()) else { return Ok(false) };
             // The shards of the new queue are unknown here. Its workers move the job to its shard.
             readdress(&mut job, queue, None);
             job.check()?;

@@ -60,6 +60,9 @@ async fn the_doctor_expects_no_queue_for_the_row_of_an_event() {
     Outbox::<Work>::new().publish_with(&mut tx, &Shipped, EnqueueOptions::after(HOUR)).await.unwrap();
     tx.commit().await.unwrap();
     assert!(cli.run("doctor", 0).await.out.contains("no row is late"));
+    let tables = queuey_sqlx::Tables::new(store.pool.clone());
+    let moved = queuey::outbox::OutboxTables::put_back(&tables, 1, Some(Work.name())).await.unwrap();
+    assert!(!moved, "the event has become a job");
 }
 
 #[tokio::test]
