@@ -75,7 +75,7 @@ impl Cluster {
     /// Sets the policy that `queuey doctor` prints for a cluster of RabbitMQ 4.3. Earlier versions need none.
     pub async fn set_failover_policy(&self) {
         let (pattern, keys) =
-            (r"\.(rate-permits|cron|s\d+\.\d+)$", r#"{"consumer-disconnected-timeout":2000}"#);
+            (r"\.(rate-permits|cron|s\d+\.\d+|intake\..+)$", r#"{"consumer-disconnected-timeout":2000}"#);
         if broker_version() == "4.3" {
             let command = ["set_policy", "queuey-failover", pattern, keys, "--apply-to", "quorum_queues"];
             self.members[0].ctl(&command).await;
